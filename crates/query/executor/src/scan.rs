@@ -193,7 +193,7 @@ impl Scan {
             && self.filter.is_some()
             && !(may_stop_early && can_fail(filter))
         {
-            reader.push_down(ctx, filter, self.lock.is_some()).await;
+            reader.push_down(ctx, filter, self.lock.is_some());
         }
         let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
         let source = Source::open(ctx, &request, targets, self.approximation.take()).await?;

@@ -7,8 +7,7 @@
 //! ```
 //!
 //! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
-//! gateway reduces the results of all pages once more. Fragments need cluster version 5; key filters and
-//! [`Reduction::Rows`] need version 6, partitions version 7, and own writes version 8.
+//! gateway reduces the results of all pages once more.
 
 mod best;
 mod groups;

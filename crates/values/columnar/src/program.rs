@@ -1,8 +1,7 @@
 //! Push-down programs: the filter and projection that a range applies to a scan before it returns rows.
 //!
 //! A program is self-contained: it has the row layout, the filter, the output columns and the statement's parameters,
-//! times and settings. The layers between `sql` and `ranges` treat it as opaque bytes that begin with a version. The
-//! gateway sends a program only if the cluster version says that every node knows its version.
+//! times and settings. The layers between `sql` and `ranges` treat it as opaque bytes that begin with a version.
 
 use functions::{Expr, codec};
 use sqlstate::SqlResult;
@@ -10,18 +9,16 @@ use types::keys::KeyColumn;
 use types::rows::{self, Fields, Layout};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{
-    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle,
-    PushedDown, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
+    ByteaOutput, CastMethod, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle, PushedDown,
+    Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
-/// The format of cluster version 3. A program uses it whenever it can, so that older nodes can run it.
-const ORIGINAL: u8 = 1;
-/// Adds composite layouts, collations, further types and further kinds of expression.
-const WITH_USER_TYPES: u8 = 2;
-/// Has the same layout. Nodes that know it have linguistic collations and all of [`FUNCTIONS`].
-const WITH_FUNCTIONS: u8 = 3;
-/// Adds [`Layout::zoned`].
+/// The format that this release writes. The previous release writes the lowest one that can express a program.
 const VERSION: u8 = 4;
+/// The first format with [`Layout::composites`].
+const WITH_COMPOSITES: u8 = 2;
+/// The first format with [`Layout::zoned`].
+const WITH_ZONED: u8 = 4;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
 #[derive(Clone, Debug)]
@@ -125,8 +122,6 @@ fn is_self_contained(node: &Expr) -> bool {
         Expr::Call { function, .. } if operators::by_function(*function).is_none() && !is_listed(*function) => false,
         Expr::Call { function, args, ty } if !is_comparison(*function) && has_catalog_type(args, *ty) => false,
         Expr::Cast { method: CastMethod::Relabel, .. } => true,
-        // The range may be on a node of an earlier release.
-        Expr::Cast { .. } if node.is_addition() => false,
         // Programs do not carry array_nulls.
         Expr::Cast { method: CastMethod::InOut, ty, .. } if ty.element().is_some() => false,
         Expr::Cast { arg, ty, .. } => !ty.capabilities().needs_catalog && !arg.ty().capabilities().needs_catalog,
@@ -165,68 +160,17 @@ fn is_listed(function: FunctionId) -> bool {
     functions::native(function).is_some() && functions::by_id(function).is_some_and(has_name)
 }
 
-fn is_original_type(ty: SqlType) -> bool {
-    ty.capabilities().in_version_3 && ty.collation == Collation::DEFAULT
-}
-
-fn is_original_node(node: &Expr) -> bool {
-    use Expr::*;
-    let is_original_kind = matches!(
-        node,
-        Const { .. }
-            | Column { .. }
-            | Param { .. }
-            | Call { .. }
-            | Cast { .. }
-            | And(_)
-            | Or(_)
-            | Not(_)
-            | IsNull { .. }
-            | IsBool { .. }
-            | IsDistinct { .. }
-            | Case { .. }
-            | Coalesce { .. }
-            | AnyAll { .. }
-            | InList { .. }
-    );
-    let extension = node.builtin_function().and_then(types::procs::by_id).and_then(|entry| entry.extension);
-    is_original_kind && is_original_type(node.ty()) && extension.is_none()
-}
-
 impl Program {
-    /// The oldest format that can express the program. Values of newer types are stored only once every node knows them.
-    fn version(&self) -> u8 {
-        let is_original = self.layout.composites.is_empty()
-            && self.layout.key.iter().all(|(column, _)| is_original_type(column.ty.base()))
-            && self.params.iter().all(|param| is_original_type(param.natural_type()))
-            && !self.filter.as_ref().is_some_and(|filter| filter.any(&mut |node| !is_original_node(node)));
-        let mut is_new = |node: &Expr| {
-            node.ty().collation.is_linguistic()
-                || matches!(node, Expr::Call { function, .. } if operators::by_function(*function).is_none())
-        };
-        match &self.filter {
-            _ if !self.layout.zoned.is_empty() => VERSION,
-            Some(filter) if filter.any(&mut is_new) => WITH_FUNCTIONS,
-            _ if is_original => ORIGINAL,
-            _ => WITH_USER_TYPES,
-        }
-    }
-
     pub fn encode(&self) -> Vec<u8> {
-        let version = self.version();
-        let mut out = vec![version];
+        let mut out = vec![VERSION];
         put_layout(&mut out, &self.layout);
-        if version > ORIGINAL {
-            stored::put_uint(&mut out, self.layout.composites.len() as u64);
-            for (column, layout) in &self.layout.composites {
-                stored::put_uint(&mut out, u64::from(*column));
-                layout.put(&mut out);
-            }
+        stored::put_uint(&mut out, self.layout.composites.len() as u64);
+        for (column, layout) in &self.layout.composites {
+            stored::put_uint(&mut out, u64::from(*column));
+            layout.put(&mut out);
         }
-        if version > WITH_FUNCTIONS {
-            stored::put_uint(&mut out, self.layout.zoned.len() as u64);
-            self.layout.zoned.iter().for_each(|column| stored::put_uint(&mut out, u64::from(*column)));
-        }
+        stored::put_uint(&mut out, self.layout.zoned.len() as u64);
+        self.layout.zoned.iter().for_each(|column| stored::put_uint(&mut out, u64::from(*column)));
         out.push(u8::from(self.filter.is_some()));
         if let Some(filter) = &self.filter {
             codec::put(&mut out, filter);
@@ -244,18 +188,18 @@ impl Program {
     /// `None` for a version that this build does not know; an error for malformed bytes.
     pub fn decode(bytes: &[u8]) -> Result<Option<Program>, Malformed> {
         let (version, mut input) = bytes.split_first().ok_or(Malformed)?;
-        if !(ORIGINAL..=VERSION).contains(version) {
+        if !(1..=VERSION).contains(version) {
             return Ok(None);
         }
         let input = &mut input;
         let mut layout = take_layout(input)?;
-        if *version > ORIGINAL {
+        if *version >= WITH_COMPOSITES {
             for _ in 0..take_count(input)? {
                 let column = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
                 layout.composites.push((column, CompositeLayout::take(input, 0)?));
             }
         }
-        if *version > WITH_FUNCTIONS {
+        if *version >= WITH_ZONED {
             for _ in 0..take_count(input)? {
                 layout.zoned.push(u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?);
             }
@@ -413,13 +357,15 @@ mod tests {
     }
 
     #[test]
-    fn only_what_older_nodes_cannot_decode_takes_the_newer_format() {
-        let mut program = program();
-        assert_eq!(program.encode()[0], ORIGINAL);
-        let arg = Box::new(Expr::Column { index: 1, ty: SqlType::TEXT.with_collation(Collation::C) });
-        program.filter = Some(Expr::IsNull { arg, negated: false });
-        assert_eq!(program.encode()[0], WITH_USER_TYPES);
-        assert!(Program::decode(&program.encode()).unwrap().is_some());
+    fn the_shorter_formats_of_the_previous_release_are_read() {
+        let (bytes, mut layout) = (program().encode(), Vec::new());
+        put_layout(&mut layout, &program().layout);
+        // Two empty lists follow the layout.
+        let rest = &bytes[1 + layout.len() + 2..];
+        for (version, lists) in [(1, 0), (2, 1), (3, 1)] {
+            let old = [&[version][..], &layout, &[0][..lists], rest].concat();
+            assert_eq!(Program::decode(&old).unwrap().unwrap().encode(), bytes);
+        }
     }
 
     #[test]

@@ -386,7 +386,7 @@ fn array(elements: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -
 
 fn record(fields: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
     let row_type = match ty {
-        // Only a gateway of an earlier release sends a row whose type matters, and its other nodes compare bytes.
+        // A gateway pushes down only the rows whose type does not matter.
         _ if ctx.environment.is_pushed_down() => RowType::UNKNOWN,
         _ if ty.is_composite() => ctx.row_type(ty)?,
         _ => RowType::new(ty, fields.iter().map(Expr::ty)),

@@ -10,17 +10,17 @@ pub struct Capabilities {
     pub exact: bool,
     /// Input or output reads the catalog, so it cannot be pushed down.
     pub needs_catalog: bool,
-    /// Nodes of cluster version 3 can read values of the type.
-    pub in_version_3: bool,
+    /// The general conversion handles the casts between such types, so they need no functions of their own.
+    pub is_basic: bool,
 }
 
 impl SqlType {
     pub fn capabilities(self) -> Capabilities {
         use KeyForm::*;
-        let plain = |key, exact| Capabilities { key: Some(key), exact, needs_catalog: false, in_version_3: true };
+        let plain = |key, exact| Capabilities { key: Some(key), exact, needs_catalog: false, is_basic: true };
         let opaque = plain(Opaque, false);
         match self.base() {
-            _ if self.collation.is_linguistic() => Capabilities { in_version_3: false, ..opaque },
+            _ if self.collation.is_linguistic() => Capabilities { is_basic: false, ..opaque },
             SqlType::BOOL => plain(Bool, true),
             SqlType::INT2 | SqlType::INT4 | SqlType::INT8 | SqlType::OID | SqlType::XID8 | SqlType::TID => {
                 plain(Int, true)
@@ -29,7 +29,7 @@ impl SqlType {
             SqlType::FLOAT4 | SqlType::FLOAT8 => plain(Float, false),
             SqlType::TEXT | SqlType::VARCHAR | SqlType::NAME | SqlType::CHAR => plain(Text, true),
             SqlType::BPCHAR => plain(Text, false),
-            SqlType::CITEXT => Capabilities { in_version_3: false, ..plain(Text, false) },
+            SqlType::CITEXT => Capabilities { is_basic: false, ..plain(Text, false) },
             SqlType::BYTEA => plain(Bytes, true),
             SqlType::UUID => plain(Uuid, true),
             SqlType::NUMERIC => plain(Numeric, false),
@@ -37,8 +37,8 @@ impl SqlType {
             SqlType::INTERVAL => plain(Interval, false),
             SqlType::JSONB => opaque,
             ty if ty.is_reg() => Capabilities { needs_catalog: true, ..plain(Int, true) },
-            ty if ty.is_enum() => Capabilities { needs_catalog: true, in_version_3: false, ..plain(Enum, true) },
-            ty if ty.is_row() => Capabilities { needs_catalog: true, in_version_3: false, ..opaque },
+            ty if ty.is_enum() => Capabilities { needs_catalog: true, is_basic: false, ..plain(Enum, true) },
+            ty if ty.is_row() => Capabilities { needs_catalog: true, is_basic: false, ..opaque },
             ty if let Some(element) = ty.element() => {
                 let element = element.capabilities();
                 Capabilities { key: element.key.map(|_| Opaque), exact: false, ..element }
@@ -50,7 +50,7 @@ impl SqlType {
                     key: custom.filter(|custom| custom.ordered).map(|_| Opaque),
                     exact: false,
                     needs_catalog: is_user,
-                    in_version_3: custom.is_none() && !is_user && ty.category() != TypeCategory::Range,
+                    is_basic: custom.is_none() && !is_user && ty.category() != TypeCategory::Range,
                 }
             }
         }

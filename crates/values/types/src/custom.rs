@@ -25,11 +25,6 @@ pub trait CustomValue: Any + Debug + Send + Sync {
     /// An estimate, for memory accounting.
     fn heap_bytes(&self) -> usize;
 
-    /// See [`Datum::is_addition`].
-    fn is_addition(&self) -> bool {
-        false
-    }
-
     /// See [`Datum::shallow_bytes`]. A type that can be searched faster than measured overrides it.
     fn shallow_bytes(&self) -> usize {
         self.heap_bytes()
@@ -66,18 +61,6 @@ impl dyn CustomValue {
 }
 
 impl Datum {
-    /// True if the value or a part of it is one that PostgreSQL 17 added to an older type: an infinite interval, or a
-    /// `jsonpath` with a conversion method. A node reads those from cluster version 8 on.
-    pub fn is_addition(&self) -> bool {
-        match self {
-            Datum::Interval(interval) => !interval.is_finite(),
-            Datum::Array(array) => array.elements.iter().any(Datum::is_addition),
-            Datum::Record(record) => record.fields.iter().any(Datum::is_addition),
-            Datum::Custom(value) => value.is_addition(),
-            _ => false,
-        }
-    }
-
     pub fn custom(value: impl CustomValue) -> Datum {
         Datum::Custom(Arc::new(value))
     }

@@ -31,7 +31,7 @@ pub enum KeyForm {
     TimeTz,
     Interval,
     Enum,
-    /// Ordered bytes from which the value is not decoded. Index keys of this form need cluster version 4.
+    /// Ordered bytes from which the value is not decoded.
     Opaque,
 }
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use keyspace::TableId;
-use keyspace::cluster_version::V8;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 use txn::{Snapshot, Transaction};
 use types::references::{self, Reference};
 use types::{Datum, Oid, UserTypeId, rows, stored};
@@ -32,23 +31,13 @@ pub struct ValueWriter<'t> {
     txn: &'t Transaction,
     snapshot: Snapshot,
     threshold: usize,
-    has_version_8: bool,
 }
 
 impl<'t> ValueWriter<'t> {
     #[inline]
     pub fn new(txn: &'t Transaction, snapshot: Snapshot) -> ValueWriter<'t> {
         let threshold = if txn.fast_paths().are_eager() { EAGER_BYTES } else { txn.knobs().large_value_bytes };
-        ValueWriter { txn, snapshot, threshold, has_version_8: txn.cluster_version() >= V8 }
-    }
-
-    /// Fails if a row has a value that some node could not read.
-    #[inline]
-    pub fn check_version(&self, row: &[Datum]) -> SqlResult<()> {
-        if self.has_version_8 || !row.iter().any(Datum::is_addition) {
-            return Ok(());
-        }
-        Err(SqlError::not_supported("storing an infinite interval or a jsonpath conversion before cluster version 8"))
+        ValueWriter { txn, snapshot, threshold }
     }
 
     /// Whether a row that was encoded with all its values has one that may belong outside.
@@ -73,7 +62,6 @@ impl<'t> ValueWriter<'t> {
         old: Option<OldRow<'_>>,
         new: &[Datum],
     ) -> SqlResult<()> {
-        self.check_version(new)?;
         let old = old.filter(|old| references::has_references(old.stored));
         let is_long = |value: &Datum| match value {
             Datum::Text(text) => text.len() >= self.threshold,
@@ -118,7 +106,7 @@ impl<'t> ValueWriter<'t> {
             encoded.clear();
             stored::put(&mut encoded, &primary.stored_form(id, value));
             let is_in_key = primary.key.iter().any(|(_, at)| *at == position);
-            if self.has_version_8 && !is_in_key && references::is_large(&encoded, self.threshold) {
+            if !is_in_key && references::is_large(&encoded, self.threshold) {
                 // A client can send a longer string than any function makes.
                 if matches!(value, Datum::Text(_) | Datum::Bytea(_)) {
                     value.check_size()?;

@@ -97,7 +97,7 @@ async fn of_scan(
         }
     };
     if let Some(filter) = &scan.filter {
-        reader.push_down(ctx, filter, scan.lock.is_some()).await;
+        reader.push_down(ctx, filter, scan.lock.is_some());
     }
     let filters = !spans.is_empty() && reader.program(ctx, &spans).is_some();
     let steps = ["scan"].into_iter().chain(filters.then_some("filter")).chain(reduction).collect();

@@ -65,7 +65,7 @@ impl LockRows {
         let (input, targets, demand) = (&self.input, &self.targets, &self.locking_demand);
         // A function that is called for one row must not run before the earlier rows have been returned.
         let single_rows = input.may_run_statements().then(|| Demand::at_most(1));
-        let skipping = sole_target(ctx, targets, self.scope.on_newer).await;
+        let skipping = sole_target(ctx, targets, self.scope.on_newer);
         if let Some(target) = &skipping
             && let Some(scan) =
                 open_locking_scan(ctx, input, target.mode, &self.scope, demand, single_rows.as_ref()).await?

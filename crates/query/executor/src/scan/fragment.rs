@@ -13,7 +13,6 @@ use columnar::fragment::{Fragment, Reduction};
 use env::FastPath;
 use functions::Expr;
 use keyspace::Span;
-use keyspace::cluster_version::{V5, V6, V8};
 use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
@@ -85,7 +84,7 @@ pub async fn plan_fragment(
     if !is_plain {
         return Ok(None);
     }
-    let (reader, host) = (Reader::new(ctx, node)?, &ctx.shared.host);
+    let reader = Reader::new(ctx, node)?;
     let fragment = |layout| push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx);
     let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
     let targets = match wanted.targets {
@@ -99,17 +98,13 @@ pub async fn plan_fragment(
     if are_short {
         return Ok(None);
     }
-    if host.is_version_active(V6).await {
-        fragment.key_filters = wanted.key_filters.clone();
-    } else if matches!(fragment.reduction, Reduction::Rows { .. }) || !host.is_version_active(V5).await {
-        return Ok(None);
-    }
+    fragment.key_filters = wanted.key_filters.clone();
     let parts_max = if wanted.is_small { ctx.shared.env.knobs().scan_tasks.max(1) } else { usize::MAX };
     Ok(Some((fragment, division::parts(ctx.fast_paths(), node, reader.index(), spans, parts_max))))
 }
 
 /// The scans of each part, whose fragments carry the own writes of their spans. `None` if those cannot be sent.
-async fn open_parts(
+fn open_parts(
     ctx: &Context,
     node: &Scan,
     mut fragment: Fragment,
@@ -117,9 +112,6 @@ async fn open_parts(
 ) -> SqlResult<Option<VecDeque<Part>>> {
     let (txn, snapshot) = (ctx.txn(), ctx.snapshot());
     let has_own_writes = parts.iter().flatten().any(|span| txn.has_own_writes(snapshot, span));
-    if has_own_writes && !ctx.shared.host.is_version_active(V8).await {
-        return Ok(None);
-    }
     let program = Some(fragment.encode().into());
     let plain = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(snapshot, Span::default()) };
     let (mut opened, mut bytes_left) = (VecDeque::new(), OWN_BYTES_MAX);
@@ -149,7 +141,7 @@ impl FragmentScan {
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
         let is_small = wanted.is_small;
         let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
-        let Some(parts) = open_parts(ctx, node, fragment, parts).await? else { return Ok(None) };
+        let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
         ctx.fast_paths().count(FastPath::Fragment);
         Ok(Some(FragmentScan {
             inline_pages: match (is_small, parts.len()) {

@@ -4,10 +4,9 @@ use bytes::Bytes;
 use columnar::fragment::{Fragment, Reduction};
 use columnar::program::{Program, can_push_down};
 use functions::{Aggregate, Expr};
-use keyspace::cluster_version::{V5, V8};
 use planner::plan::expression::columns;
 use types::rows::Layout;
-use types::{Datum, SqlType, stored};
+use types::{Datum, stored};
 
 use crate::Context;
 use crate::expressions::fold_constants;
@@ -22,14 +21,9 @@ const CONSTANT_BYTES_MAX: usize = 1 << 20;
 /// become part of a value. No statement is charged for the copies, and a response must fit into a message too.
 const REPEATED_BYTES_MAX: usize = 4 << 10;
 
-/// The version byte of the programs that the oldest supported release can run.
-const ORIGINAL_PROGRAM: u8 = 1;
-
 /// `None` if ranges cannot, or should not, evaluate the filter over entries of this layout.
-pub(super) async fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<Bytes> {
-    let bytes = program_over(Some(filter), layout, ctx)?.encode();
-    let is_known = bytes[0] == ORIGINAL_PROGRAM || ctx.shared.host.is_version_active(V5).await;
-    is_known.then(|| bytes.into())
+pub(super) fn program(filter: &Expr, layout: &Layout, ctx: &Context) -> Option<Bytes> {
+    Some(program_over(Some(filter), layout, ctx)?.encode().into())
 }
 
 pub fn fragment_over(
@@ -38,12 +32,6 @@ pub fn fragment_over(
     layout: &Layout,
     ctx: &Context,
 ) -> Option<Fragment> {
-    if let Reduction::Aggregate { calls, .. } = &reduction
-        && ctx.txn().cluster_version() < V8
-        && calls.iter().any(|call| types::procs::is_addition(types::FunctionId(call.function.0)))
-    {
-        return None;
-    }
     if let Reduction::Aggregate { calls, .. } = &reduction
         && calls.iter().any(needs_catalog)
     {
@@ -86,11 +74,6 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     columns(expr, &mut |column| is_readable &= column < layout.width);
     let mut expr = is_readable.then(|| expr.clone())?;
     fold_constants(&mut expr, ctx);
-    if ctx.txn().cluster_version() < V8
-        && expr.any(&mut |node| may_hold_char(node) || node.ty().needs_version_8() || node.is_addition())
-    {
-        return None;
-    }
     (!expr.any(&mut is_long_list) && !has_large_constants(&expr) && can_push_down(&expr)).then_some(expr)
 }
 
@@ -140,12 +123,6 @@ fn needs_catalog(call: &Aggregate) -> bool {
     // An array names the columns of its records by a number that only its own process knows.
     let has_records = call.args.iter().any(|arg| arg.ty().record_columns().is_some());
     has_records || !reads_only_values && call.args.iter().any(|arg| arg.ty().capabilities().needs_catalog)
-}
-
-/// Nodes of an earlier release order a `"char"` by its text.
-fn may_hold_char(expr: &Expr) -> bool {
-    let ty = expr.ty();
-    matches!(ty.base(), SqlType::CHAR | SqlType::CHAR_ARRAY) || ty.user_id().is_some() && ty.has_parts()
 }
 
 fn is_long_list(expr: &Expr) -> bool {

@@ -78,10 +78,10 @@ impl Reader {
     }
 
     /// Prepares the program with which ranges evaluate `filter`, if they can.
-    pub async fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
+    pub fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
         if self.is_covering() && has_needed_keys && ctx.fast_paths().are_enabled() {
-            self.program = push_down::program(filter, &self.access.layout, ctx).await;
+            self.program = push_down::program(filter, &self.access.layout, ctx);
         }
     }
 

@@ -37,7 +37,7 @@ impl SkipLockedScan {
             return Ok(None);
         }
         if let Some(filter) = &node.filter {
-            reader.push_down(ctx, filter, false).await;
+            reader.push_down(ctx, filter, false);
         }
         let program = reader.program(ctx, &[reader.index().span()]);
         if program.is_none() && node.filter.is_some() {

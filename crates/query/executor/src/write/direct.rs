@@ -80,7 +80,6 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
     let (mut bytes, mut entries) = (Encoded::for_rows(count), Vec::new());
     plan.indexes.iter().try_for_each(|index| bytes.add_rows(index.format(), &rows, &mut entries))?;
     let values = ValueWriter::new(txn, writer.snapshot);
-    rows.iter().try_for_each(|row| values.check_version(row))?;
     if entries[..count].iter().any(|entry| values.has_large_value(bytes.get(&entry.value))) {
         return Ok(Some(rows));
     }

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering;
 
-use keyspace::cluster_version::V8;
 use sqlstate::SqlResult;
 use txn::CommandId;
 
@@ -18,9 +17,6 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
     let txn = ctx.txn();
     // An update may be sent as two messages.
     txn.reserve_positions(published().map(|change| change.old.iter().chain(&change.new).count()).sum());
-    if txn.cluster_version() < V8 {
-        return Ok(());
-    }
     let write = |command, kind| {
         let sequence = ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed);
         change_notes::write(txn, first.plan.table.database, sequence, command, kind)

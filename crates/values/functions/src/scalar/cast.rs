@@ -108,7 +108,7 @@ fn relabel(value: Datum, to: SqlType) -> SqlResult<Datum> {
 
 /// The conversion function, if one of the types is not a basic one that [`convert`] knows.
 fn module_cast(from: SqlType, to: SqlType) -> Option<&'static super::FunctionEntry> {
-    if from.capabilities().in_version_3 && to.capabilities().in_version_3 {
+    if from.capabilities().is_basic && to.capabilities().is_basic {
         return None;
     }
     // The cast of a type to itself only applies a modifier.

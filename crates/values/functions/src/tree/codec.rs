@@ -50,9 +50,9 @@ mod tag {
     pub const SET_ELEMENT: u8 = 27;
     pub const SET_SLICE: u8 = 28;
     pub const SET_FIELD: u8 = 29;
-    /// Like `ROUTINE`, after the positions of the omitted arguments. Since cluster version 8.
+    /// Like `ROUTINE`, after the positions of the omitted arguments.
     pub const ROUTINE_WITH_DEFAULTS: u8 = 40;
-    /// Like `LET`. Since cluster version 8.
+    /// Like `LET`.
     pub const LET_EACH_ELEMENT: u8 = 41;
 }
 

@@ -152,7 +152,7 @@ fn same_node(a: &Expr, b: &Expr) -> bool {
         (AnyAll { quantifier: a, .. }, AnyAll { quantifier: b, .. }) => a == b,
         (Slice { bounds: a, .. }, Slice { bounds: b, .. })
         | (SetSlice { bounds: a, .. }, SetSlice { bounds: b, .. }) => given_bounds(a).eq(given_bounds(b)),
-        // These apply no modifier, and earlier releases derived other ones.
+        // These apply no modifier, and a stored expression may have derived another one.
         (Case { .. } | Coalesce { .. } | NullIf { .. } | Array { .. }, _) => {
             a.ty().with_typmod(-1) == b.ty().with_typmod(-1)
         }

@@ -102,17 +102,6 @@ impl Expr {
         }
     }
 
-    /// Whether this node calls a function for which [`procs::is_addition`] holds.
-    pub fn is_addition(&self) -> bool {
-        match self {
-            Expr::Cast { arg, ty, .. } => {
-                let [from, to] = [arg.ty(), *ty].map(|ty| ty.element().unwrap_or(ty).oid);
-                casts::find(from, to).is_some_and(casts::CastEntry::is_addition)
-            }
-            _ => self.builtin_function().is_some_and(procs::is_addition),
-        }
-    }
-
     /// The volatility of this node without its operands.
     pub fn own_volatility(&self) -> Volatility {
         match self {

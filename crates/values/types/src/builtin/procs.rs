@@ -217,7 +217,7 @@ pub fn by_id(id: FunctionId) -> Option<&'static FunctionEntry> {
     FUNCTIONS.entries.get(usize::from(at))
 }
 
-/// Whether the function belongs to what PostgreSQL 16 to 18 added, or came with `halfvec`. A node knows those from cluster version 8 on.
+/// Whether the function belongs to what PostgreSQL 16 to 18 added, or came with `halfvec`.
 pub fn is_addition(id: FunctionId) -> bool {
     /// The SQL/JSON constructs, and overloads that stand for a new parameter.
     const OWN: std::ops::Range<u32> = 9940..9960;

@@ -81,11 +81,6 @@ impl SqlType {
         LTXTQUERY = 390_000_010, CUBE = 390_000_012, QUERY_INT = 390_000_014, HALFVEC = 390_000_016,
     }
 
-    /// Whether nodes before cluster version 8 lack the type, although they have its schema or extension.
-    pub fn needs_version_8(self) -> bool {
-        self.is_geometric() || self.element().unwrap_or(self).oid == SqlType::HALFVEC.oid
-    }
-
     #[inline]
     const fn of(oid: Oid) -> SqlType {
         SqlType { oid, typmod: -1, collation: Collation::DEFAULT }

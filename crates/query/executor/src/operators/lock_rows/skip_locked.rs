@@ -11,13 +11,12 @@ use crate::operators::project::Project;
 use crate::plan_ref::node_part;
 use crate::scan::SkipLockedScan;
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, OnNewer, Operator, PlanRef, Scope};
-use catalog::cluster_version::V3;
 use planner::plan::{LockTarget, Node};
 use sqlstate::SqlResult;
 
 /// The only target, if its leaders may skip rows on their own. They also skip a row with a newer version, which is right
 /// only if its writer ran during this statement and excludes this lock mode. They know nothing of buffered writes.
-pub(super) async fn sole_target(
+pub(super) fn sole_target(
     ctx: &Context,
     targets: &PlanRef<[LockTarget]>,
     on_newer: OnNewer,
@@ -30,8 +29,7 @@ pub(super) async fn sole_target(
         && target
             .table
             .storage()
-            .is_some_and(|storage| !ctx.txn().has_own_writes(ctx.snapshot(), &table_span(storage)))
-        && ctx.shared.host.is_version_active(V3).await;
+            .is_some_and(|storage| !ctx.txn().has_own_writes(ctx.snapshot(), &table_span(storage)));
     applies.then(|| targets.map(|targets| &targets[0]))
 }
 

@@ -88,7 +88,7 @@ impl Host for TaskHost {
     }
 
     fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(version <= keyspace::cluster_version::V7))
+        Box::pin(std::future::ready(version <= keyspace::cluster_version::FLOOR))
     }
 
     fn is_replica(&self) -> bool {

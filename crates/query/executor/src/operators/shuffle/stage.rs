@@ -3,11 +3,9 @@
 use columnar::fragment::{Partition, Reduction};
 use env::FastPath;
 use functions::{Aggregate, Expr};
-use keyspace::cluster_version::{V7, V8};
 use planner::plan::{Join, JoinKind, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use types::rows::Layout;
-use types::{BuiltIn, KeyFidelity, KeyFormat};
 
 use super::gather::{self, Gather};
 use super::partitions::Tasks;
@@ -63,8 +61,7 @@ impl Stage {
             return Ok(None);
         };
         let nodes = gather::choose_nodes(&ctx.shared.env, &shuffling);
-        if nodes.is_empty() || !ctx.shared.host.is_version_active(if self.has_version_7_keys() { V7 } else { V8 }).await
-        {
+        if nodes.is_empty() {
             return Ok(None);
         }
         let Some(mut tasks) = self.tasks(ctx, reduction).await? else { return Ok(None) };
@@ -72,17 +69,6 @@ impl Stage {
         let inputs = (0..tasks.inputs.len()).map(|input| self.step.input(input));
         let plans = inputs.chain([self.step.clone(), self.top.clone()]).collect();
         Ok(Some(Box::new(Gather::new(tasks, nodes, shuffling, plans, scope))))
-    }
-
-    /// Whether a node of cluster version 7 gives the keys the same hashes. The types within a row are not examined.
-    fn has_version_7_keys(&self) -> bool {
-        let mut types = Vec::new();
-        match &self.step.node {
-            Node::Join(join) => types.extend(join.equal.iter().map(|key| key.left.ty())),
-            Node::Aggregate { keys, .. } => types.extend(keys.iter().map(Expr::ty)),
-            _ => {}
-        }
-        types.into_iter().all(|ty| !ty.has_parts() && KeyFormat::Untyped.fidelity(ty, &BuiltIn) == KeyFidelity::Order)
     }
 
     fn scans(&self) -> impl Iterator<Item = PlanRef<Scan>> {

@@ -106,7 +106,7 @@ impl<'k> ChildAccess<'k> {
             return Ok(None);
         }
         let mut reader = Reader::new(ctx, &Scan::new(key.child.table().clone(), key.descriptor.columns.clone()))?;
-        reader.push_down(ctx, &filter, false).await;
+        reader.push_down(ctx, &filter, false);
         Ok(reader.program(ctx, std::slice::from_ref(&span)))
     }
 

@@ -36,10 +36,6 @@ impl CustomValue for JsonPath {
         SqlType::JSONPATH
     }
 
-    fn is_addition(&self) -> bool {
-        self.has_conversions
-    }
-
     fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         out.push_str(&self.to_string());
         Ok(())

@@ -21,7 +21,6 @@ struct Parser<'a> {
     in_filter: bool,
     in_subscript: bool,
     has_datetimes: bool,
-    has_conversions: bool,
 }
 
 pub(super) fn parse(text: &str) -> SqlResult<JsonPath> {
@@ -45,18 +44,11 @@ fn parse_within(text: &str, operations_max: usize) -> SqlResult<JsonPath> {
         in_filter: false,
         in_subscript: false,
         has_datetimes: false,
-        has_conversions: false,
     };
     let strict = !parser.accept("lax") && parser.accept("strict");
     let root = parser.expression(0)?;
     if parser.tokens.is_empty() {
-        Ok(JsonPath {
-            strict,
-            root,
-            text_bytes: text.len(),
-            has_datetimes: parser.has_datetimes,
-            has_conversions: parser.has_conversions,
-        })
+        Ok(JsonPath { strict, root, text_bytes: text.len(), has_datetimes: parser.has_datetimes })
     } else {
         Err(parser.error())
     }
@@ -263,7 +255,6 @@ impl Parser<'_> {
     }
 
     fn conversion(&mut self, name: &'static str, most: usize) -> SqlResult<Step> {
-        self.has_conversions = true;
         self.has_datetimes |= name == "date" || name.starts_with("time");
         self.expect("(")?;
         let mut modifiers = Vec::new();

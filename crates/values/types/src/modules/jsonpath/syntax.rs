@@ -13,8 +13,6 @@ pub struct JsonPath {
     pub text_bytes: usize,
     /// It makes dates or times, so its result may depend on the time zone.
     pub has_datetimes: bool,
-    /// It has a [`Step::Conversion`].
-    pub has_conversions: bool,
 }
 
 #[derive(Debug)]

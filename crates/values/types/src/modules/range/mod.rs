@@ -197,10 +197,6 @@ impl CustomValue for Ranges {
         self.ty
     }
 
-    fn is_addition(&self) -> bool {
-        self.spans.iter().flat_map(|span| [&span.lower, &span.upper]).filter_map(Edge::value).any(Datum::is_addition)
-    }
-
     fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
         io::write(self, ctx, out)
     }
