@@ -22,6 +22,7 @@ mod relocation;
 mod selection;
 mod service;
 mod time;
+mod upgrade;
 
 pub use archive::{Access, Archive, BackupSummary, RestorePoint, SourceCluster};
 pub use detach::DETACH;

@@ -112,7 +112,7 @@ pub struct ActiveJobs {
     /// One of the jobs is a restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
-    /// When each of the jobs was created. Nodes of earlier releases leave it empty.
+    /// When each of the jobs was created.
     #[prost(btree_map = "uint64, uint64", tag = "6")]
     pub created_ms: std::collections::BTreeMap<u64, u64>,
 }
@@ -240,19 +240,12 @@ pub struct Selection {
     /// [`Manifest::cluster_version`].
     #[prost(uint32, tag = "4")]
     pub cluster_version: u32,
-    /// [`Manifest::cluster`]. See [`Selection::is_from_older_driver`].
+    /// [`Manifest::cluster`].
     #[prost(fixed64, tag = "5")]
     pub cluster: u64,
     /// Set if that cluster may be only a copy of this other one.
     #[prost(fixed64, optional, tag = "6")]
     pub original: Option<u64>,
-}
-
-impl Selection {
-    /// A driver of cluster version 7 does not name the backup's cluster. It also drops the OIDs and the roles from a plan.
-    pub(crate) fn is_from_older_driver(&self) -> bool {
-        self.cluster == 0
-    }
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -124,12 +124,7 @@ pub(crate) fn relocate(old_key: &[u8], value: Option<&Bytes>, plan: &RestorePlan
 }
 
 /// True if the row may name one of the `objects`. `key` begins with the index id. `None` if the row is malformed.
-pub(crate) fn needs_new_oids(
-    mut key: &[u8],
-    row: &[u8],
-    kept: &KeptOids,
-    objects: &BTreeMap<u32, u32>,
-) -> Option<bool> {
+fn needs_new_oids(mut key: &[u8], row: &[u8], kept: &KeptOids, objects: &BTreeMap<u32, u32>) -> Option<bool> {
     let Some(layout) = &kept.primary_key else { return Some(true) };
     take_uint(&mut key)?;
     let mut new_key = Vec::new();
@@ -207,7 +202,7 @@ fn replace_oids(value: &mut Datum, objects: &BTreeMap<u32, u32>) {
 
 /// An object whose owner does not exist passes to the bootstrap superuser. That cannot be an error, because a later layer of
 /// the backup may replace this version.
-pub(crate) fn with_new_roles(mut object: LargeObject, roles: &BTreeMap<u32, u32>) -> LargeObject {
+fn with_new_roles(mut object: LargeObject, roles: &BTreeMap<u32, u32>) -> LargeObject {
     let map = |role: Oid| if role.0 < FIRST_USER_OID { Some(role) } else { roles.get(&role.0).copied().map(Oid) };
     if map(object.owner).is_none() {
         object.set_owner(builtin::ROOT);

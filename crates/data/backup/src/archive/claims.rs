@@ -1,7 +1,7 @@
 //! The evidence that a cluster still uses an archive which a restored copy of it has inherited.
 //!
 //! A lost cluster leaves no claim, so a claim shows that the owner is not simply its replacement. It is an empty file whose name
-//! has both clusters. It needs no clocks, and earlier releases ignore it.
+//! has both clusters. It needs no clocks.
 
 use std::collections::BTreeSet;
 

@@ -105,7 +105,7 @@ pub struct DataFile {
 /// A base layer has the rows that are visible at `since`, and a history layer all versions in `(since, at]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum Layer {
-    /// The descriptors, and from cluster version 8 on the settings and the statistics.
+    /// The descriptors, the settings and the statistics.
     CatalogBase = 0,
     CatalogHistory = 1,
     /// In an increment it has only the indexes that the catalog gained after `since`. Their rows may be older than

@@ -24,7 +24,6 @@ use catalog::{Catalog, Descriptor, DescriptorKind, TableDescriptor};
 use sqlstate::SqlResult;
 
 pub(crate) use self::cluster::not_empty;
-pub(crate) use self::namesakes::displaced_oids;
 use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};
 use self::scope::Scope;

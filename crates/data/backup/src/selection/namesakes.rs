@@ -24,17 +24,6 @@ pub(super) fn objects(source: (&Catalog, Oid), target: (&Catalog, Oid)) -> BTree
     by_identity(source.0, source.1).into_iter().filter_map(|(it, old)| Some((old, *existing.get(&it)?))).collect()
 }
 
-/// The OIDs of the source's objects that name nothing in the target, or something else.
-pub(crate) fn displaced_oids(source: &Catalog, target: &Catalog) -> BTreeSet<u32> {
-    let mut displaced = BTreeSet::new();
-    for descriptor in source.descriptors() {
-        let kept = target.get(descriptor.kind(), descriptor.oid()).map(|(_, it)| it.names()).unwrap_or_default();
-        let lost = descriptor.names().into_iter().filter(|entry| !kept.contains(entry));
-        displaced.extend(lost.map(|entry| defining_object(entry.oid).0));
-    }
-    displaced
-}
-
 /// The OIDs of all roles.
 pub(super) fn all_roles(catalog: &Catalog) -> BTreeSet<u32> {
     catalog.roles().into_iter().map(|role| role.oid.0).collect()

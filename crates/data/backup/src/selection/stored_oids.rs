@@ -66,7 +66,7 @@ impl StoredOids {
         found
     }
 
-    pub fn keep_values(&mut self) {
+    fn keep_values(&mut self) {
         if self.checks.is_empty() {
             self.objects.clear();
         }
@@ -208,7 +208,7 @@ impl Finder<'_> {
             Some(OidKey { index: index.id.0, parts: self.key_parts(table, index).filter(|_| is_readable)? })
         });
         KeptOids {
-            obstacle: format!("\"{}\" before cluster version 8", table.name),
+            obstacle: format!("\"{}\"", table.name),
             columns: columns.iter().map(|column| column.id.0).collect(),
             primary_key,
         }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, LargeObject};
 use catalog_store::rows::{descriptor_span, parse_setting, setting_span};
-use keyspace::cluster_version::V8;
 use keyspace::{IndexId, Span, TableId, Timestamp};
 use planner::statistics;
 use sqlstate::{SqlError, SqlResult};
@@ -15,9 +14,6 @@ use super::Service;
 use crate::block::Block;
 use crate::protocol::Selection;
 use crate::relocation::stored_indexes;
-
-/// The cluster version from which on backups have settings and statistics. Older releases would take them for descriptors.
-pub(super) const SETTINGS_SINCE: u32 = V8;
 
 /// The catalog layers of a backup at the restored time.
 pub(super) struct Source {
@@ -29,11 +25,8 @@ pub(super) struct Source {
 }
 
 /// The spans of the catalog layers, in order.
-pub(super) fn catalog_spans(cluster_version: u32) -> Vec<Span> {
-    match cluster_version >= SETTINGS_SINCE {
-        true => vec![descriptor_span(), setting_span(), statistics::span()],
-        false => vec![descriptor_span()],
-    }
+pub(super) fn catalog_spans() -> Vec<Span> {
+    vec![descriptor_span(), setting_span(), statistics::span()]
 }
 
 impl Service {

@@ -2,7 +2,6 @@
 
 mod branch;
 mod catalog_history;
-mod kept_oids;
 mod load;
 mod origin;
 mod pack;

@@ -22,8 +22,7 @@ impl Service {
         let is_increment = since < at && !self.has_lost_parent_job(lease, request).await?;
         let parent = request.parent.clone().filter(|_| is_increment);
         let job_created_ms = self.jobs.get(lease.job).await?.created_ms;
-        let cluster_version = self.peers.cluster_version();
-        let layers = self.layers(catalog_spans(cluster_version), since, at, parent.is_some()).await?;
+        let layers = self.layers(catalog_spans(), since, at, parent.is_some()).await?;
         let mut ranges = self.peers.ranges().await?;
         ranges.sort_by(|a, b| a.start.cmp(&b.start));
         let tasks: Vec<Task> = layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
@@ -32,7 +31,7 @@ impl Service {
             at: at.0,
             parent,
             cluster: self.cluster,
-            cluster_version,
+            cluster_version: self.peers.cluster_version(),
             job: lease.job,
             files: Vec::new(),
             inherited: None,

@@ -7,19 +7,19 @@ use bytes::Bytes;
 use catalog::{Catalog, Descriptor, FIRST_USER_OID, LargeObject};
 use catalog_store::rows::{descriptor_key, dropped_key, dropped_value, name_key, name_value};
 use jobs::{Job, Lease};
-use keyspace::cluster_version::V8;
 use keyspace::{Key, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
 use txn::{IDS_PER_REQUEST_MAX, IdKind, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
 use types::OBJECT_OID_MAX;
 
-use super::catalog_history::{SETTINGS_SINCE, Source};
-use super::{Service, kept_oids, origin, row_ttl, settings, statistics};
+use super::catalog_history::Source;
+use super::{Service, origin, row_ttl, settings, statistics};
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
 use crate::relocation::{move_storage, relocations};
 use crate::selection::{Restored, highest_oid, not_empty, select};
 use crate::time::format_timestamp;
+use crate::upgrade;
 
 /// The checkpoint of a restore job.
 #[derive(Clone, PartialEq, Message)]
@@ -36,8 +36,8 @@ pub(super) struct Checkpoint {
     types: u32,
     #[prost(message, required, tag = "5")]
     pub position: Position,
-    /// A checksum of the OIDs that replace those in `regclass` and similar columns. `None` if the restore began before
-    /// cluster version 8, when not every node could replace them, or if its driver is that old.
+    /// A checksum of the OIDs that replace those in `regclass` and similar columns. `None` counts as 0, which is
+    /// the checksum of no OIDs.
     #[prost(fixed32, optional, tag = "6")]
     objects: Option<u32>,
 }
@@ -49,16 +49,14 @@ impl Checkpoint {
 
     /// What the restore creates, under the ids that it has allocated in `cluster`.
     fn select(&self, source: &Catalog, target: &Catalog, selection: &Selection, cluster: u64) -> SqlResult<Restored> {
-        let mut restored = select(source, target, &selection.scope, selection.cluster != cluster, self.first_oid)?;
+        let restored = select(source, target, &selection.scope, selection.cluster != cluster, self.first_oid)?;
         if checksum(&restored.types) != self.types
             || relocations_for(&restored, selection, 0).len() != self.storage_count as usize
         {
             let message = "a type that the restored table uses was replaced during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
-        if self.objects.is_none() {
-            restored.stored_oids.keep_values();
-        } else if self.objects != Some(checksum(&restored.stored_oids.objects)) {
+        if self.objects.unwrap_or_default() != checksum(&restored.stored_oids.objects) {
             let message = "an object that the restored rows may name by its OID has changed during the restore";
             return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
         }
@@ -66,9 +64,8 @@ impl Checkpoint {
     }
 }
 
-/// A backup from before cluster version 8 has no large objects, and may be restored by nodes that know none.
 fn relocations_for(restored: &Restored, selection: &Selection, first_storage: u64) -> Vec<Relocation> {
-    relocations(restored, selection.cluster_version >= V8, first_storage)
+    relocations(restored, upgrade::has_large_objects(selection), first_storage)
 }
 
 /// Returns the first of `count` consecutive OIDs.
@@ -87,6 +84,7 @@ fn checksum(new_oids: &BTreeMap<u32, u32>) -> u32 {
 
 impl Service {
     pub(super) async fn plan_restore(&self, lease: Lease, selection: &Selection) -> SqlResult<RestorePlan> {
+        upgrade::check_driver(selection)?;
         let source = &self.source(selection).await?.catalog;
         let plan = || async move {
             let mut update = self.jobs.begin_update(lease).await?;
@@ -115,30 +113,17 @@ impl Service {
         let first_oid = allocate_oids(&self.txn, trial.oid_count).await?;
         let restored = select(source, target, &selection.scope, is_foreign, first_oid)?;
         let types = checksum(&restored.types);
-        let replaces_oids = self.peers.cluster_version() >= V8 && !selection.is_from_older_driver();
-        let objects = replaces_oids.then(|| checksum(&restored.stored_oids.objects));
+        let objects = Some(checksum(&restored.stored_oids.objects));
         Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
     }
 
     pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
         let source = self.source(selection).await?;
-        self.jobs.retry(|| self.check_kept_oids(lease, &source.catalog, selection)).await?;
         let job = self.jobs.retry(|| self.try_publish(lease, &source, selection)).await?;
         if selection.scope.is_cluster() {
             self.peers.reload_settings().await;
         }
         Ok(job)
-    }
-
-    async fn check_kept_oids(&self, lease: Lease, source: &Catalog, selection: &Selection) -> SqlResult<()> {
-        let checkpoint = Checkpoint::of(&self.jobs.get(lease.job).await?)?;
-        if checkpoint.objects.is_some() {
-            return Ok(());
-        }
-        let target = self.catalogs.latest(None).await?;
-        let restored = checkpoint.select(source, &target, selection, self.cluster)?;
-        let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
-        kept_oids::check(&self.txn, selection, [source, &*target], &relocations, restored.stored_oids.objects).await
     }
 
     async fn try_publish(&self, lease: Lease, source: &Source, selection: &Selection) -> SqlResult<Job> {
@@ -204,10 +189,7 @@ async fn require_no_large_objects(txn: &Transaction, target: &Catalog) -> SqlRes
 }
 
 fn describe(selection: &Selection, mut omissions: Vec<String>, remark: Option<String>) -> String {
-    if selection.cluster_version < SETTINGS_SINCE {
-        let lacking = if selection.scope.is_cluster() { "cluster settings and statistics" } else { "statistics" };
-        omissions.push(format!("{lacking} (the backup is of an older version)"));
-    }
+    omissions.extend(upgrade::omission(selection));
     let mut result = format!("restored {} as of {}", selection.scope, format_timestamp(Timestamp(selection.at)));
     if !omissions.is_empty() {
         result += &format!(", without {}", omissions.join(", "));

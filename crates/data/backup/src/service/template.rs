@@ -5,7 +5,6 @@ use catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_OID, RelationK
 use catalog_store::rows::ahead_rows;
 use catalog_store::sequence::{current_state, value_key};
 use env::{BoxFuture, FastPath};
-use keyspace::cluster_version::V3;
 use keyspace::{IndexId, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::{SqlError, SqlResult};
@@ -110,7 +109,7 @@ async fn copy_storage(
             && !reader.is_historic()
         {
             // The stored state may be ahead of the values that were allocated.
-            let state = current_state(sequence, client, txn.cluster_version() >= V3).await?;
+            let state = current_state(sequence, client, true).await?;
             txn.put(value_key(new), Some(state.encode()), false)?;
             continue;
         }

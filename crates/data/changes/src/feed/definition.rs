@@ -41,7 +41,7 @@ pub struct FeedTable {
     pub columns: Vec<FeedColumn>,
     #[prost(bytes = "vec", optional, tag = "4")]
     pub filter: Option<Vec<u8>>,
-    /// The composite types in the expressions, by the OIDs of their relations. Earlier releases leave it empty.
+    /// The composite types in the expressions, by the OIDs of their relations.
     #[prost(btree_map = "uint32, message", tag = "5")]
     pub row_types: BTreeMap<u32, Attributes>,
 }

@@ -17,6 +17,7 @@ use super::definition::Feed;
 use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
 use super::sink::{self, Message};
+use super::upgrade;
 use crate::service::Service;
 use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource, Truncated};
 
@@ -90,17 +91,6 @@ impl Feed {
         }
     }
 
-    /// Adds the row types that an earlier release has not recorded. The history before `position` may be gone.
-    async fn with_row_types(&self, service: &Service, job: &Job, position: Timestamp) -> SqlResult<Feed> {
-        // A feed that starts in the past is still bound when it is created.
-        let bound_at = Timestamp(self.start).max(Timestamp::new(job.created_ms, 0));
-        let (catalog, mut feed) = (service.catalog_at(bound_at.max(position)).await?, self.clone());
-        for table in feed.tables.iter_mut().filter(|table| table.row_types.is_empty()) {
-            table.record_row_types(&catalog, bound_at);
-        }
-        Ok(feed)
-    }
-
     /// Protects the history of the feed's tables from `at` on.
     async fn protect(&self, service: &Service, job: u64, at: Timestamp) -> SqlResult<()> {
         let catalog = service.catalog_at(at).await?;
@@ -119,13 +109,13 @@ impl JobKind for FeedJobs {
         Box::pin(async move {
             let (service, lease) = (&self.0, job.lease());
             let feed = Arc::new(Feed::decode(details.clone()).map_err(corrupt)?);
-            // A node of an older release may have written the record without the role.
+            // The record of an upgraded feed may lack the role.
             let role = Some(feed.owner);
             let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
             let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
             let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
             feed.protect(service, job.id, position).await?;
-            let complete = feed.with_row_types(service, job, position).await?;
+            let complete = upgrade::with_row_types(&feed, service, job, position).await?;
             if complete != *feed {
                 return complete.replace(service, job.id, &details).await;
             }

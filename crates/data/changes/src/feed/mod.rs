@@ -14,6 +14,7 @@ mod outbox;
 mod projection;
 mod row_types;
 mod sink;
+mod upgrade;
 
 pub use self::definition::{Destination, Feed, FeedColumn, FeedTable};
 pub use self::job::{FeedJobs, JOB_KIND, position};

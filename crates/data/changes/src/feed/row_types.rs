@@ -1,23 +1,22 @@
 //! Keeps the expressions of a feed in step with the composite types that they use.
 //!
 //! An expression selects a field by its position. DDL adjusts only the expressions in the catalog, so a feed records which
-//! attributes those positions meant. A feed of an earlier release gets that record when its job first runs here.
+//! attributes those positions meant.
 
-use catalog::{Catalog, DescriptorKind, Table};
+use catalog::{Catalog, Table};
 use functions::Expr;
-use keyspace::Timestamp;
 use types::{Datum, SqlType};
 
 use super::definition::{Attributes, FeedTable};
 
 impl FeedTable {
-    /// Records the composite types of its expressions, which were bound at `bound_at`. `catalog` may be a later one.
-    pub fn record_row_types(&mut self, catalog: &Catalog, bound_at: Timestamp) {
-        let record = |relation: &Table| {
-            let written = catalog.get(DescriptorKind::Relation, relation.oid).map(|(committed, _)| committed);
-            let is_altered = written.is_some_and(|committed| committed > bound_at);
-            (relation.oid.0, if is_altered { leading_attributes(relation) } else { attributes_of(relation) })
-        };
+    /// Records the composite types of its expressions, which were bound under `catalog`.
+    pub fn record_row_types(&mut self, catalog: &Catalog) {
+        self.record_attributes(catalog, attributes_of);
+    }
+
+    pub(super) fn record_attributes(&mut self, catalog: &Catalog, attributes: impl Fn(&Table) -> Attributes) {
+        let record = |relation: &Table| (relation.oid.0, attributes(relation));
         let encoded = self.columns.iter().map(|column| &column.expr).chain(&self.filter);
         for expr in encoded.filter_map(|bytes| Expr::decode(bytes).ok()) {
             expr.walk(&mut |node| self.row_types.extend(row_types_in(catalog, node.ty()).into_iter().map(record)));
@@ -54,14 +53,8 @@ impl FeedTable {
     }
 }
 
-fn attributes_of(relation: &Table) -> Attributes {
+pub(super) fn attributes_of(relation: &Table) -> Attributes {
     Attributes { ids: relation.visible_columns().map(|field| field.id.0).collect(), is_partial: false }
-}
-
-/// The attributes that have always had their positions. The catalog does not record when the others have moved.
-fn leading_attributes(relation: &Table) -> Attributes {
-    let leading = relation.columns.iter().filter(|field| !field.hidden).take_while(|field| !field.dropped);
-    Attributes { ids: leading.map(|field| field.id.0).collect(), is_partial: true }
 }
 
 /// The relations whose rows a value of the type can contain.
@@ -73,37 +66,4 @@ fn row_types_in(catalog: &Catalog, ty: SqlType) -> Vec<&Table> {
     let Some(relation) = catalog.relation_of_type(ty.oid) else { return Vec::new() };
     let nested = catalog.types_stored_in(relation).into_iter().filter_map(|(_, oid)| catalog.table(oid));
     nested.chain([relation]).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use catalog::{Descriptor, testing};
-    use types::Oid;
-
-    use super::*;
-
-    /// The position that a feed of an earlier release reads for a field of the type `(a, b, c)`, which lost `b` at timestamp 5.
-    fn position_after_upgrade(index: usize, bound_at: u64) -> Option<usize> {
-        let mut relation =
-            testing::table(Oid(16_400), Oid(2200), "triple", &["a", "b", "c"].map(|it| (it, SqlType::INT4)));
-        relation.columns[1].dropped = true;
-        let row = Expr::Column { index: 0, ty: relation.row_type().expect("a table has a row type").into() };
-        let mut catalog = Catalog::default();
-        catalog.put(Timestamp(5), Descriptor::Relation(Arc::new(relation)));
-
-        let mut field = Expr::Field { arg: Box::new(row), index, ty: SqlType::INT4 };
-        let mut followed = FeedTable { filter: Some(field.encode()), ..FeedTable::default() };
-        followed.record_row_types(&catalog, Timestamp(bound_at));
-        let fits = followed.follow_row_types(&mut field, &catalog);
-        let Expr::Field { index, .. } = field else { unreachable!("only the position changes") };
-        fits.then_some(index)
-    }
-
-    #[test]
-    fn an_upgraded_feed_reads_only_the_fields_whose_positions_are_certain() {
-        assert_eq!([0, 1, 2].map(|index| position_after_upgrade(index, 4)), [Some(0), None, None]);
-        assert_eq!([0, 1].map(|index| position_after_upgrade(index, 6)), [Some(0), Some(1)]);
-    }
 }

@@ -7,7 +7,6 @@ use catalog::cluster_version::V8;
 use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
-use keyspace::Timestamp;
 use planner::bind::{self, Definition, Environment};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, Target};
@@ -136,7 +135,7 @@ impl Binding<'_> {
         followed.columns = self.columns(&written.targets)?;
         followed.filter =
             written.filter.as_ref().map(|it| self.expr(it, Definition::IndexPredicate(table))).transpose()?;
-        followed.record_row_types(self.catalog, Timestamp::MAX);
+        followed.record_row_types(self.catalog);
         Ok(followed)
     }
 
