@@ -81,7 +81,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
 
 /// As in PostgreSQL, the template's settings, its own ACL and comment, and its subscriptions are not copied.
 async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<()> {
-    let mut members = editor.cx.host.copy_database(editor.cx.catalog, wanted).await?;
+    let mut members = editor.cx.cluster.copy_database(editor.cx.catalog, wanted).await?;
     let mut left_out = BTreeSet::new();
     for member in &members {
         if let Descriptor::Database(copy) = member {

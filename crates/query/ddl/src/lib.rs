@@ -17,7 +17,7 @@
 //!
 //! * `editor` stages the changes and looks up names, and `options` checks clauses.
 //! * `relation` edits the parts of a relation's descriptor, and `removal` drops objects with their dependents.
-//! * The others implement statements. [`DdlHost`] and [`Subscriber`] lead them to the session that runs them.
+//! * The others implement statements. The traits of [`services`] lead them to the session that runs them.
 
 mod access;
 mod address;
@@ -45,6 +45,7 @@ mod role;
 mod routine;
 mod schema;
 mod sequence;
+pub mod services;
 mod settings;
 mod statistics;
 mod subscription;
@@ -53,6 +54,8 @@ mod text_search;
 mod trigger;
 mod user_type;
 mod view;
+
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use env::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
@@ -63,8 +66,7 @@ pub use self::command::{
     command_tag, forbids_pending_events, keeps_events_of_partitions, needs_own_transaction, runs_query,
 };
 pub use self::context::{
-    AfterCommit, DatabaseCopy, DdlContext, DdlHost, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
-    Subscriber,
+    AfterCommit, AtRewrite, DdlContext, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
 };
 use self::editor::finish::finish;
 use self::editor::{Editor, enclosing};
@@ -78,24 +80,30 @@ pub use self::options::ttl::RowTtl;
 pub use self::relation::rewrite::as_build_error;
 pub use self::relation::row_type::catch_up_with_fields;
 pub use self::relation::stored_calls::calls_fit;
+pub use self::services::DatabaseCopy;
 pub use self::subscription::{Refresh, refresh_of};
 pub use self::table::temporary::has_commit_actions;
 use self::user_type::{composite, domain, enumeration};
 
-/// Runs a statement. The caller holds the table locks of [`locks_needed`].
-pub fn execute<'a>(context: DdlContext<'a>, statement: &'a Ddl) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+/// Runs a statement. The caller holds the table locks of [`locks_needed`]. `None` if it has stopped before a rewrite.
+pub fn execute<'a>(
+    context: DdlContext<'a>,
+    statement: &'a Ddl,
+    at_rewrite: AtRewrite,
+) -> BoxFuture<'a, SqlResult<Option<DdlOutcome>>> {
     Box::pin(async move {
         let mut editor = Editor::new(context);
-        run(&mut editor, statement).await?;
-        table::alter::rewrite_outdated_storage(&mut editor).await?;
+        if edit(&mut editor, statement, at_rewrite).await?.is_break() {
+            return Ok(None);
+        }
         options::ttl::check_tables(&editor)?;
         relation::incremental::check_relations(&editor)?;
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         enclosing::check(editor.changes(), &command_tag(statement))?;
         let tag = editor.effects.selected.map_or_else(|| command_tag(statement), |rows| format!("SELECT {rows}"));
-        finish(editor, tag).await
+        finish(editor, tag).await.map(Some)
     })
 }
 
@@ -108,8 +116,13 @@ pub fn index_step(context: DdlContext<'_>, step: IndexStep) -> BoxFuture<'_, Sql
     })
 }
 
-/// Runs one step of ALTER TABLE CONCURRENTLY. The caller holds the table locks of [`RewriteStep::locks`].
-pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+/// Runs one step of ALTER TABLE CONCURRENTLY. The caller holds the table locks of [`RewriteStep::locks`]. `None` if
+/// the last step has stopped before a rewrite.
+pub fn rewrite_step<'a>(
+    context: DdlContext<'a>,
+    step: RewriteStep<'a>,
+    at_rewrite: AtRewrite,
+) -> BoxFuture<'a, SqlResult<Option<DdlOutcome>>> {
     Box::pin(async move {
         let mut editor = Editor::new(context);
         match step {
@@ -119,14 +132,15 @@ pub fn rewrite_step<'a>(context: DdlContext<'a>, step: RewriteStep<'a>) -> BoxFu
             }
             RewriteStep::Finish { statement, job } => {
                 let sequences = online_rewrite::prepare_finish(&mut editor, job)?;
-                run(&mut editor, statement).await?;
-                table::alter::rewrite_outdated_storage(&mut editor).await?;
+                if edit(&mut editor, statement, at_rewrite).await?.is_break() {
+                    return Ok(None);
+                }
                 options::ttl::check_tables(&editor)?;
                 online_rewrite::complete_finish(&mut editor, &sequences)?;
             }
             RewriteStep::Abandon { job } => online_rewrite::abandon(&mut editor, job)?,
         }
-        finish(editor, String::new()).await
+        finish(editor, String::new()).await.map(Some)
     })
 }
 
@@ -157,18 +171,28 @@ pub fn discard_temporary(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<Ddl
     })
 }
 
-async fn run(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
+/// Runs a whole statement, and rewrites the tables whose storage it has outdated. Breaks if it has stopped before a rewrite.
+async fn edit(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
+    if run(editor, statement, at_rewrite).await?.is_break() {
+        return Ok(Break(()));
+    }
+    table::alter::rewrite_outdated_storage(editor, at_rewrite).await
+}
+
+async fn run(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
     access::authorize(editor, statement)?;
-    let baseline = editor.cx.host.wants_report().then(|| report::Baseline::of(editor, statement));
-    dispatch(editor, statement).await?;
+    let baseline = editor.cx.wants_report.then(|| report::Baseline::of(editor, statement));
+    if dispatch(editor, statement, at_rewrite).await?.is_break() {
+        return Ok(Break(()));
+    }
     if let Some(baseline) = baseline {
         baseline.report(editor, statement);
     }
-    access::complete(editor, statement).await
+    access::complete(editor, statement).await.map(Continue)
 }
 
-async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
-    match statement {
+async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
+    let result = match statement {
         Ddl::CreateTable(create) => table::create::create(editor, create).await,
         Ddl::CreateTableAs(create) if create.materialized => view::materialized::create(editor, create).await,
         Ddl::CreateTableAs(create) => table::create_as::create(editor, create).await,
@@ -206,7 +230,7 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::RefreshMaterializedView { name, concurrently, with_data } => {
             view::materialized::refresh(editor, name, *concurrently, *with_data).await
         }
-        Ddl::AlterTable(alter) => table::alter::alter(editor, alter).await,
+        Ddl::AlterTable(alter) => return table::alter::alter(editor, alter, at_rewrite).await,
         Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
         Ddl::AlterDatabase { name, change } => database::alter(editor, name, change),
         Ddl::AlterRole(alter) => role::alter(editor, alter),
@@ -235,7 +259,8 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         Ddl::AlterPublication { name, change } => publication::alter(editor, name, change).await,
         Ddl::CreateSubscription(create) => subscription::create(editor, create).await,
         Ddl::AlterSubscription(alter) => subscription::alter(editor, alter).await,
-    }
+    };
+    result.map(Continue)
 }
 
 /// The elements run as the schema's owner, with the new schema first in the search path.
@@ -245,7 +270,7 @@ async fn create_schema(editor: &mut Editor<'_>, create: &CreateSchema) -> SqlRes
     editor.path.schemas.insert(first, schema.oid);
     editor.cx.user = schema.owner;
     for element in schema::elements(create, &schema.name)? {
-        Box::pin(run(editor, element)).await?;
+        Box::pin(run(editor, element, AtRewrite::Proceed)).await.map(drop)?;
     }
     Ok(())
 }

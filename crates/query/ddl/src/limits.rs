@@ -17,7 +17,7 @@ pub async fn check(editor: &Editor<'_>, statement: &Ddl) -> SqlResult<()> {
         after.check_other_versions()?;
         let mut edited = editor.changes().edited.iter().filter_map(|id| after.get(id.0, id.1));
         if edited.any(|(_, descriptor)| !after.is_temporary(&descriptor)) {
-            catalog::check_other_nodes(editor.cx.host.node_with_full_catalog()).await?;
+            catalog::check_other_nodes(editor.cx.cluster.node_with_full_catalog()).await?;
         }
     }
     let edited_jobs = |catalog: &Catalog| -> usize {

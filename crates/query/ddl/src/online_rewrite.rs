@@ -24,7 +24,7 @@ use crate::editor::{presplit, rewrite_uses, storage};
 use crate::locks::locks_needed;
 use crate::removal::cascade;
 use crate::table::alter;
-use crate::{Editor, access, options};
+use crate::{AtRewrite, Editor, access, options};
 
 /// Each step is a transaction of its own.
 #[derive(Clone, Copy)]
@@ -68,9 +68,9 @@ pub async fn dry_run<'a>(editor: &Editor<'a>, statement: &Ddl) -> SqlResult<Edit
     let mut trial = Editor::new(cx);
     trial.online = Some(OnlineRewrite::Planning(Vec::new()));
     access::authorize(&trial, statement)?;
-    Box::pin(alter::alter(&mut trial, change)).await?;
+    Box::pin(alter::alter(&mut trial, change, AtRewrite::Proceed)).await.map(drop)?;
     access::complete(&mut trial, statement).await?;
-    Box::pin(alter::rewrite_outdated_storage(&mut trial)).await?;
+    Box::pin(alter::rewrite_outdated_storage(&mut trial, AtRewrite::Proceed)).await.map(drop)?;
     options::ttl::check_tables(&trial)?;
     rewrites::check_running(trial.changes())?;
     cx.used.rollback_modes_to(modes);

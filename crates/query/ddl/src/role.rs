@@ -111,13 +111,13 @@ fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<Str
             .notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
         return Ok(None);
     }
-    editor.cx.host.password_verifier(password).map(Some)
+    (editor.cx.hash_password)(password).map(Some)
 }
 
 /// A time as the session reads it, in a form that means the same in every session.
 fn absolute_time(editor: &Editor<'_>, text: &str) -> SqlResult<String> {
-    let session = editor.cx.host.executor_context(&editor.snapshot())?;
-    editor.cx.host.to_text(&Datum::parse(text, SqlType::TIMESTAMPTZ, &session.eval())?, SqlType::TIMESTAMPTZ)
+    let session = editor.executor();
+    editor.cx.text_of(&Datum::parse(text, SqlType::TIMESTAMPTZ, &session.eval())?, SqlType::TIMESTAMPTZ)
 }
 
 pub fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {

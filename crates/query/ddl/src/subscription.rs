@@ -47,7 +47,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
     if editor.catalog.subscription(editor.database(), name).is_some() {
         return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, format!("subscription \"{name}\" already exists")));
     }
-    editor.cx.subscriber.check_connection(&create.connection)?;
+    editor.cx.replication.check_connection(&create.connection)?;
     if given.asks_for_streaming {
         editor
             .notices()
@@ -81,7 +81,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterSubscription) -> SqlRes
         SubscriptionChange::Connection(connection) => {
             // An owner may have lost the attribute, and this statement chooses where the nodes connect.
             editor.current_role().require_superuser("change the connection of a subscription")?;
-            editor.cx.subscriber.check_connection(connection)?;
+            editor.cx.replication.check_connection(connection)?;
             subscription.connection.clone_from(connection);
         }
         SubscriptionChange::Publications { action, names, options } => {
@@ -123,7 +123,7 @@ fn set(subscription: &mut SubscriptionDescriptor, given: Options) -> SqlResult<(
 
 async fn check_skip(editor: &Editor<'_>, subscription: &SubscriptionDescriptor, lsn: Option<Lsn>) -> SqlResult<()> {
     editor.current_role().require_superuser("skip transaction")?;
-    let applied = editor.cx.subscriber.applied_lsn(subscription.oid).await?;
+    let applied = editor.cx.replication.applied_lsn(subscription.oid).await?;
     let Some(lsn) = lsn.filter(|lsn| *lsn < applied) else { return Ok(()) };
     let message = format!("skip WAL location (LSN {lsn}) must be greater than origin LSN {applied}");
     Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
@@ -164,10 +164,10 @@ fn set_tables(
     let before = std::mem::take(&mut subscription.tables);
     for name in names {
         let table = editor.lookup().relation(name)?;
-        editor.cx.subscriber.check_target(&editor.catalog, &table)?;
+        editor.cx.replication.check_target(&editor.catalog, &table)?;
         let known = before.iter().find(|subscribed| subscribed.table == table.oid).copied();
         if known.is_none() {
-            editor.cx.subscriber.forget_table(editor.cx.txn, subscription.oid, table.oid)?;
+            editor.cx.replication.forget_table(editor.cx.txn, subscription.oid, table.oid)?;
         }
         subscription.tables.push(known.unwrap_or(SubscribedTable { table: table.oid, copy_data }));
     }

@@ -375,7 +375,7 @@ impl Check<'_, '_> {
         let editor = self.0;
         let mut tables: Vec<Table> = Vec::new();
         for (name, only) in truncate.tables.iter().zip(&truncate.only) {
-            editor.cx.host.check_cancellation()?;
+            editor.cx.check_cancellation()?;
             let named = self.on_relation(name, Privileges::TRUNCATE)?;
             let reached = named.iter().flat_map(|table| editor.catalog.with_descendants(table));
             tables.extend(reached.take(if *only { 1 } else { usize::MAX }).cloned());

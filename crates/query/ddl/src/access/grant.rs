@@ -112,7 +112,7 @@ pub async fn run(
     let (class, objects) = grant_target::resolve(editor, objects)?;
     let change = Change::resolve(editor, written, class)?;
     for object in &objects {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let privileges = change_object(editor, &change, object)?;
         if let Securable::Relation(oid) = *object {
             change_columns(editor, &change, oid, privileges)?;

@@ -94,7 +94,7 @@ fn user_type(editor: &Editor<'_>, kind: ObjectKind, name: &ObjectName) -> SqlRes
 }
 
 fn parameter(editor: &Editor<'_>, name: &str) -> SqlResult<Securable> {
-    if !editor.cx.host.is_setting(name) && !name.contains('.') {
+    if !editor.cx.settings.is_setting(name) && !name.contains('.') {
         return Err(SqlError::new(sqlstate::INVALID_NAME, format!("invalid parameter name \"{name}\"")));
     }
     Ok(Securable::Parameter(name.to_ascii_lowercase()))

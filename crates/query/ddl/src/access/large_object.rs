@@ -45,7 +45,7 @@ pub async fn set_owner(editor: &mut Editor<'_>, name: &ObjectName, owner: &RoleN
 
 pub async fn set_comment(editor: &mut Editor<'_>, name: &ObjectName, text: Option<&str>) -> SqlResult<()> {
     let object = lock(editor, name).await?;
-    if editor.cx.host.current_setting("lo_compat_privileges")? != "on" {
+    if editor.cx.settings.current_setting("lo_compat_privileges")? != "on" {
         require_owner(editor, &object)?;
     }
     let database = editor.catalog.database_by_oid(editor.database()).filter(|it| !it.has_large_object_comments);
@@ -65,7 +65,7 @@ pub(super) async fn mentioning(editor: &Editor<'_>, database: Oid, roles: &[Oid]
     let mut found = Vec::new();
     let mut scan = editor.cx.txn.scan(latest_metadata(editor, database)?);
     while !scan.has_ended() {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         for entry in scan.next_page().await? {
             let metadata = LargeObject::from_bytes(&entry.value)?;
             if roles.iter().any(|role| metadata.mentions(*role)) {

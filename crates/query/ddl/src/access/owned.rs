@@ -28,7 +28,7 @@ pub async fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName
     // Code will run as the new owner, with attributes that no member inherits.
     editor.current_role().require_member(new_owner)?;
     for (_, used) in uses_here(editor, &roles) {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let RoleUse::Owner(id) = used else { continue };
         let Some(mut descriptor) = editor.descriptor(id) else { continue };
         if id.0 == DescriptorKind::Database {
@@ -56,7 +56,7 @@ pub async fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBeh
     let roles = resolve(editor, roles, "drop", "drop")?;
     let mut objects = Vec::new();
     for (role, used) in uses_here(editor, &roles) {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         match used {
             // Dropping a subscription also drops its slot on the publisher, which DROP SUBSCRIPTION does.
             RoleUse::Owner((DescriptorKind::Database | DescriptorKind::Subscription, _)) => {}

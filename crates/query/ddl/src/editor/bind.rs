@@ -51,7 +51,7 @@ impl<'e> DefinitionBinder<'e> {
         source: &str,
         bind: impl FnOnce(Environment<'_>) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let session = self.cx.host.executor_context(&Arc::new(catalog.clone()))?;
+        let session = self.cx.executor.with_catalog(Arc::new(catalog.clone()));
         let postpone = |checks: PostponedChecks| self.literal_checks.lock().0.extend(checks.0);
         bind(
             Environment::new(catalog, self.path, source)
@@ -147,7 +147,7 @@ impl<'e> DefinitionBinder<'e> {
     /// Evaluates an expression that has no column references, and may call user functions.
     pub async fn evaluate(self, expr: Expr) -> SqlResult<Datum> {
         if !expr.calls_routine() {
-            return self.cx.host.evaluate(&expr);
+            return expr.eval(&[], &self.cx.executor.eval());
         }
         let plan = Plan::new(Node::Values { rows: vec![Vec::new()] }, Vec::new()).project(vec![expr]);
         let (catalog, mut rows) = (Arc::new(self.catalog.clone()), Vec::new());
@@ -155,7 +155,7 @@ impl<'e> DefinitionBinder<'e> {
             rows.extend(batch);
             Ok(())
         };
-        self.cx.host.run(&catalog, &plan, &mut keep).await?;
+        self.cx.queries.run(&catalog, &plan, &mut keep).await?;
         Ok(rows.first().and_then(|row| row.first()).cloned().unwrap_or_default())
     }
 
@@ -170,14 +170,14 @@ impl<'e> DefinitionBinder<'e> {
 
     /// A query that is not stored. It runs once if `with_data` is true, and otherwise only describes columns.
     pub fn bind_query(self, query: &Query, with_data: bool) -> SqlResult<Bound> {
-        let environment = self.cx.host.query_environment(self.catalog, self.path, self.cx.source);
-        let environment = environment.with_row_security(!with_data || self.cx.host.row_security());
+        let environment = self.cx.queries.query_environment(self.catalog, self.path, self.cx.source);
+        let environment = environment.with_row_security(!with_data || self.cx.settings.row_security());
         bind::bind(&Statement::Query(Box::new(query.clone())), environment)
     }
 
     /// The stored query of a materialized view, which is about to run.
     pub fn bind_refresh(self, query: &Arc<StoredQuery>) -> SqlResult<Bound> {
-        bind::bind_stored_query(query, self.environment().with_row_security(self.cx.host.row_security()))
+        bind::bind_stored_query(query, self.environment().with_row_security(self.cx.settings.row_security()))
     }
 
     /// The query of a view, from its own text.

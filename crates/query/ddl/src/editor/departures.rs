@@ -64,7 +64,7 @@ pub fn write_note(changes: Changes<'_>, note: Kind) -> SqlResult<()> {
 }
 
 pub fn next_note(changes: Changes<'_>) -> SqlResult<u64> {
-    Ok(changes.cx.host.executor_context(changes.before)?.shared.row_ids.fetch_add(1, Ordering::Relaxed))
+    Ok(changes.cx.executor.shared.row_ids.fetch_add(1, Ordering::Relaxed))
 }
 
 /// The tables, as the statement found them, that it may have moved into or out of a stream.

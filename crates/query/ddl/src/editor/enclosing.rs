@@ -8,7 +8,7 @@ use super::changes::Changes;
 /// Fails with 55006 if the statement has changed the storage or the indexes on which the plan of an enclosing statement
 /// relies. That includes the tables in which the plan checks foreign keys.
 pub fn check(changes: Changes<'_>, tag: &str) -> SqlResult<()> {
-    let host = changes.cx.host;
+    let statements = changes.cx.statements;
     let relations = changes.edited.iter().filter(|id| id.0 == DescriptorKind::Relation);
     for old in relations.filter_map(|id| changes.before.table(id.1)).filter(|old| old.stores_rows()) {
         let new = changes.after.table(old.oid);
@@ -20,7 +20,7 @@ pub fn check(changes: Changes<'_>, tag: &str) -> SqlResult<()> {
         let has_new_bounds =
             old.partition_of.is_some() && new.is_some_and(|new| new.constraint_epoch != old.constraint_epoch);
         let is_changed = is_replaced || has_new_bounds || new.is_none() || built().next().is_some();
-        if (is_changed && host.is_in_use(old.oid)) || (is_replaced && host.is_being_checked(old.oid)) {
+        if (is_changed && statements.is_in_use(old.oid)) || (is_replaced && statements.is_being_checked(old.oid)) {
             let message =
                 format!("cannot {tag} \"{}\" because it is being used by active queries in this session", old.name);
             return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
@@ -40,7 +40,7 @@ fn check_rows_of_triggers(changes: Changes<'_>) -> SqlResult<()> {
     let versions = relations.filter_map(|id| changes.before.table(id.1).zip(changes.after.table(id.1)));
     for (old, _) in versions.filter(|(old, new)| fields(old) != fields(new)) {
         let mut users = changes.before.relations_containing(old.oid).into_iter();
-        if let Some(user) = users.find(|it| passes_rows(it) && changes.cx.host.is_being_written(it.oid)) {
+        if let Some(user) = users.find(|it| passes_rows(it) && changes.cx.statements.is_being_written(it.oid)) {
             let message = format!("cannot alter type \"{}\" while the triggers of \"{}\" use it", old.name, user.name);
             return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
         }

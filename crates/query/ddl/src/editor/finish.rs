@@ -37,5 +37,5 @@ async fn check_literals(editor: &Editor<'_>) -> SqlResult<()> {
     if checks.is_empty() {
         return Ok(());
     }
-    editor.cx.host.executor_context(&editor.snapshot())?.run_postponed(checks).await
+    editor.executor().run_postponed(checks).await
 }

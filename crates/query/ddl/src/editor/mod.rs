@@ -123,7 +123,7 @@ impl<'a> Editor<'a> {
     }
 
     pub fn notices(&self) -> Notices<'a> {
-        Notices(self.cx.host)
+        Notices(self.cx.client)
     }
 
     pub fn changes(&self) -> Changes<'_> {
@@ -164,6 +164,11 @@ impl<'a> Editor<'a> {
     /// A shared copy of the catalog as changed so far.
     pub fn snapshot(&self) -> Arc<Catalog> {
         Arc::new(self.catalog.clone())
+    }
+
+    /// The statement's execution context, over the catalog as changed so far.
+    pub fn executor(&self) -> executor::Context {
+        self.cx.executor.with_catalog(self.snapshot())
     }
 
     // ---- locks ----
@@ -291,7 +296,7 @@ impl<'a> Editor<'a> {
         let [before, after] =
             [old, new].map(|it| it.map(|it| references::of_temporary(&self.catalog, it)).unwrap_or_default());
         after.difference(&before).for_each(|referenced| self.rely_on(*referenced));
-        let key = || dependent_key(self.cx.host.node(), self.cx.host.session(), id);
+        let key = || dependent_key(self.cx.node, self.cx.session, id);
         match new.filter(|_| !after.is_empty()) {
             Some(new) => self.staged.write_row(key(), new.encode().into()),
             None if !before.is_empty() => self.staged.delete_row(key()),

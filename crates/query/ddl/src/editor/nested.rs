@@ -31,7 +31,7 @@ pub struct Nesting {
 impl Nesting {
     pub fn new(cx: &DdlContext<'_>) -> Nesting {
         Nesting {
-            session_catalog: cx.host.session_catalog(),
+            session_catalog: cx.statements.session_catalog(),
             first_command: cx.txn.snapshot().command,
             reserved: BTreeSet::new(),
         }
@@ -65,13 +65,13 @@ pub async fn check_writes(editor: &Editor<'_>) -> SqlResult<()> {
 pub fn publish(editor: &mut Editor<'_>) -> SqlResult<()> {
     adopt_changes(editor)?;
     editor.nesting.session_catalog = editor.snapshot();
-    editor.cx.host.set_session_catalog(editor.nesting.session_catalog.clone());
+    editor.cx.statements.set_session_catalog(editor.nesting.session_catalog.clone());
     Ok(())
 }
 
 /// Takes over the changes of nested statements. Fails with 55006 if they collide with the statement's own.
 pub fn adopt_changes(editor: &mut Editor<'_>) -> SqlResult<()> {
-    let session = editor.cx.host.session_catalog();
+    let session = editor.cx.statements.session_catalog();
     if Arc::ptr_eq(&session, &editor.nesting.session_catalog) {
         return Ok(());
     }

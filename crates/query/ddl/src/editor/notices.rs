@@ -3,10 +3,10 @@
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::lookup::is_missing;
-use crate::DdlHost;
+use crate::services::Client;
 
 #[derive(Clone, Copy)]
-pub struct Notices<'a>(pub(super) &'a dyn DdlHost);
+pub struct Notices<'a>(pub(super) &'a dyn Client);
 
 impl Notices<'_> {
     pub fn notice(self, state: &'static str, message: impl Into<String>) {

@@ -103,7 +103,11 @@ async fn has_consumer(changes: Changes<'_>, committed: &Catalog, tables: &[&Tabl
     let is_published = before.publications(changes.database()).into_iter().any(|it| {
         tables.iter().any(|table| may_be_read(committed, &it.name, table) && before.published(it, table).is_some())
     });
-    Ok(is_published || !tables.is_empty() && changes.cx.host.has_slot_of_all_tables().await?)
+    if is_published || tables.is_empty() {
+        return Ok(is_published);
+    }
+    // Every other plugin sends all tables, and needs no publication.
+    Ok(changes.cx.replication.slot_plugins(changes.database()).await?.iter().any(|plugin| plugin != "pgoutput"))
 }
 
 /// True for a partitioned table under whose name changes are sent. It has no storage that would show its truncation.

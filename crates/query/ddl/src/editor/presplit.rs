@@ -1,7 +1,8 @@
 //! The ranges into which new tables and indexes are split.
 
 use catalog::{IndexDescriptor, Table};
-use keyspace::{IndexId, Key};
+use keyspace::Key;
+use sqlstate::SqlResult;
 use types::{Datum, SqlType};
 
 use crate::{AfterCommit, DdlContext};
@@ -17,7 +18,7 @@ pub fn of_table(cx: &DdlContext<'_>, table: &Table, before: Option<&Table>) -> V
     let sharded = table.indexes.iter().filter(|index| index.shards.is_some()).filter(is_new);
     let mut splits: Vec<_> =
         sharded.map(|index| AfterCommit::SplitShards { table: table.clone(), index: index.id }).collect();
-    let ranges = cx.host.split_new_tables();
+    let ranges = cx.executor.shared.env.knobs().split_new_tables;
     if ranges < 2 || unmoved.is_some() || table.primary().is_some_and(|primary| primary.shards.is_some()) {
         return splits;
     }
@@ -28,6 +29,11 @@ pub fn of_table(cx: &DdlContext<'_>, table: &Table, before: Option<&Table>) -> V
         splits.push(AfterCommit::SplitRowIds { table: table.clone(), ranges });
     }
     splits
+}
+
+/// The split keys, one per shard, in front of the rows whose primary key begins with `values`.
+pub fn split_keys(cx: &DdlContext<'_>, table: &Table, values: &[Datum]) -> SqlResult<Vec<Key>> {
+    cx.executor.shared.formats.get(table, cx.catalog)?.primary().split_keys(values)
 }
 
 /// Split keys among the values that tests use: small integers, letters, or evenly spaced bytes.
@@ -56,5 +62,5 @@ fn keys_for_tests(cx: &DdlContext<'_>, table: &Table, ranges: u32) -> Vec<Key> {
         })
     };
     let values = (1..ranges).filter_map(value);
-    values.filter_map(|value| cx.host.split_keys(table, IndexId::PRIMARY, &[value]).ok()).flatten().collect()
+    values.filter_map(|value| split_keys(cx, table, &[value]).ok()).flatten().collect()
 }

@@ -31,7 +31,7 @@ pub fn find(editor: &Editor<'_>, name: &RoleName) -> SqlResult<Role> {
 }
 
 pub fn session_user(editor: &Editor<'_>) -> SqlResult<String> {
-    editor.cx.host.current_setting("session_authorization")
+    editor.cx.settings.current_setting("session_authorization")
 }
 
 pub fn check_not_predefined(role: &RoleDescriptor, detail: &str) -> SqlResult<()> {

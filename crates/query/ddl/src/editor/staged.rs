@@ -98,7 +98,7 @@ impl StagedRows {
         }
         for (storage, is_claimed) in std::mem::take(&mut self.temporary_storage) {
             let record = if is_claimed { catalog_store::temporary::claim } else { catalog_store::temporary::release };
-            record(cx.txn, cx.host.node(), storage)?;
+            record(cx.txn, cx.node, storage)?;
         }
         if !self.changed.is_empty() {
             catalog_store::record_changes(cx.txn, std::mem::take(&mut self.changed)).await?;

@@ -42,11 +42,11 @@ pub async fn check_other_sessions(changes: Changes<'_>) -> SqlResult<()> {
     if changed.is_empty() && changes.effects.dropped.is_empty() {
         return Ok(());
     }
-    let host = changes.cx.host;
-    for Dependent { node, session, descriptor } in dependents(changes.cx.used.cache().client()).await? {
-        if (node, session) != (host.node(), host.session())
+    let cx = changes.cx;
+    for Dependent { node, session, descriptor } in dependents(cx.used.cache().client()).await? {
+        if (node, session) != (cx.node, cx.session)
             && let Some(error) = refusal(changes, &descriptor, &changed)
-            && host.is_session_open(node, session).await?
+            && cx.cluster.is_session_open(node, session).await?
         {
             return Err(error.with_hint(format!("Drop it in the session with PID {session}, or end that session.")));
         }

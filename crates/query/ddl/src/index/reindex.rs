@@ -80,7 +80,7 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
     for index in old.named_indexes().filter(|index| only.is_none_or(|only| only == index.oid)) {
         report(editor, old, index.oid);
     }
-    let _as_owner = editor.cx.host.restrict_to(old.owner);
+    let _as_owner = editor.cx.queries.restrict_to(old.owner);
     let mut table = TableDescriptor::clone(old);
     if rebuilds_primary(editor, old, only) {
         rewrite::keep_rows(editor, old);

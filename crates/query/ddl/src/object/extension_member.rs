@@ -14,7 +14,7 @@ use crate::{Editor, address, extension};
 
 /// Makes the objects that a statement of a script has created members of its extension, and records their ACLs.
 pub fn record(editor: &mut Editor<'_>, statement: &Ddl) -> SqlResult<()> {
-    let Some(oid) = editor.cx.host.creating_extension() else { return Ok(()) };
+    let Some(oid) = editor.cx.extension else { return Ok(()) };
     nested::adopt_changes(editor)?;
     let Some(old) = editor.catalog.extension_by_oid(oid).cloned() else {
         return Err(wrong_state("cannot drop an extension while it is being modified".to_owned()));

@@ -116,7 +116,7 @@ fn constraint(editor: &mut Editor<'_>, table: &Table, oid: Oid, to: &str, only: 
         false => vec![table.clone()],
     };
     for member in members {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let mut renamed = TableDescriptor::clone(&member);
         let checks = renamed.checks.iter_mut().map(|check| &mut check.name);
         let keys = renamed.foreign_keys.iter_mut().filter(|key| key.oid == oid).map(|key| &mut key.name);
@@ -139,7 +139,7 @@ fn column(editor: &mut Editor<'_>, table: &Table, id: ColumnId, to: &str, only: 
     let name = &table.column(id).expect("the column was just resolved").name;
     let passes_on = |table: &TableDescriptor| table.column_named(name).is_some();
     for member in tables_sharing(editor, table, only, &format!("column \"{name}\""), &passes_on)? {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         columns::check_not_taken(&member, to)?;
         columns::check_name(&member, to)?;
         let mut renamed = TableDescriptor::clone(&member);

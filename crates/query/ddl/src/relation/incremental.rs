@@ -20,12 +20,12 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
         };
         if view.is_incremental() && !editor.cx.catalog.table(view.oid).is_some_and(|old| old.is_incremental()) {
             // A dump adds the keys on which the query may rely only later. The view's first REFRESH checks it then.
-            if !view.is_maintained() && editor.cx.host.current_setting("check_function_bodies")? == "off" {
+            if !view.is_maintained() && editor.cx.settings.current_setting("check_function_bodies")? == "off" {
                 continue;
             }
             // A restore defines a view before its sources are populated and its owner has privileges.
             let bound = planner::bind::bind_stored_definition(query, editor.binder().environment())?;
-            let cancellation = || editor.cx.host.check_cancellation();
+            let cancellation = || editor.cx.check_cancellation();
             Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
         }
     }
@@ -34,11 +34,11 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
 
 /// False, after a warning, if the schema has changed so that the view's query can no longer be maintained.
 pub fn is_maintainable(editor: &Editor<'_>, view: &Table) -> SqlResult<bool> {
-    match Circuit::of(&editor.catalog, view, &|| editor.cx.host.check_cancellation()) {
+    match Circuit::of(&editor.catalog, view, &|| editor.cx.check_cancellation()) {
         Err(error) if error.state() == sqlstate::FEATURE_NOT_SUPPORTED => {
             let error =
                 error.with_detail("The view was computed from its whole query, and will not follow its tables.");
-            editor.cx.host.notice(Notice { severity: "WARNING", error });
+            editor.cx.client.notice(Notice { severity: "WARNING", error });
             Ok(false)
         }
         circuit => circuit.map(|_| true),
@@ -47,20 +47,20 @@ pub fn is_maintainable(editor: &Editor<'_>, view: &Table) -> SqlResult<bool> {
 
 /// Fills the new storage of a view that is saved already. `tables` are those that its query names. Returns the row count.
 pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) -> SqlResult<u64> {
-    let (host, txn) = (editor.cx.host, editor.cx.txn);
+    let txn = editor.cx.txn;
     // The statement has not written its own changes yet.
     let is_schema_committed = !txn.changes_catalog();
-    let circuit = Circuit::of(&editor.catalog, view, &|| host.check_cancellation())?;
+    let circuit = Circuit::of(&editor.catalog, view, &|| editor.cx.check_cancellation())?;
     for source in &circuit.sources {
         tables.add(source, TableUse::Read);
         // Fetching the statistics loads them into the node's cache for the executor.
-        host.statistics(source).await?;
+        editor.cx.statistics.of_table(source).await?;
     }
-    host.lock_for_query(&tables).await?;
+    editor.cx.queries.lock_for_query(&tables).await?;
     let reads = txn.snapshot_reads();
     editor.flush().await?;
-    let _settings = host.enter_view(view)?;
-    let ctx = host.executor_context(&editor.snapshot())?;
+    let _settings = editor.cx.queries.enter_view(view)?;
+    let ctx = editor.executor();
     let built = executor::incremental::build(&ctx, view, &circuit, is_schema_committed).await;
     let rows = built.map_err(|error| rewrite::as_build_error(error, view))?;
     reads.copied_to(table_span(view.storage().expect("a materialized view has storage")), false);

@@ -71,9 +71,9 @@ pub async fn copy_rows(
     // USING and a new default belong to the statement. Only the table's stored expressions run as its owner.
     let modify = Modify { input_role: Some(editor.cx.user), ..Modify::new(new.clone(), rows, Operation::Load) };
     // A role can cause a rewrite without owning the table, by dropping the key of its parent or the type of its key.
-    let _as_owner = editor.cx.host.restrict_to(new.owner);
+    let _as_owner = editor.cx.queries.restrict_to(new.owner);
     let copied = load(editor, new, &Plan::new(Node::Modify(Box::new(modify)), Vec::new())).await?;
-    editor.cx.host.inherit_statistics(old, new, copied, values.keys().copied().collect()).await
+    editor.cx.statistics.inherit(old, new, copied, values.keys().copied().collect()).await
 }
 
 /// Writes the entries of a new index of `table`, which is saved already.
@@ -82,7 +82,7 @@ pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId)
     if table.index(index).is_some_and(|index| index.method.is_vector()) {
         editor.flush().await?;
         let _as_owner = run_as_owner(editor, table);
-        let context = editor.cx.host.executor_context(&editor.snapshot())?;
+        let context = editor.executor();
         return executor::vector_index::build(&context, table, index).await;
     }
     let is_part_of = |index: &IndexDescriptor, column: ColumnId| {
@@ -107,9 +107,9 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
     let named = query.tables.own().iter().filter(|(_, how)| *how == TableUse::Read);
     let read: Vec<Table> = named.flat_map(|(table, _)| editor.catalog.partition_tree(table)).cloned().collect();
     read.iter().for_each(|source| query.tables.add(source, TableUse::Read));
-    editor.cx.host.lock_for_query(&query.tables).await?;
+    editor.cx.queries.lock_for_query(&query.tables).await?;
     for (source, _) in query.tables.own() {
-        statistics.insert(source.oid, editor.cx.host.statistics(source).await?);
+        statistics.insert(source.oid, editor.cx.statistics.of_table(source).await?);
     }
     query.plan.attach_statistics(&mut |source| statistics.get(&source.oid)?.clone());
     let has_effects = query.plan.nodes().any(|node| node.is_volatile() || matches!(node, Node::Modify(_)));
@@ -119,7 +119,7 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
         let partitions = &Partitions::new(&editor.catalog, &statistics_of, None);
         optimise(
             plan,
-            &mut Planning { slots: query.slots, cancellation: &|| editor.cx.host.check_cancellation(), partitions },
+            &mut Planning { slots: query.slots, cancellation: &|| editor.cx.check_cancellation(), partitions },
         )?
     };
     let txn = editor.cx.txn;
@@ -132,13 +132,13 @@ pub async fn load_query(editor: &mut Editor<'_>, table: &Table, mut query: Bound
 /// Runs the table's stored expressions as its owner until the result is dropped, so that they cannot use the privileges of
 /// a superuser's statement. The switch never adds privileges: a statement can reach a partition of another owner.
 pub fn run_as_owner(editor: &Editor<'_>, table: &Table) -> Option<Box<dyn Send>> {
-    editor.principal().has_privileges_of(table.owner).then(|| editor.cx.host.restrict_to(table.owner))
+    editor.principal().has_privileges_of(table.owner).then(|| editor.cx.queries.restrict_to(table.owner))
 }
 
 async fn load(editor: &mut Editor<'_>, table: &Table, plan: &Plan) -> SqlResult<u64> {
     editor.flush().await?;
     let _as_owner = run_as_owner(editor, table);
-    let result = editor.cx.host.run(&editor.snapshot(), plan, &mut |_| Ok(())).await;
+    let result = editor.cx.queries.run(&editor.snapshot(), plan, &mut |_| Ok(())).await;
     result.map_err(|error| match (error.state(), &error.0.constraint, &error.0.column) {
         _ if error.0.table.as_ref().is_some_and(|name| *name != table.name) => error,
         (sqlstate::CHECK_VIOLATION, Some(name), _) if error.0.table.is_some() => check_violation(editor, table, name),
@@ -181,7 +181,7 @@ pub async fn validate_detachment(
         return Ok(());
     }
     keep_rows(editor, table);
-    let context = editor.cx.host.executor_context(&editor.snapshot())?;
+    let context = editor.executor();
     let former = ForeignKeyDescriptor { parent: None, ..derived.clone() };
     executor::verify::validate_foreign_key(&context, table, key, Some(&former)).await
 }
@@ -218,7 +218,7 @@ pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) ->
     let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });
     let first =
         Plan::new(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
-    Ok(editor.cx.host.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
+    Ok(editor.cx.queries.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
 }
 
 fn check_violation(editor: &Editor<'_>, table: &Table, constraint: &str) -> SqlError {
@@ -241,7 +241,7 @@ fn field(column: &ColumnDescriptor) -> Field {
 
 /// A scan that the ranges may run in columns, and in parallel.
 async fn whole_scan(editor: &Editor<'_>, table: &Table, columns: Vec<&ColumnDescriptor>) -> SqlResult<Plan> {
-    let (statistics, mut plan) = (editor.cx.host.statistics(table).await?, scan(table, columns.into_iter()));
+    let (statistics, mut plan) = (editor.cx.statistics.of_table(table).await?, scan(table, columns.into_iter()));
     if let Node::Scan(scan) = &mut plan.node {
         scan.rows_read = statistics.as_ref().map_or(f64::INFINITY, |statistics| statistics.rows);
         scan.statistics = statistics;

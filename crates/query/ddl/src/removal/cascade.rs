@@ -61,7 +61,7 @@ fn closure_to_drop(editor: &mut Editor<'_>, roots: &[ObjectId], spares_foreign_k
         return Ok(closure);
     }
     for (table, ids) in columns {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let (old, mut narrowed) = (editor.table(table), editor.edit_table(table));
         whole_row::remove_columns(&editor.catalog, &mut narrowed, &ids);
         editor.save_table(narrowed);
@@ -101,8 +101,7 @@ impl Closure {
     }
 
     fn with_roots(self, editor: &Editor<'_>, roots: &[ObjectId]) -> SqlResult<Closure> {
-        let (named, updated): (BTreeSet<ObjectId>, _) =
-            (roots.iter().copied().collect(), editor.cx.host.creating_extension());
+        let (named, updated): (BTreeSet<ObjectId>, _) = (roots.iter().copied().collect(), editor.cx.extension);
         let mut closure = Closure { implicit: named.clone(), roots: named, updated, ..self };
         for &root in roots {
             match closure.extension_of(&editor.catalog, root).as_ref().or(owners(&editor.catalog, root).first()) {

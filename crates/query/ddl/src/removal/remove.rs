@@ -34,7 +34,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
         parts.remove(id);
     }
     for (id, parts) in parts {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         match editor.descriptor(id) {
             Some(Descriptor::Relation(table)) => table_parts(editor, &table, &parts),
             Some(Descriptor::Type(ty)) => domain_constraints(editor, &ty, &parts),
@@ -52,7 +52,7 @@ pub fn all(editor: &mut Editor<'_>, objects: &[ObjectId]) -> SqlResult<()> {
         }
     }
     for id in whole {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         match editor.descriptor(id) {
             Some(Descriptor::Relation(table)) => {
                 unlink(editor, &table, |other| !dropped.contains(&(DescriptorKind::Relation, other)))

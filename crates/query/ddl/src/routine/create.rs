@@ -51,7 +51,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateRoutine) -> SqlResul
         }
         Some(RoutineBody::Standard(text)) => {
             routine.standard_body =
-                Some(editor.cx.host.standard_body(&editor.catalog, &editor.path, &routine, text)?);
+                Some(editor.cx.bodies.standard_body(&editor.catalog, &editor.path, &routine, text)?);
         }
     }
     // The body is checked with the routine in the catalog, because it can call itself.
@@ -191,7 +191,7 @@ fn incompatibility(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Option<S
 
 /// Checks the body under the routine's own search path, unless `check_function_bodies` is off.
 fn check_body(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()> {
-    if editor.cx.host.current_setting("check_function_bodies")? == "off" {
+    if editor.cx.settings.current_setting("check_function_bodies")? == "off" {
         return Ok(());
     }
     let own_path = routine.settings.iter().find(|(name, _)| name == "search_path").map(|(_, value)| {
@@ -200,7 +200,7 @@ fn check_body(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()>
             value.split(',').filter_map(|schema| split_name(schema.trim()).ok()?.pop()).collect();
         editor.catalog.search_path(editor.database(), user, &schemas)
     });
-    editor.cx.host.validate_routine(
+    editor.cx.bodies.validate_routine(
         &editor.catalog,
         own_path.as_ref().unwrap_or(&editor.path),
         routine,

@@ -16,7 +16,7 @@ const PARAMETERS_MAX: usize = 100;
 pub fn bind(editor: &Editor<'_>, written: &[ast::Parameter], is_procedure: bool) -> SqlResult<Vec<Parameter>> {
     let mut parameters: Vec<Parameter> = Vec::new();
     for parameter in written {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         if parameter.ty.setof {
             return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, "functions cannot accept set arguments"));
         }

@@ -1,13 +1,13 @@
 //! ALTER TABLE … SPLIT AT.
 
 use catalog::Table;
-use keyspace::{IndexId, Key, SPLIT_KEY_BYTES_MAX};
+use keyspace::{Key, SPLIT_KEY_BYTES_MAX};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ObjectKind};
 use types::casts::CastContext;
 
 use crate::Editor;
-use crate::editor::kinds;
+use crate::editor::{kinds, presplit};
 
 /// The most split keys of one `SPLIT AT`. A row gives one for each shard of the primary key.
 const KEYS_MAX: usize = 10_000;
@@ -27,14 +27,10 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
         }
         let columns = primary.columns.iter().filter_map(|part| table.column(part.column));
         let values = row.iter().zip(columns).map(|(value, column)| {
-            editor.cx.host.evaluate(&editor.binder().bind_key_value(
-                value,
-                &column.name,
-                column.ty,
-                CastContext::Explicit,
-            )?)
+            let value = editor.binder().bind_key_value(value, &column.name, column.ty, CastContext::Explicit)?;
+            value.eval(&[], &editor.cx.executor.eval())
         });
-        keys.extend(editor.cx.host.split_keys(table, IndexId::PRIMARY, &values.collect::<SqlResult<Vec<_>>>()?)?);
+        keys.extend(presplit::split_keys(&editor.cx, table, &values.collect::<SqlResult<Vec<_>>>()?)?);
         if keys.len() > KEYS_MAX {
             let message = format!("SPLIT AT can have at most {KEYS_MAX} split keys");
             return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)

@@ -17,7 +17,7 @@ pub async fn truncate(editor: &mut Editor<'_>, truncate: &Truncate) -> SqlResult
         editor.nesting.reserve(table.oid);
     }
     for table in tables.iter().filter(|table| has_trigger(table, TriggerTiming::Before)) {
-        let context = editor.cx.host.executor_context(&editor.snapshot())?;
+        let context = editor.executor();
         executor::write::fire_truncate_triggers(&context, table, TriggerTiming::Before).await?;
         nested::adopt_changes(editor)?;
     }
@@ -57,7 +57,7 @@ fn targets(editor: &Editor<'_>, truncate: &Truncate) -> SqlResult<Vec<Table>> {
     let mut tables: Vec<Table> = Vec::new();
     let mut known = BTreeSet::new();
     for (name, only) in truncate.tables.iter().zip(&truncate.only) {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let table = kinds::relation(editor, ObjectKind::Table, name)?;
         if table.partition_scheme().is_some() && *only {
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table")

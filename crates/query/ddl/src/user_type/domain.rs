@@ -211,7 +211,7 @@ async fn enforce(editor: &mut Editor<'_>, ty: &TypeDescriptor, rule: Rule<'_>) -
         };
         rewrite::keep_rows(editor, table);
         // The domain's owner controls the functions in the check, and must not gain the caller's privileges by them.
-        let _as_owner = editor.cx.host.restrict_to(ty.owner);
+        let _as_owner = editor.cx.queries.restrict_to(ty.owner);
         if rewrite::any_row(editor, table, violation).await? {
             let message = format!("column \"{}\" of table \"{}\" contains {what}", column.name, table.name);
             return Err(SqlError::new(state, message)

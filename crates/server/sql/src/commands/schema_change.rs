@@ -1,26 +1,24 @@
 //! Runs a DDL statement: takes its table locks, lends [`crate::ddl`] the executor, and keeps the changed catalog.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catalog::{Catalog, Lsn, Principal, Table, TableUses};
 use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
-use ddl::{DdlContext, DdlHost, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, Subscriber};
+use ddl::{AtRewrite, DdlContext, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, services};
 use env::BoxFuture;
 use env::sync::Mutex;
 use executor::{Context, Demand, PlanRef, Profile, Scope, SettingUse};
-use functions::Expr;
-use keyspace::{IndexId, Key, NodeId};
+use keyspace::NodeId;
 use planner::bind::Environment;
 use planner::plan::Plan;
 use planner::statistics::TableStatistics;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Access, Ddl, ObjectKind, SetVariable};
 use txn::{Isolation, Transaction};
-use types::{Datum, EvalContext, Oid, Row, SqlType, Volatility};
+use types::{EvalContext, Oid, Row, Volatility};
 
 use super::event_triggers::Events;
 use super::{branch, constraints, placement_warning, schema_locks, variable};
@@ -34,6 +32,8 @@ use crate::{routines, settings};
 
 /// How long a change that [gives way](Change::gives_way) waits for a further lock once it has those of its tables.
 const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(200);
+
+const PROCEEDS: &str = "a change that proceeds with rewrites has an outcome";
 
 #[derive(Clone, Copy)]
 pub enum Change<'a> {
@@ -98,13 +98,13 @@ pub async fn run(
     analysis: Option<&Analysis>,
 ) -> SqlResult<Changed> {
     let snapshot = snapshot::begin_statement(cx).await?;
-    let work = Work { change, command, analysis, wants_report: false, stops_at_rewrite: None };
+    let work = Work { change, command, analysis, wants_report: false, at_rewrite: AtRewrite::Proceed };
     if let (Some(statement), Some(_)) = (change.statement(), command)
         && let Some(events) = Events::of(cx, &snapshot.catalog, statement)
     {
         return Box::pin(run_with_events(cx, statement, &events, Work { wants_report: true, ..work })).await;
     }
-    apply(cx, snapshot, work).await
+    Ok(apply(cx, snapshot, work).await?.expect(PROCEEDS))
 }
 
 /// The context for the parts of a DDL statement that runs other statements. Its caller has begun the statement.
@@ -124,7 +124,7 @@ async fn run_with_events(
     events.start(cx).await?;
     let changed = match apply_unless_rewriting(cx, statement, events, work).await? {
         Some(changed) => changed,
-        None => Box::pin(apply(cx, snapshot::begin_statement(cx).await?, work)).await?,
+        None => Box::pin(apply(cx, snapshot::begin_statement(cx).await?, work)).await?.expect(PROCEEDS),
     };
     events.end(cx, &changed.before, &changed.report).await?;
     Ok(changed)
@@ -141,11 +141,10 @@ async fn apply_unless_rewriting(
     let (Ddl::AlterTable(alter), Some(reasons)) = (statement, events.rewrite_reasons(cx, statement)) else {
         return Ok(None);
     };
-    let (subtransaction, has_stopped) = (cx.begin_subtransaction().await?, AtomicBool::new(false));
+    let subtransaction = cx.begin_subtransaction().await?;
     let snapshot = snapshot::begin_statement(cx).await?;
-    let result = Box::pin(apply(cx, snapshot, Work { stops_at_rewrite: Some(&has_stopped), ..work })).await;
-    if !has_stopped.load(Ordering::Relaxed) {
-        return result.map(Some);
+    if let Some(changed) = Box::pin(apply(cx, snapshot, Work { at_rewrite: AtRewrite::Stop, ..work })).await? {
+        return Ok(Some(changed));
     }
     subtransaction.rollback().await?;
     let catalog = cx.catalog();
@@ -158,7 +157,8 @@ async fn apply_unless_rewriting(
     Ok(None)
 }
 
-async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Work<'_>) -> SqlResult<Changed> {
+/// `None` if the change has stopped before a rewrite.
+async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Work<'_>) -> SqlResult<Option<Changed>> {
     let Work { change, command, .. } = work;
     let statement = change.statement();
     if let Some(statement) = statement {
@@ -198,6 +198,7 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
     }
     attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await.map_err(|error| change.postponed(error))?;
+    let Some(outcome) = outcome else { return Ok(None) };
     Box::pin(schema_locks::complete(cx, &open, &outcome)).await.map_err(|error| change.postponed(error))?;
     placement_warning::warn(cx, &before, &outcome.catalog).await;
     let catalog = &cx.session().catalog;
@@ -216,7 +217,7 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
         let ctx = snapshot::begin_statement(cx).await?.executor(cx);
         cx.guard(executor::write::fire_truncate_triggers(&ctx, table, TriggerTiming::After)).await?;
     }
-    Ok(Changed { tag: outcome.tag, unfinished: outcome.unfinished, before, report: outcome.report })
+    Ok(Some(Changed { tag: outcome.tag, unfinished: outcome.unfinished, before, report: outcome.report }))
 }
 
 fn audit_event(statement: &Ddl) -> audit::Event {
@@ -241,8 +242,7 @@ struct Work<'a> {
     command: Option<Command<'a>>,
     analysis: Option<&'a Analysis>,
     wants_report: bool,
-    /// If present, the change sets this flag and fails when it is about to rewrite a table.
-    stops_at_rewrite: Option<&'a AtomicBool>,
+    at_rewrite: AtRewrite,
 }
 
 struct Execute<'a> {
@@ -267,7 +267,7 @@ impl<'a> Execute<'a> {
 
 impl Attempt for Execute<'_> {
     /// With the catalog before the change.
-    type Output = (Arc<Catalog>, DdlOutcome);
+    type Output = (Arc<Catalog>, Option<DdlOutcome>);
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
         let snapshot = match self.first.take() {
@@ -283,12 +283,12 @@ impl Attempt for Execute<'_> {
             snapshot.open.txn.set_lock_timeout(Some(GIVE_WAY_TIMEOUT));
         }
         let outcome = match self.work.change {
-            Change::Statement(statement) => cx.guard(ddl::execute(context, statement)).await?,
-            Change::IndexStep(step) => cx.guard(ddl::index_step(context, step)).await?,
-            Change::RewriteStep(step) => cx.guard(ddl::rewrite_step(context, step)).await?,
-            Change::ExtensionStep(step) => cx.guard(ddl::extension_step(context, step)).await?,
-            Change::EndTransaction => cx.guard(ddl::end_transaction(context)).await?,
-            Change::DiscardTemporary => cx.guard(ddl::discard_temporary(context)).await?,
+            Change::Statement(statement) => cx.guard(ddl::execute(context, statement, self.work.at_rewrite)).await?,
+            Change::IndexStep(step) => Some(cx.guard(ddl::index_step(context, step)).await?),
+            Change::RewriteStep(step) => cx.guard(ddl::rewrite_step(context, step, self.work.at_rewrite)).await?,
+            Change::ExtensionStep(step) => Some(cx.guard(ddl::extension_step(context, step)).await?),
+            Change::EndTransaction => Some(cx.guard(ddl::end_transaction(context)).await?),
+            Change::DiscardTemporary => Some(cx.guard(ddl::discard_temporary(context)).await?),
         };
         Ok((snapshot.catalog.clone(), outcome))
     }
@@ -311,17 +311,31 @@ impl Host<'_> {
             user: self.cx.state().role().oid,
             ids: &self.cx.server().ids,
             used: &snapshot.open.used,
-            host: self,
-            subscriber: self,
+            node: self.cx.server().config.node,
+            session: self.cx.state().id,
+            extension: self.cx.state().ddl.script.get().map(|script| script.extension),
+            wants_report: self.work.wants_report,
+            hash_password: crate::services::password::stored_form,
+            executor: &self.ctx,
+            client: self,
+            queries: self,
+            statistics: self,
+            settings: self,
+            bodies: self,
+            statements: self,
+            cluster: self,
+            replication: self,
         }
     }
 }
 
-impl DdlHost for Host<'_> {
-    fn evaluate(&self, expr: &Expr) -> SqlResult<Datum> {
-        expr.eval(&[], &self.ctx.eval())
+impl services::Client for Host<'_> {
+    fn notice(&self, notice: Notice) {
+        self.cx.notice(notice);
     }
+}
 
+impl services::Queries for Host<'_> {
     fn run<'a>(
         &'a self,
         catalog: &'a Arc<Catalog>,
@@ -353,48 +367,6 @@ impl DdlHost for Host<'_> {
         })
     }
 
-    fn statistics<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
-        let own = self.cx.session().own_statistics();
-        Box::pin(async move { self.cx.server().visible_statistics(&own, table).await })
-    }
-
-    fn inherit_statistics<'a>(
-        &'a self,
-        old: &'a Table,
-        new: &'a Table,
-        rows: u64,
-        changed: Vec<catalog::ColumnId>,
-    ) -> BoxFuture<'a, SqlResult<()>> {
-        let own = self.cx.session().own_statistics();
-        Box::pin(async move {
-            self.cx.server().inherit_statistics(&own, old, new, rows, &changed, self.ctx.txn().id()).await
-        })
-    }
-
-    fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(peers::node_with_full_catalog(self.cx.server().views()))
-    }
-
-    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>> {
-        Ok(Box::new(self.cx.enter_view(view)?))
-    }
-
-    fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {
-        Box::new(self.cx.restrict_to(owner))
-    }
-
-    fn copy_database<'a>(
-        &'a self,
-        catalog: &'a Catalog,
-        copy: ddl::DatabaseCopy<'a>,
-    ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>> {
-        Box::pin(branch::copy_database(self.cx, self.ctx.txn(), catalog, copy))
-    }
-
-    fn executor_context(&self, catalog: &Arc<Catalog>) -> SqlResult<Context> {
-        Ok(self.ctx.with_catalog(catalog.clone()))
-    }
-
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a> {
         let Some(prepared) = self.prepared else { return Environment::new(catalog, path, source) };
         let environment = prepared.environment(catalog, path).match_indexes_in(self.ctx.eval());
@@ -406,10 +378,66 @@ impl DdlHost for Host<'_> {
         }
     }
 
+    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>> {
+        Ok(Box::new(self.cx.enter_view(view)?))
+    }
+
+    fn restrict_to(&self, owner: Oid) -> Box<dyn Send> {
+        Box::new(self.cx.restrict_to(owner))
+    }
+}
+
+impl services::Statistics for Host<'_> {
+    fn of_table<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
+        let own = self.cx.session().own_statistics();
+        Box::pin(async move { self.cx.server().visible_statistics(&own, table).await })
+    }
+
+    fn inherit<'a>(
+        &'a self,
+        old: &'a Table,
+        new: &'a Table,
+        rows: u64,
+        changed: Vec<catalog::ColumnId>,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        let own = self.cx.session().own_statistics();
+        Box::pin(async move {
+            self.cx.server().inherit_statistics(&own, old, new, rows, &changed, self.ctx.txn().id()).await
+        })
+    }
+}
+
+impl services::Settings for Host<'_> {
     fn row_security(&self) -> bool {
         self.cx.state().active().row_security
     }
 
+    fn current_setting(&self, name: &str) -> SqlResult<String> {
+        variable::value_of(self.cx, name)
+    }
+
+    fn is_setting(&self, name: &str) -> bool {
+        settings::find(name).is_some()
+    }
+
+    fn check_may_set(&self, principal: &Principal<'_>, name: &str) -> SqlResult<()> {
+        settings::check_may_change(principal, name)
+    }
+
+    fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
+        let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
+        let name = settings::stored_name(catalog, &set.name, &text)?;
+        // An unknown group is only a warning, so that a dump can be restored before its groups exist.
+        if name == crate::services::resource_groups::MEMBERSHIP
+            && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
+        {
+            self.cx.notice(warning);
+        }
+        Ok(Some((name, text)))
+    }
+}
+
+impl services::RoutineBodies for Host<'_> {
     fn validate_routine(
         &self,
         catalog: &Catalog,
@@ -427,22 +455,12 @@ impl DdlHost for Host<'_> {
         routine: &RoutineDescriptor,
         text: &str,
     ) -> SqlResult<StandardBody> {
-        let is_checked = self.current_setting("check_function_bodies")? != "off";
+        let is_checked = variable::value_of(self.cx, "check_function_bodies")? != "off";
         routines::standard_body(catalog, path, routine, text, is_checked)
     }
+}
 
-    fn node(&self) -> NodeId {
-        self.cx.server().config.node
-    }
-
-    fn session(&self) -> u32 {
-        self.cx.state().id
-    }
-
-    fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>> {
-        Box::pin(self.cx.server().is_session_open(node, session))
-    }
-
+impl services::OtherStatements for Host<'_> {
     fn session_catalog(&self) -> Arc<Catalog> {
         self.cx.catalog()
     }
@@ -463,85 +481,35 @@ impl DdlHost for Host<'_> {
     fn is_being_checked(&self, table: Oid) -> bool {
         self.cx.is_being_checked(table)
     }
+}
 
-    fn check_cancellation(&self) -> SqlResult<()> {
-        self.cx.state().cancel.check()
+impl services::Cluster for Host<'_> {
+    fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(peers::node_with_full_catalog(self.cx.server().views()))
     }
 
-    fn to_text(&self, value: &Datum, ty: SqlType) -> SqlResult<String> {
-        value.text_form(ty, &EvalContext { environment: self.ctx.eval().environment, ..EvalContext::detached() })
+    fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>> {
+        Box::pin(self.cx.server().is_session_open(node, session))
     }
 
-    fn split_keys(&self, table: &Table, index: IndexId, values: &[Datum]) -> SqlResult<Vec<Key>> {
-        let format = self.ctx.shared.formats.get(table, &self.ctx.shared.catalog)?;
-        let index = format.indexes.iter().find(|format| format.id == index);
-        index.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the index does not exist"))?.split_keys(values)
-    }
-
-    fn password_verifier(&self, password: &str) -> SqlResult<String> {
-        crate::services::password::stored_form(password)
-    }
-
-    fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
-        let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
-        let name = settings::stored_name(catalog, &set.name, &text)?;
-        // An unknown group is only a warning, so that a dump can be restored before its groups exist.
-        if name == crate::services::resource_groups::MEMBERSHIP
-            && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
-        {
-            self.cx.notice(warning);
-        }
-        Ok(Some((name, text)))
-    }
-
-    fn is_setting(&self, name: &str) -> bool {
-        settings::find(name).is_some()
-    }
-
-    fn check_may_set(&self, principal: &Principal<'_>, name: &str) -> SqlResult<()> {
-        settings::check_may_change(principal, name)
-    }
-
-    fn current_setting(&self, name: &str) -> SqlResult<String> {
-        variable::value_of(self.cx, name)
-    }
-
-    fn notice(&self, notice: Notice) {
-        self.cx.notice(notice);
-    }
-
-    fn wants_report(&self) -> bool {
-        self.work.wants_report
-    }
-
-    fn before_rewrite(&self) -> SqlResult<()> {
-        let Some(has_stopped) = self.work.stops_at_rewrite else { return Ok(()) };
-        has_stopped.store(true, Ordering::Relaxed);
-        Err(SqlError::new(sqlstate::INTERNAL_ERROR, "the table_rewrite triggers have not fired yet"))
-    }
-
-    fn creating_extension(&self) -> Option<Oid> {
-        self.cx.state().ddl.script.get().map(|script| script.extension)
-    }
-
-    fn split_new_tables(&self) -> u32 {
-        self.cx.env().knobs().split_new_tables
-    }
-
-    fn has_slot_of_all_tables(&self) -> BoxFuture<'_, SqlResult<bool>> {
-        Box::pin(async move {
-            let Some(service) = self.cx.server().views().jobs.get() else { return Ok(false) };
-            let (slots, _) = changes::publish::list(&service.changes).await?;
-            Ok(slots.iter().any(|slot| slot.database == self.cx.state().database.oid.0 && slot.plugin != "pgoutput"))
-        })
-    }
-
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(self.cx.server().is_version_active(version))
+    fn copy_database<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        copy: ddl::DatabaseCopy<'a>,
+    ) -> BoxFuture<'a, SqlResult<Vec<catalog::Descriptor>>> {
+        Box::pin(branch::copy_database(self.cx, self.ctx.txn(), catalog, copy))
     }
 }
 
-impl Subscriber for Host<'_> {
+impl services::Replication for Host<'_> {
+    fn slot_plugins(&self, database: Oid) -> BoxFuture<'_, SqlResult<Vec<String>>> {
+        Box::pin(async move {
+            let Some(service) = self.cx.server().views().jobs.get() else { return Ok(Vec::new()) };
+            let (slots, _) = changes::publish::list(&service.changes).await?;
+            Ok(slots.into_iter().filter(|slot| slot.database == database.0).map(|slot| slot.plugin).collect())
+        })
+    }
+
     fn check_connection(&self, conninfo: &str) -> SqlResult<()> {
         subscribe::check_conninfo(conninfo)
     }

@@ -68,12 +68,11 @@ impl Alteration {
         // A table that is empty now may have rows at an older snapshot.
         if self.original.stores_rows() && !value.is_null() {
             if let Datum::Enum(label) = &value {
-                column.missing =
-                    Some(editor.cx.host.to_text(&Datum::Bytea(label.key().to_vec().into()), SqlType::BYTEA)?);
+                column.missing = Some(editor.cx.text_of(&Datum::Bytea(label.key().to_vec().into()), SqlType::BYTEA)?);
             } else if column.ty.capabilities().needs_catalog {
                 self.must_rewrite = true;
             } else {
-                column.missing = Some(editor.cx.host.to_text(&value, column.ty)?);
+                column.missing = Some(editor.cx.text_of(&value, column.ty)?);
             }
             self.values.insert(column.id, Expr::Const { value, ty: column.ty });
         }

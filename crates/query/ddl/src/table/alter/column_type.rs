@@ -187,7 +187,7 @@ fn reads_as_utc(editor: &Editor<'_>, table: &TableDescriptor, column: ColumnId) 
     let is_in_primary_key = table.primary().is_some_and(|primary| primary.used_columns().contains(&column));
     let is_copied =
         table.indexes.iter().skip(1).any(|index| index.include.contains(&column) || is_in_primary_key && index.unique);
-    let is_utc = editor.cx.host.executor_context(editor.cx.catalog)?.shared.host.settings().time_zone.is_utc();
+    let is_utc = editor.cx.executor.eval().settings.time_zone.is_utc();
     Ok(is_utc && !is_copied)
 }
 

@@ -1,17 +1,18 @@
 //! The last step of ALTER TABLE. It compares the new descriptor with the original, and does what the difference requires of
 //! the existing rows.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use catalog::{CheckDescriptor, ColumnId, ForeignKeyDescriptor, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::Editor;
 use crate::editor::storage;
 use crate::relation::{foreign_keys, not_null, proof, rewrite, whole_row};
 use crate::table::alter::alteration::{Alteration, Scope};
 use crate::table::derived_keys;
+use crate::{AtRewrite, Editor};
 
 /// A blocking rewrite of this many rows gets a notice.
 const LARGE_TABLE_ROWS: f64 = 100_000.0;
@@ -24,11 +25,12 @@ enum Scan<'t> {
 }
 
 impl Alteration {
-    pub(super) async fn finish(mut self, editor: &mut Editor<'_>) -> SqlResult<()> {
+    /// Breaks if the table needs a rewrite and the statement must stop before that.
+    pub(super) async fn finish(mut self, editor: &mut Editor<'_>, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
         derived_keys::update(editor, self.original.oid).await?;
         let mut table = self.table(editor);
         if !table.is_table() && !table.stores_rows() {
-            return Ok(());
+            return Ok(ControlFlow::Continue(()));
         }
         not_null::reconcile(&mut table);
         editor.pending.outdated_storage.retain(|lost| lost.oid != table.oid);
@@ -44,9 +46,19 @@ impl Alteration {
         };
         let has_new_key = key_format(&self.original) != key_format(&table);
         self.must_rewrite |= whole_row::changes_entries(&editor.catalog, &self.original, &table);
-        if self.must_rewrite || has_new_key {
-            editor.cx.host.before_rewrite()?;
+        if at_rewrite == AtRewrite::Stop && (self.must_rewrite || has_new_key) {
+            return Ok(ControlFlow::Break(()));
         }
+        self.process_rows(editor, table, has_new_key).await.map(ControlFlow::Continue)
+    }
+
+    /// Saves `table`, and brings the existing rows in line with it.
+    async fn process_rows(
+        mut self,
+        editor: &mut Editor<'_>,
+        mut table: TableDescriptor,
+        has_new_key: bool,
+    ) -> SqlResult<()> {
         if editor.online.is_some() {
             self.must_rewrite |= has_new_key || !self.scans(&table).is_empty();
             return Box::pin(self.finish_online(editor, table)).await;
@@ -107,7 +119,7 @@ impl Alteration {
 
     /// Tells the client of the online form if writers are about to wait for long.
     async fn suggest_online_form(&self, editor: &Editor<'_>) -> SqlResult<()> {
-        let statistics = editor.cx.host.statistics(&self.original).await?;
+        let statistics = editor.cx.statistics.of_table(&self.original).await?;
         if !self.original.is_temporary() && statistics.is_some_and(|statistics| statistics.rows >= LARGE_TABLE_ROWS) {
             let message = format!("writes to table \"{}\" are blocked while it is rewritten", self.original.name);
             let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message);
@@ -187,7 +199,7 @@ pub(super) async fn check_foreign_keys(editor: &mut Editor<'_>, must_keep_rows: 
                 rewrite::keep_rows(editor, &child);
             }
             editor.flush().await?;
-            let context = editor.cx.host.executor_context(&editor.snapshot())?;
+            let context = editor.executor();
             executor::verify::validate_foreign_key(&context, &child, key, None).await?;
         }
     }

@@ -13,6 +13,7 @@ mod recursion;
 mod settings;
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
@@ -27,16 +28,17 @@ use crate::editor::{kinds, lookup, roles};
 use crate::relation::{columns, inheritance, not_null, partitions, triggers};
 use crate::table::partition::attach;
 use crate::table::{parents, split};
-use crate::{AfterCommit, Editor, address};
+use crate::{AfterCommit, AtRewrite, Editor, address};
 
-pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()> {
+/// Breaks if the statement has stopped before a rewrite, as do the functions below that take `at_rewrite`.
+pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
     let object = ObjectReference::new(alter.kind, alter.name.clone());
     match address::resolve_for_alter(editor, &object, alter.if_exists)? {
-        None => Ok(()),
+        None => Ok(Continue(())),
         Some(ObjectId::Index { .. }) if alter.concurrently => {
             Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Table))
         }
-        Some(ObjectId::Index { table, index }) => index::alter(editor, table, index, &alter.actions),
+        Some(ObjectId::Index { table, index }) => index::alter(editor, table, index, &alter.actions).map(Continue),
         Some(_) if alter.kind == ObjectKind::Index => Err(kinds::is_not(alter.name.name.as_str(), ObjectKind::Index)),
         Some(found) => {
             let table = editor.table(found.oid());
@@ -44,12 +46,14 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
                 online::check_statement(editor, &table, &alter.actions)?;
             }
             for group in order::groups(&alter.actions) {
-                alter_tree(editor, table.oid, &group, alter.only).await?;
+                if alter_tree(editor, table.oid, &group, alter.only, at_rewrite).await?.is_break() {
+                    return Ok(Break(()));
+                }
             }
             if alter.concurrently {
-                return online::check_referenced_indexes(editor, &editor.table(table.oid));
+                return online::check_referenced_indexes(editor, &editor.table(table.oid)).map(Continue);
             }
-            schedule_splits(editor, table.oid, &alter.actions)
+            schedule_splits(editor, table.oid, &alter.actions).map(Continue)
         }
     }
 }
@@ -59,7 +63,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable) -> SqlResult<()>
 fn schedule_splits(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAction]) -> SqlResult<()> {
     for action in actions {
         let AlterTableAction::SplitAt(rows) = action else { continue };
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         let table = editor.table(table);
         check_applies(&table, action)?;
         editor.lock_with_dependents(ObjectId::Relation(table.oid));
@@ -69,7 +73,13 @@ fn schedule_splits(editor: &mut Editor<'_>, table: Oid, actions: &[AlterTableAct
 }
 
 /// Applies a group of subcommands to a table and, unless `only` is set, to its descendants.
-async fn alter_tree(editor: &mut Editor<'_>, table: Oid, actions: &[&AlterTableAction], only: bool) -> SqlResult<()> {
+async fn alter_tree(
+    editor: &mut Editor<'_>,
+    table: Oid,
+    actions: &[&AlterTableAction],
+    only: bool,
+    at_rewrite: AtRewrite,
+) -> SqlResult<ControlFlow<()>> {
     let table = editor.table(table);
     for action in actions {
         check_applies(&table, action)?;
@@ -80,13 +90,15 @@ async fn alter_tree(editor: &mut Editor<'_>, table: Oid, actions: &[&AlterTableA
         recursion::drop_inherited_defaults(editor, &table, &actions);
     }
     let mut added = AddedColumns::new();
-    alter_one(editor, table.oid, &actions, Scope::Named { only }, &mut added).await?;
+    if alter_one(editor, table.oid, &actions, Scope::Named { only }, &mut added, at_rewrite).await?.is_break() {
+        return Ok(Break(()));
+    }
     if only {
         recursion::leave_to_children(editor, &table, &actions);
-    } else {
-        alter_descendants(editor, table.oid, &actions, added).await?;
+    } else if alter_descendants(editor, table.oid, &actions, added, at_rewrite).await?.is_break() {
+        return Ok(Break(()));
     }
-    existing_rows::check_foreign_keys(editor, true).await
+    existing_rows::check_foreign_keys(editor, true).await.map(Continue)
 }
 
 /// Turns the drop of a plain not-null constraint into DROP NOT NULL.
@@ -104,25 +116,28 @@ fn by_column(table: &TableDescriptor, action: &AlterTableAction) -> AlterTableAc
 
 /// Gives the partitions of a table, at all levels, the columns, constraints, indexes and triggers that they lack.
 pub async fn propagate(editor: &mut Editor<'_>, table: Oid) -> SqlResult<()> {
-    alter_descendants(editor, table, &[], AddedColumns::new()).await
+    alter_descendants(editor, table, &[], AddedColumns::new(), AtRewrite::Proceed).await.map(drop)
 }
 
 /// [`propagate`] for a table that has just become a partition, or was created as an inheritance child.
 pub async fn adopt(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
-    alter_one(editor, partition, &[], Scope::Child, &mut AddedColumns::new()).await?;
+    alter_one(editor, partition, &[], Scope::Child, &mut AddedColumns::new(), AtRewrite::Proceed).await.map(drop)?;
     propagate(editor, partition).await
 }
 
 /// Rewrites the tables whose keys a DROP … CASCADE has changed. One without its primary key gets a hidden row id, and its
 /// partitioned table follows.
-pub async fn rewrite_outdated_storage(editor: &mut Editor<'_>) -> SqlResult<()> {
+pub async fn rewrite_outdated_storage(editor: &mut Editor<'_>, at_rewrite: AtRewrite) -> SqlResult<ControlFlow<()>> {
     while let Some(table) = editor.pending.outdated_storage.pop() {
         if editor.catalog.table(table.oid).is_some() {
-            Alteration::begin(editor, table, Scope::Named { only: true }, true).await?.finish(editor).await?;
+            let alteration = Alteration::begin(editor, table, Scope::Named { only: true }, true).await?;
+            if alteration.finish(editor, at_rewrite).await?.is_break() {
+                return Ok(Break(()));
+            }
         }
     }
     partitions::follow_row_ids(editor);
-    Ok(())
+    Ok(Continue(()))
 }
 
 async fn alter_descendants(
@@ -130,21 +145,24 @@ async fn alter_descendants(
     table: Oid,
     actions: &[AlterTableAction],
     mut added: AddedColumns,
-) -> SqlResult<()> {
+    at_rewrite: AtRewrite,
+) -> SqlResult<ControlFlow<()>> {
     let is_local = |action| {
         matches!(action, &AlterTableAction::AttachPartition { .. } | &AlterTableAction::DetachPartition { .. })
     };
     let table = editor.table(table);
     if actions.iter().any(is_local) || table.stores_rows() && !actions.iter().any(is_inherited) {
-        return Ok(());
+        return Ok(Continue(()));
     }
     for child in inheritance::tree(editor, &table).iter().skip(1) {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         check_not_dropped(editor, child)?;
         inheritance::require_owner(editor, child)?;
-        alter_one(editor, child.oid, actions, Scope::Child, &mut added).await?;
+        if alter_one(editor, child.oid, actions, Scope::Child, &mut added, at_rewrite).await?.is_break() {
+            return Ok(Break(()));
+        }
     }
-    Ok(())
+    Ok(Continue(()))
 }
 
 async fn alter_one(
@@ -153,20 +171,23 @@ async fn alter_one(
     actions: &[AlterTableAction],
     scope: Scope,
     added: &mut AddedColumns,
-) -> SqlResult<()> {
+    at_rewrite: AtRewrite,
+) -> SqlResult<ControlFlow<()>> {
     let lost = editor.pending.outdated_storage.iter().position(|lost| lost.oid == table);
     let original =
         lost.map(|position| editor.pending.outdated_storage.remove(position)).unwrap_or_else(|| editor.table(table));
     let must_keep_rows = !allows_writers(editor, &original, actions).await?;
     let txn = editor.cx.txn;
     let reads = (!must_keep_rows).then(|| txn.snapshot_reads());
-    Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows)).await?;
+    if Box::pin(run_steps(editor, original, actions, scope, added, must_keep_rows, at_rewrite)).await?.is_break() {
+        return Ok(Break(()));
+    }
     // Writers preserve a successful validation, but they can remove a violation.
     if let Some(reads) = reads {
         existing_rows::check_foreign_keys(editor, false).await?;
         reads.validated();
     }
-    Ok(())
+    Ok(Continue(()))
 }
 
 async fn run_steps(
@@ -176,13 +197,14 @@ async fn run_steps(
     scope: Scope,
     added: &mut AddedColumns,
     must_keep_rows: bool,
-) -> SqlResult<()> {
+    at_rewrite: AtRewrite,
+) -> SqlResult<ControlFlow<()>> {
     let table = original.oid;
     let mut alteration = Alteration::begin(editor, original, scope, must_keep_rows).await?;
     // The positions of ADD COLUMN IF NOT EXISTS subcommands whose column exists. Their constraints are skipped too.
     let mut skipped = BTreeSet::new();
     for (position, step) in order::steps(actions) {
-        editor.cx.host.check_cancellation()?;
+        editor.cx.check_cancellation()?;
         if scope != Scope::Child {
             authorize_subcommand(editor, &editor.table(table), &actions[position])?;
         }
@@ -211,7 +233,7 @@ async fn run_steps(
     if scope == Scope::Child {
         alteration.inherit(editor, added).await?;
     }
-    alteration.finish(editor).await
+    alteration.finish(editor, at_rewrite).await
 }
 
 /// A CASCADE can reach a table that the statement alters, through a function in its partition key.

@@ -96,9 +96,9 @@ impl Alteration {
         }
         storage::drop_rows(editor, old);
         storage::drop_index(editor, new, IndexId::REWRITE_LINKS);
-        let (host, changed) = (editor.cx.host, self.values.keys().copied().collect::<Vec<ColumnId>>());
-        let rows = host.statistics(&self.original).await?.map_or(0, |statistics| statistics.rows as u64);
-        host.inherit_statistics(&self.original, &table, rows, changed).await?;
+        let changed = self.values.keys().copied().collect::<Vec<ColumnId>>();
+        let rows = editor.cx.statistics.of_table(&self.original).await?.map_or(0, |statistics| statistics.rows as u64);
+        editor.cx.statistics.inherit(&self.original, &table, rows, changed).await?;
         Ok(table)
     }
 

@@ -123,7 +123,7 @@ async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
         rewrite::abort_stale_writers(editor, member.oid);
     }
     editor.flush().await?;
-    let context = editor.cx.host.executor_context(&editor.snapshot())?;
+    let context = editor.executor();
     for member in partitions::tree(editor, &editor.table(partition.oid)) {
         if member.stores_rows() && !proof::is_within_bounds(editor, &member) {
             let _as_owner = rewrite::run_as_owner(editor, &author_of_keys(editor, &member));
