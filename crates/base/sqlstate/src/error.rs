@@ -2,6 +2,8 @@
 
 use keyspace::{Key, RangeId};
 
+use crate::ErrorKind;
+
 /// Five characters, as in PostgreSQL's errcodes.txt.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SqlState(pub [u8; 5]);
@@ -220,6 +222,10 @@ impl SqlError {
 
     pub fn state(&self) -> &str {
         self.0.state.as_str()
+    }
+
+    pub fn kind(&self) -> ErrorKind {
+        ErrorKind::of(self.state())
     }
 }
 

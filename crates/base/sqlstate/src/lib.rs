@@ -2,8 +2,10 @@
 
 mod codes;
 mod error;
+mod kind;
 
 pub use codes::*;
 pub use error::{
     NO_QUORUM, Notice, Retry, SCHEMA_CHANGED, Severity, SqlError, SqlFailure, SqlResult, SqlState, TRY_AGAIN,
 };
+pub use kind::ErrorKind;

@@ -38,7 +38,6 @@ pub fn is_caused_by_row(error: &SqlError) -> bool {
         CHECK_VIOLATION | NOT_NULL_VIOLATION => error.0.table.is_none(),
         // A value that names an object, as in a cast to `regclass`.
         INVALID_NAME | INVALID_SCHEMA_NAME | UNDEFINED_FUNCTION | UNDEFINED_OBJECT | UNDEFINED_TABLE => true,
-        // A cardinality violation, a data exception, or an exception raised by PL/pgSQL.
-        state => ["21", "22", "P0"].iter().any(|class| state.starts_with(class)),
+        _ => error.kind().is_caused_by_values(),
     }
 }

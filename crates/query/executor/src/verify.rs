@@ -9,7 +9,7 @@ mod values;
 use bytes::Bytes;
 use catalog::{ForeignKeyDescriptor, IndexState, Table};
 use keyspace::{IndexId, Key, Span, index_span};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
 use types::key_index::KeyIndex;
 use types::rows::Layout;
@@ -21,9 +21,7 @@ use crate::large_values::{ALL, Wanted, chunk_count, is_undecodable, read_row, re
 use crate::row_format::IndexFormat;
 use crate::spill::{Meter, WorkMemory};
 use crate::vector_index::first_fault;
-use crate::write::{
-    ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion, is_constraint_violation,
-};
+use crate::write::{ExclusionRead, ForeignKey, IndexPlan, NamedKey, RewritePlan, WritePlan, check_exclusion};
 
 /// 23503 unless every row of `table` satisfies the foreign key. With `former`, only the rows that have a parent under that key count.
 pub async fn validate_foreign_key(
@@ -328,7 +326,7 @@ impl Checker<'_> {
 
     /// Reports an integrity constraint violation as corruption. Other errors pass through.
     fn violation(&self, kind: &str, name: &str, error: SqlError) -> SqlError {
-        if !is_constraint_violation(&error) {
+        if error.kind() != ErrorKind::Constraint {
             return error;
         }
         let message = format!("a row of table \"{}\" violates {kind} constraint \"{name}\"", self.plan.table.name);

@@ -14,6 +14,7 @@ use std::net::IpAddr;
 
 use rand::seq::SliceRandom;
 use security::{ALPN_POSTGRESQL, ClientTls};
+use sqlstate::ErrorKind;
 use tokio_postgres::config::{LoadBalanceHosts, SslMode};
 use tokio_postgres::error::DbError;
 use tokio_postgres::{AsyncMessage, Client};
@@ -175,7 +176,7 @@ impl std::fmt::Display for Endpoint {
 
 impl Refusal {
     fn is_about_login(&self) -> bool {
-        matches!(self, Refusal::Server { code, .. } if code.starts_with("28"))
+        matches!(self, Refusal::Server { code, .. } if ErrorKind::of(code) == ErrorKind::Authorization)
     }
 }
 

@@ -56,9 +56,8 @@ impl InitPlan {
 /// Whether the statement can go on as if the subquery had not run. A function can raise any SQLSTATE, so this excludes those
 /// that concern the transaction, its writes and locks, or the node.
 fn is_confined_to_subquery(error: &SqlError) -> bool {
-    const OF_TRANSACTION: [&str; 10] = ["08", "23", "25", "40", "53", "55P03", "57", "58", "72", "XX"];
     let must_stop = error.0.needs_rollback || error.0.retry != Retry::No || error.0.severity == Severity::Fatal;
-    !must_stop && (is_caused_by_row(error) || !OF_TRANSACTION.iter().any(|prefix| error.state().starts_with(prefix)))
+    !must_stop && (is_caused_by_row(error) || !error.kind().concerns_transaction())
 }
 
 impl Operator for InitPlan {

@@ -9,7 +9,7 @@
 
 use env::FastPath;
 use keyspace::Key;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 use types::Datum;
 
 use super::change::Change;
@@ -76,7 +76,7 @@ impl Drop for ClaimBatch<'_> {
 
 /// Whether the statement must end without waiting for locks: it has been cancelled, has lost a conflict, or has met an outage.
 fn rules_out_requests(error: &SqlError) -> bool {
-    ["08", "40", "53", "55P03", "57", "58"].iter().any(|class| error.state().starts_with(class))
+    error.kind().is_interruption() || error.kind() == ErrorKind::LockNotAvailable
 }
 
 /// Hands distinct keys to the open batch, each with its change and the position of its index. Returns false if the caller

@@ -179,11 +179,6 @@ impl WritePlan {
     }
 }
 
-/// Whether the error is of class 23, integrity constraint violation.
-pub(crate) fn is_constraint_violation(error: &SqlError) -> bool {
-    error.state()[..2] == sqlstate::INTEGRITY_CONSTRAINT_VIOLATION[..2]
-}
-
 /// A value as an error's detail shows it.
 pub(super) fn shown(ctx: &Context, value: &Datum, ty: SqlType) -> String {
     if value.is_null() {

@@ -69,7 +69,6 @@ pub use crate::scope::Opener;
 pub use after::{StatementWrites, fire_truncate_triggers};
 pub use backfill::{BackfillBatch, backfill};
 pub use claims::ClaimBatch;
-pub(crate) use constraints::is_constraint_violation;
 pub use direct::expected_path;
 pub(crate) use exclusion::{ExclusionRead, check_exclusion};
 pub(crate) use foreign_key::cast;

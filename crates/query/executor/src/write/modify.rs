@@ -9,7 +9,7 @@ use planner::plan::counter::Counter;
 use planner::plan::expression::{calls_volatile_routine, is_volatile, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 use txn::WrittenBy;
 use types::{Datum, FunctionId, Row};
 
@@ -18,7 +18,6 @@ use super::backfill::{Build, add_to_index};
 use super::change::Change;
 use super::claims::ClaimBatch;
 use super::conflict::Upsert;
-use super::constraints::is_constraint_violation;
 use super::direct;
 use super::plan::{WritePlan, has_before_row_trigger};
 use super::planning::uses_setting;
@@ -417,7 +416,7 @@ impl Modification {
         let allows_swaps = matches!(self.node.operation, Operation::Update(_));
         let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
         // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
-        if prepared.as_ref().err().is_none_or(|error| is_constraint_violation(error) && !allows_swaps) {
+        if prepared.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Constraint && !allows_swaps) {
             self.check_new_rows(ctx, &changes).await?;
             self.writer.apply(ctx, &changes, options, &mut *self.queue.lock().await).await?;
         }

@@ -22,7 +22,7 @@ use catalog::{Table, TableRewrite};
 use env::BoxFuture;
 use keyspace::{IndexId, Key, PackedWrite, Span, index_span, table_span};
 use planner::plan::expression;
-use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
+use sqlstate::{ErrorKind, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{LockMode, LockSpec, ScanSpec, Snapshot};
 use types::{Datum, Row};
 
@@ -188,7 +188,7 @@ impl RewritePlan {
             applied.map_err(|error| {
                 // A data exception may quote a value. The session hides it from a role that cannot read the table.
                 let table = &self.source.table;
-                let error = if error.state().starts_with("22") {
+                let error = if error.kind() == ErrorKind::Data {
                     error.on_table(ctx.schema_of(table), &table.name)
                 } else {
                     error

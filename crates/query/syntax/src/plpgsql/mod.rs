@@ -81,5 +81,5 @@ fn is_sqlstate(code: &str) -> bool {
 
 /// The codes of a condition name, without those of the success and warning classes.
 fn error_codes(name: &str) -> impl Iterator<Item = &'static str> {
-    sqlstate::codes_named(name).filter(|code| !matches!(&code[..2], "00" | "01" | "02"))
+    sqlstate::codes_named(name).filter(|code| sqlstate::ErrorKind::of(code) != sqlstate::ErrorKind::Completion)
 }

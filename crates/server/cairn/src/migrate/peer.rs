@@ -1,5 +1,6 @@
 //! A connection to either side of a migration.
 
+use sqlstate::ErrorKind;
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
 
 use crate::connect::{self, Config};
@@ -68,7 +69,7 @@ impl Peer {
     pub async fn attempt(&self, sql: &str) -> Result<Option<String>, Failure> {
         self.run("SAVEPOINT attempt").await?;
         let Err(error) = self.try_run(sql).await else { return self.run("RELEASE attempt").await.map(|()| None) };
-        let is_refusal = |code: &str| !["08", "40", "53", "57", "58"].iter().any(|class| code.starts_with(class));
+        let is_refusal = |code: &str| !ErrorKind::of(code).is_interruption();
         let refusal =
             error.as_db_error().filter(|it| is_refusal(it.code().code())).ok_or_else(|| self.failure(&error))?;
         self.run("ROLLBACK TO attempt; RELEASE attempt").await.map(|()| Some(refusal.message().to_owned()))

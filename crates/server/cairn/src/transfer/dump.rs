@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use import::{Dump, RowShape, Step};
+use sqlstate::ErrorKind;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
@@ -77,8 +78,7 @@ async fn attempt(client: &Client, sql: &str) -> Result<Option<(SqlState, String)
     let Err(error) = client.batch_execute(&format!("SAVEPOINT step; {sql}; RELEASE step")).await else {
         return Ok(None);
     };
-    let is_about_step = |code: &str| ["0A", "22", "23", "42"].iter().any(|class| code.starts_with(class));
-    let refusal = error.as_db_error().filter(|error| is_about_step(error.code().code()));
+    let refusal = error.as_db_error().filter(|error| ErrorKind::of(error.code().code()).refuses_statement());
     let refusal = refusal.ok_or_else(|| connect::describe(&error))?;
     client.batch_execute("ROLLBACK TO step; RELEASE step").await.map_err(|error| connect::describe(&error))?;
     Ok(Some((refusal.code().clone(), super::load::problem_of(refusal))))

@@ -7,6 +7,7 @@ use futures::SinkExt;
 use import::{BadRow, Row, Source};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use postgres_protocol::escape::escape_literal;
+use sqlstate::ErrorKind;
 use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Error};
 
@@ -188,9 +189,9 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// A data exception, a violated constraint, or an exception that a trigger has raised.
+/// The error, if the server has refused a row.
 fn about_a_row(error: &Error) -> Option<&DbError> {
-    error.as_db_error().filter(|error| ["22", "23", "P0"].iter().any(|class| error.code().code().starts_with(class)))
+    error.as_db_error().filter(|error| ErrorKind::of(error.code().code()).refuses_row())
 }
 
 /// True for the violation of a foreign key from a table to itself. Only the detail names the referenced table.

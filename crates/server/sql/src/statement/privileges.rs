@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, Principal, TableDescriptor};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 
 use super::{SessionContext, StatementContext};
 
@@ -19,10 +19,7 @@ impl SessionContext {
     /// Removes the values from the DETAIL of a constraint violation if the current role could not have read them. It does
     /// the same for a data exception that names its table.
     pub fn hide_values(&self, error: SqlError) -> SqlError {
-        if !error.state().starts_with("22")
-            && !error.state().starts_with("23")
-            && error.state() != sqlstate::WITH_CHECK_OPTION_VIOLATION
-        {
+        if !error.kind().may_quote_row() {
             return error;
         }
         hide_values(&self.principal(&self.catalog.current()), error)
@@ -50,7 +47,7 @@ impl StatementContext {
 }
 
 fn hide_values(principal: &Principal<'_>, mut error: SqlError) -> SqlError {
-    let is_data_exception = error.state().starts_with("22");
+    let is_data_exception = error.kind() == ErrorKind::Data;
     let failure = &mut *error.0;
     let detail = failure.detail.as_deref().unwrap_or_default();
     let (Some(schema), Some(table)) = (&failure.schema, &failure.table) else {

@@ -16,7 +16,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
         let (call, name) = (Call { result: call.arg_type(0), ..*call }, "jsonb_populate_record");
         row_type(&call, args[0], name)?;
         match one(&call, args[0], args[1], name) {
-            Err(error) if !types::io::is_invalid_input(&error) => Err(error),
+            Err(error) if !error.kind().is_invalid_input() => Err(error),
             outcome => Ok(Datum::Bool(outcome.is_ok())),
         }
     }),

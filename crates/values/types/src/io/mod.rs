@@ -225,7 +225,7 @@ pub(crate) fn is_text_like(ty: SqlType) -> bool {
 
 /// Whether an input function or a domain has refused a value. Cancellation, limits and missing features are other errors.
 pub fn is_invalid_input(error: &sqlstate::SqlError) -> bool {
-    matches!(&error.state()[..2], "22" | "23" | "3F" | "42") && error.state() != sqlstate::INSUFFICIENT_PRIVILEGE
+    error.kind().is_invalid_input()
 }
 
 #[cfg(test)]

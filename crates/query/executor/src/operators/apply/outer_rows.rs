@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use env::FastPath;
 use planner::plan::{ApplyKind, Node, Plan, deeper};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 use types::{Datum, Row};
 
 use super::memo::Memo;
@@ -248,7 +248,8 @@ async fn run_all(
     Ok(run_ahead(ctx, runs).await)
 }
 
-/// Whether the error is about the transaction or the cluster, so that repeating the run cannot help.
+/// Whether the error is about the transaction or the cluster, so that repeating the run cannot help. A run that lacked memory
+/// beside the others may succeed alone.
 fn ends_statement(error: &SqlError) -> bool {
-    ["08", "40", "57", "58"].iter().any(|class| error.state().starts_with(class))
+    error.kind().is_interruption() && error.kind() != ErrorKind::Resources
 }

@@ -120,7 +120,7 @@ fn is_json(call: &Call<'_>, form: Form, text: &str) -> SqlResult<bool> {
         true => parse(text).map(|node| has_unique_keys(&node)),
         false => Datum::parse(text, SqlType::JSON, call.ctx).map(|_| true),
     };
-    checked.or_else(|error| if types::io::is_invalid_input(&error) { Ok(false) } else { Err(error) })
+    checked.or_else(|error| if error.kind().is_invalid_input() { Ok(false) } else { Err(error) })
 }
 
 fn has_unique_keys(node: &Node<'_>) -> bool {

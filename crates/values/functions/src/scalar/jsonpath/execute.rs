@@ -1,6 +1,6 @@
 //! The evaluation of a path. Each node passes its items to a sink, one at a time, so that no subdocument is copied.
 
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{ErrorKind, SqlError, SqlResult};
 use std::cell::{OnceCell, RefCell};
 use types::cancel::Progress;
 use types::modules::jsonpath::{JsonPath, LAST_LEVEL, Node, Step, compile_regex};
@@ -46,7 +46,7 @@ pub(super) enum Variables<'a> {
 
 /// Data exceptions make a predicate unknown, and end a silent evaluation. Other errors always surface.
 pub(super) fn is_suppressible(error: &SqlError) -> bool {
-    error.0.state.as_str().starts_with("22")
+    error.kind() == ErrorKind::Data
 }
 
 /// A sink that copies its items.

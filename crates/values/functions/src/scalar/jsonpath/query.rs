@@ -2,7 +2,6 @@
 
 use sqlstate::{SqlError, SqlResult};
 use types::convert::{FromDatum, IntoDatum};
-use types::io::is_invalid_input;
 use types::modules::jsonpath::JsonPath;
 use types::{Datum, Jsonb, SqlType};
 
@@ -40,7 +39,7 @@ pub(super) fn evaluate(call: &Call<'_>, form: Form, args: &[&Datum]) -> SqlResul
     let (event, error) = match found {
         Ok(Some(value)) => return Ok(if form.probe.is_some() { Datum::Bool(false) } else { value }),
         Ok(None) => (0, None),
-        Err(error) if is_invalid_input(&error) => (1, Some(error)),
+        Err(error) if error.kind().is_invalid_input() => (1, Some(error)),
         Err(error) => return Err(error),
     };
     match form.behaviors[event] {
