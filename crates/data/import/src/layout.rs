@@ -1,4 +1,8 @@
 //! Finds the separator and the header of a delimited file, from its first records.
+//!
+//! Titles above the header are skipped if they fill at most half of the columns. The import stops if they may be rows:
+//! more than ten lines in all, more than four directly above the header, or two there that fill the same fields and are
+//! not phrases. Comments and labels do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,7 @@
 //! What the values of a column reveal about its type and spelling.
+//!
+//! An ambiguous value such as `1.250` or `03/04/2025` is read like the other values of its column, or else like the
+//! other columns.
 
 use std::collections::BTreeSet;
 

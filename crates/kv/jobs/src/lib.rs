@@ -14,6 +14,13 @@
 //! * [`Jobs`] creates, lists, controls and updates jobs.
 //! * [`Runner`] adopts jobs and runs them through their [`JobKind`].
 //! * [`ProtectedTimestamps`] keeps the history that a job still has to read.
+//!
+//! A job's effects can commit together with its row, and then happen exactly once. Work outside the database must
+//! tolerate a job that runs on two nodes for a moment. Arguments may hold credentials, so they have a row of their own,
+//! which no view reads and which is deleted when the job ends.
+//!
+//! Jobs run on any node, so that a change of the system range's leader does not interrupt them. They are not in a SQL
+//! table, which would need privileges and migrations, and would be part of its own backups.
 
 mod duration;
 mod job;

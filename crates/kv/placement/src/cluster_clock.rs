@@ -1,7 +1,14 @@
 //! The cluster's time of day, which the oracle follows: the median of the wall clocks of the system range's voters.
 //!
-//! Timestamps never decrease, and history and protections expire by them. So a minority of wrong clocks must not move them
-//! (docs/internals/decisions/0072).
+//! Timestamps never decrease, and history and protections expire by them. So a minority of wrong clocks must not
+//! move them.
+//!
+//! A silent voter counts for the previous time, so only a majority moves the time forward, and the oracle serves even
+//! if no clocks agree. Timestamps jump forward only at the start of a term. A sole voter or a wrong majority can still
+//! move them by up to a year.
+//!
+//! A node with a wrong clock is not stopped, because no safety rule depends on its clock. The leader asks for the
+//! readings, since heartbeats would reach it only after it has begun to serve.
 
 use env::Mono;
 

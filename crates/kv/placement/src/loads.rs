@@ -2,6 +2,8 @@
 //!
 //! Counts decay exponentially, so a short burst weighs little and an unreported range falls to zero. The load belongs
 //! to the range and follows its leader. Nothing is persisted.
+//!
+//! Load counts keys and not processor time, because all ranges of a node share its threads, and the simulator has none.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

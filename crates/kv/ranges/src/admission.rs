@@ -8,6 +8,9 @@
 //! returns its permits for the node, and keeps those for its range.
 //!
 //! Only the leader's engine is checked. Followers slow a load down by acknowledging late.
+//!
+//! Admission limits the bulk writes through one node's leaders to 40 MiB a second if a round of consensus takes 50 ms.
+//! Tokens from followers would need another protocol beside Raft, and no fixed rate fits both a laptop and a server.
 
 use std::sync::Arc;
 use std::time::Duration;

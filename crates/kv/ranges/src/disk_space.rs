@@ -16,6 +16,10 @@
 //! * A replica in a **joint configuration** takes entries until that has ended.
 //! * The leader of the system range reports which nodes are low or unresponsive (`node/heartbeat.rs`). Without such a
 //!   report no follower rejects entries.
+//!
+//! A full follower lags, and does not help if another node is lost. It is not stopped or moved, because other disks may
+//! be just as full, and a move frees space only after a compaction. It rejects all entries, since a log cannot have
+//! gaps.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The entry point for fuzzing the decoders of messages between nodes (docs/internals/hostile.md). It may not panic.
+//! The entry point for fuzzing the decoders of messages between nodes (docs/internals/testing.md). It may not panic.
 
 use bytes::Bytes;
 

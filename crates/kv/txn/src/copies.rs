@@ -1,4 +1,10 @@
 //! The copies that a SERIALIZABLE transaction has made, and which of their reads its commit must refresh (protocol.md, rule 53).
+//!
+//! A change to what the copy's query has read fails the commit only if:
+//!
+//! * the query itself writes to an existing table;
+//! * the transaction writes to the changed table, or afterwards locks it against writers;
+//! * the transaction reads the copy and writes to any existing table. An index build counts as a read.
 
 use keyspace::{Span, Timestamp};
 

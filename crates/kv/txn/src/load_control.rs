@@ -5,7 +5,10 @@
 //! New transactions then queue before they fetch their timestamp, where they hold nothing and cannot conflict.
 //!
 //! The limit is advisory. It never causes an error, and a transaction is admitted anyway if none ends for [`STALL`], so clients
-//! that wait for each other cannot deadlock here (docs/internals/decisions/0049-load-control.md).
+//! that wait for each other cannot deadlock here.
+//!
+//! Gateways do not coordinate their limits. Delaying the 40001 instead would also lower throughput where processors are
+//! free, and read locks would turn the aborts into deadlocks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};

@@ -3,6 +3,9 @@
 //! Transactions that update the same row run one after the other, so each round trip under its lock limits their throughput.
 //! If the row has a newer version, its leader therefore also returns a fresh timestamp and the row at that timestamp. The
 //! restart takes both from here.
+//!
+//! A waiter may thus see a write that was acknowledged after its statement began. That is a valid serial order, but not
+//! PostgreSQL's behaviour at REPEATABLE READ, so that level raises the timestamp cache before it waits.
 
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};

@@ -2,6 +2,9 @@
 //!
 //! A schema change commits at a fresh timestamp. Under SERIALIZABLE, any concurrent write to a table that it has scanned
 //! would fail its refresh, on every attempt. The other levels have no read set, so nothing here concerns them.
+//!
+//! A validation stays true because writers enforce the constraint. A copy is older than its commit, which no serial
+//! order of whole transactions may explain. Locking its sources instead would stop their writers for the whole query.
 
 use keyspace::{Span, system_span};
 

@@ -8,6 +8,10 @@
 //! ```
 //!
 //! It ages because closing it pushes the commits of all transactions that began before it.
+//!
+//! A bound below one second reads current data at the leaders. While the primary region is unreachable, open sessions
+//! can keep reading the ranges that were in use until the bound has passed, and roles other than superusers for at most
+//! a minute.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -13,6 +13,10 @@
 //!
 //! Only the transport is shared. Each read keeps its own limit, merges own writes, enters the read set and follows a split
 //! as it would alone. Calls nest: the outermost one sends the reads of all.
+//!
+//! A round lasts as long as its slowest range. In a request of 16 or more reads, a scan of one key prefix raises the
+//! timestamp cache over the whole prefix. Futures need more processor time than operators that take a batch of
+//! parameters, but no operator needs a second form.
 
 mod round;
 

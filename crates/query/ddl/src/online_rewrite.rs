@@ -7,6 +7,9 @@
 //!
 //! The statement is the only description of the change. `Begin` runs it on a copy of the catalog, to learn what the tables
 //! will look like. `Finish` runs it on the real one, with all its checks and its effects on other objects.
+//!
+//! A new check or generated column with a literal such as `'now'` has another value in `Finish` than in `Begin`, which
+//! fails the job with 55000.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! A row is identified by its primary key, which does not fit into a `tid`. So a transaction numbers the keys as it meets
 //! them. The numbering starts at a random point, which lets the transaction tell its own values from those of any other.
+//!
+//! A hash of the key would outlast the transaction, but a collision would delete the wrong row.
 
 use catalog::Catalog;
 use env::sync::Mutex;

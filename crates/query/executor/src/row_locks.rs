@@ -2,6 +2,9 @@
 //!
 //! The statement is restarted at a new timestamp and keeps its locks (protocol rule 21). On a busy table that alone would
 //! take a long statement only one batch further per attempt, so later attempts do more ([`OnNewer`]).
+//!
+//! A recheck treats a row whose primary key has changed as deleted, whereas PostgreSQL follows it. The first attempts
+//! do not recheck, because the statement would then see two states of the database even where a restart is cheap.
 
 use bytes::Bytes;
 use keyspace::Key;

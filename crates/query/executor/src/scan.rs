@@ -7,6 +7,10 @@
 //!
 //! Ranges evaluate the filter where they can. Only rows that pass it are locked, by their keys in the primary index: in
 //! the same request if the ranges know which rows these are, and otherwise in a second one.
+//!
+//! Requests and responses must fit into a message. So the gateway evaluates an expression with more than 1 MiB of
+//! constants, or one that may copy more than 4 KiB of them into each row. It also decodes rows whose added columns have
+//! more than 4 KiB of defaults.
 
 mod fragment;
 mod merge;

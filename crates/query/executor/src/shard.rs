@@ -2,6 +2,9 @@
 //!
 //! The encoded index key is hashed with 64-bit FNV-1a, and then with MurmurHash3's finalizer, which spreads a difference in
 //! the last byte over all bits. The shard is the remainder. **This is a storage format**: a change loses existing rows.
+//!
+//! The shard is part of the key and not a hidden column, so tools and constraints need not know of it. It costs two
+//! bytes for each key, and a seek in every shard for each range scan. Another number of shards needs a new index.
 
 pub fn shard_of(columns: &[u8], shards: u32) -> u32 {
     // The remainder is less than `shards`, so it fits.

@@ -1,6 +1,9 @@
 //! Temporary files for the rows that do not fit into an operator's memory.
 //!
 //! [`WorkMemory`] tells an operator when to spill. It then writes its rows as [`Run`]s of a [`SpillFile`].
+//!
+//! An operator spills at half of the memory that others have left to its statement and its node. A fixed share for each
+//! operator, like `work_mem`, would bound nothing for a plan with many.
 
 mod file;
 mod memory;

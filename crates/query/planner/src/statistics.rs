@@ -2,6 +2,10 @@
 //!
 //! Statistics only guide the choice among equivalent plans. They are stored by the table's storage id, outside the catalog
 //! version, so a refresh is no schema change and a truncated table starts without any.
+//!
+//! Nodes reload the statistics every ten seconds, and each counts only its own changes towards a refresh. ANALYZE reads
+//! the whole table, because an LSM tree has no blocks of rows to sample. The data of CREATE STATISTICS and of index
+//! expressions is matched with its definition by content, so it survives REINDEX and a restore.
 
 mod encoding;
 mod groups;

@@ -1,4 +1,4 @@
-//! Fixed-seed runs of the SQL fuzzer (docs/internals/fuzzing.md) against a real process, which is compared with itself.
+//! Fixed-seed runs of the SQL fuzzer (docs/internals/testing.md) against a real process, which is compared with itself.
 
 use sqlfuzz::{Options, Reference};
 

@@ -1,7 +1,10 @@
 //! Hostile clients and damaged data directories: the node responds with the right SQLSTATE or exit code, keeps running,
-//! and loses nothing. docs/internals/hostile.md lists the cases; those that need TLS are in `tls.rs`.
+//! and loses nothing. The cases that need TLS are in `tls.rs`.
 //!
 //! `scripts/hostile` runs these against a release build too, with the large ones that are ignored here.
+//!
+//! The tests start the binary that `CAIRN_UNDER_TEST` names, if it is set. TLS renegotiation has no test, because
+//! rustls does not implement it.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Fixed-seed runs of the fuzzer of concurrent sessions (docs/internals/race-fuzzing.md) against real processes.
+//! Fixed-seed runs of the fuzzer of concurrent sessions (docs/internals/testing.md) against real processes.
 
 use racefuzz::{Length, Options, Symptom};
 

@@ -13,6 +13,12 @@
 //! Only the SQL editor needs a quorum, because these pages matter most when the cluster is down. The others wait for
 //! other nodes only briefly. At most [`CONNECTIONS`] are open, and a new one closes the oldest, so that idle connections
 //! cannot lock out clients.
+//!
+//! The pages read the views of `cairn` through `Server::read_view`, as the role that has logged in. They take no
+//! timestamp, and do not appear in the statistics that they show. `/api` is private to the console.
+//!
+//! The front end is plain ES modules, since a framework would be larger than the whole console. Its content security
+//! policy enforces Trusted Types with no policy, so no string can become markup. Only `npm run lint` needs Node.js.
 
 mod access;
 mod api;

@@ -1,4 +1,4 @@
-//! Entry points for fuzzing the decoders of client messages (docs/internals/hostile.md). None may panic.
+//! Entry points for fuzzing the decoders of client messages (docs/internals/testing.md). None may panic.
 
 use bytes::BytesMut;
 

@@ -17,7 +17,7 @@
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
 //! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the
-//! end of a message and accepts invalid UTF-8 (docs/internals/decisions/0002-wire-decoder.md).
+//! end of a message and accepts invalid UTF-8.
 
 // The future of a client's session nests the futures of everything that it may run.
 #![recursion_limit = "256"]

@@ -1,4 +1,4 @@
-//! Entry points for fuzzing the parsers of SQL, PL/pgSQL and values (docs/internals/hostile.md). None may panic.
+//! Entry points for fuzzing the parsers of SQL, PL/pgSQL and values (docs/internals/testing.md). None may panic.
 
 use syntax::plpgsql::{self, Header, ResultKind};
 use types::{Datum, EvalContext, SqlType};

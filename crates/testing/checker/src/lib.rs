@@ -10,6 +10,12 @@
 //!                  └─► file ──┘                        a failed run can be checked again
 //! ```
 //!
+//! A checker counts steps and has no clock, so a verdict is the same on every machine. It holds a whole history in
+//! memory.
+//!
+//! The tests have a history for each anomaly, and an in-memory store with switchable bugs, each of which must be
+//! detected. `CAIRN_CHECKER_TXNS=1000000` runs that store without bugs for longer.
+//!
 //! ## Outcomes
 //! Every operation is *invoked*, and later completes as one of these:
 //! * `ok`: it was acknowledged, so it has taken effect and its results are valid;

@@ -1,4 +1,12 @@
 //! Fault injection. Faults are chosen by the seed, several may be active at a time, and each one ends.
+//!
+//! * **Power.** Unsynced writes to the log are torn at any byte, and unflushed state is lost independently of the log.
+//! * **Processes** are paused or seldom scheduled, and restart at new addresses.
+//! * **Links** are cut in one or both directions. Messages are lost, duplicated, replayed and delayed.
+//! * **Disks** sync slowly, stall, fail or fill up, and the engine stalls writes.
+//! * **Clocks** drift by up to 0.5%. Wall clocks differ and step, and one may be wrong by 30 days.
+//! * **Ranges** move, split and merge while messages are late.
+//! * **Targeted faults** hit a node when it passes an `env::moment!`.
 
 mod elections;
 mod operations;

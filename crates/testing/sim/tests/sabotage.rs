@@ -1,6 +1,20 @@
 //! Applies each mutation of docs/internals/sabotage.md in turn and tries seeds until the simulator detects it.
 //! Runs with `scripts/cargo test --release -p sim --features sabotage --test all sabotage::`.
 //! `CAIRN_GUARDS=skip_sync,forget_votes` tries only these, also if they are marked "no".
+//!
+//! Some mutations need a particular situation:
+//!
+//! * `apply_only_after_a_message`, `learn_removals_from_old_peers` and `learn_addresses_from_the_leader` need the long
+//!   outage at the end of a seed. The first needs four nodes, and the second five.
+//! * `forget_votes` needs the fault `ForgottenVote`, and `read_without_quorum` the fault `DeafLeader`.
+//! * `lead_before_applied` needs followers that learn the commit index late (`commit_index_withheld`).
+//! * `forget_the_commit_index` needs the fault `LonelyReboot`, or a power failure of all nodes, after a membership
+//!   change.
+//! * `commit_below_what_was_seen` needs a foreign key check (`families`), and `stage_an_older_attempt` blind writes
+//!   (`notices`). Otherwise the timestamp cache prevents the anomaly by itself.
+//!
+//! Replacing `<=` by `<` in version lookups is not listed, since no reader has the timestamp of another transaction's
+//! version.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,6 +1,9 @@
-//! Measures and breaks clusters of real Cairn processes (docs/internals/testbed.md).
+//! Measures and breaks clusters of real Cairn processes (docs/internals/testing.md).
 //!
 //! Exit codes: 0 success, 1 a failure or a missed bar, 2 wrong usage, 3 this machine cannot do it, 130 interrupted.
+//!
+//! The test bed is a program of its own, so that the server ships no code that breaks file systems. Nodes inherit
+//! `CAIRN_*` variables. `--seed` fixes the choice of faults, but real processes do not repeat a run exactly.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it drives real processes in real time")]
 
 mod cluster;

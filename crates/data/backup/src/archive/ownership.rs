@@ -12,6 +12,9 @@
 //! has the real data. Until a backup with `take_over` says so, they are *rivals*, and a restore of a time after they diverged must
 //! name one, unless a cluster reads its own backup. An original that stays silent counts as replaced, so a recovery needs no
 //! option. Its result then names both clusters.
+//!
+//! The original can get an archive back for eight days after the restore. It leaves a claim whenever it begins a
+//! backup, even a refused one, and every five minutes if it has a schedule for the archive.
 
 use std::collections::BTreeMap;
 

@@ -8,6 +8,9 @@
 //!   is superseded.
 //!
 //! Either the progress file precedes the manifest of the full backup, and retention sees it, or the increment sees the manifest.
+//!
+//! Among overlapping backups the shortest `keep` applies. Retention waits while this cluster runs a restore, and
+//! deletes only this cluster's backups.
 
 use std::collections::BTreeSet;
 

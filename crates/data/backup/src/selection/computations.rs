@@ -2,6 +2,11 @@
 //!
 //! The comparison follows calls to any depth. A body in a string is bound only when it runs, so it is taken to use every
 //! function, operator, type, relation, collation and text search object whose name it contains.
+//!
+//! The functions of indexes and partition keys must be unchanged, and so must the functions, types and casts that they
+//! use. The result of the restore reports changes that only may have moved a key: a function that can read a table, a
+//! name in a body that now resolves differently, or a changed cast, composite type or text search configuration. It
+//! also reports changed functions of checks and generated columns, and domains whose constraints the rows may violate.
 
 use std::collections::BTreeSet;
 

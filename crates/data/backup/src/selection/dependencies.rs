@@ -1,5 +1,10 @@
 //! Finds the types, functions, sequences and other objects that a restored table uses. They are matched by schema and
 //! name, because the backup may come from another cluster, and must still fit the table's rows and expressions.
+//!
+//! A function that the table calls must keep its kind, its result and result columns, and the defaults that the calls
+//! use. No parameter may have taken the former name of another, because a stored call does not record which arguments
+//! it passed by name. A composite type may have gained attributes, unless that changes an indexed expression or the
+//! bounds of a range.
 
 use std::collections::BTreeMap;
 

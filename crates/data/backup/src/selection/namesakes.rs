@@ -1,4 +1,7 @@
 //! Pairs the objects of a backup with those of the same names in the cluster, for the values that name them by OID.
+//!
+//! This applies to every `regrole`, and to all such values in a table that is restored by itself. If no object has the
+//! name, a value from another cluster gets an unused OID, and prints as a number.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,8 @@
 //! Restoring one table, with its partitions, its statistics objects and the sequences that it owns.
+//!
+//! A partition keeps its schema, unless that no longer exists or the table is restored into another one. The table
+//! loses its membership in a partitioned table, a publication or a subscription. A publication of its whole schema or
+//! database includes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

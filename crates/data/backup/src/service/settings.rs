@@ -1,4 +1,6 @@
 //! Restores the values of ALTER SYSTEM with a whole cluster.
+//!
+//! A setting that the new cluster has already set keeps its value.
 
 use catalog_store::rows::{setting_key, setting_value};
 use keyspace::Key;

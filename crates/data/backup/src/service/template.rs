@@ -1,5 +1,8 @@
 //! The copy that CREATE DATABASE makes of its template. It is a restore whose source is a snapshot. A branch links its
 //! tables to that snapshot instead of copying their rows.
+//!
+//! The rows are copied, not linked, from `template0` and `template1`, under `STRATEGY wal_log` or `file_copy`, without
+//! fast paths, and from a branch that already has eight ancestors.
 
 use catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_OID, RelationKind};
 use catalog_store::rows::ahead_rows;

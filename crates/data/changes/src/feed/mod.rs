@@ -6,6 +6,9 @@
 //!
 //! Delivery is at least once. A feed stores its position only after the sink has acknowledged everything up to it, and
 //! announces a resolved timestamp only after it has stored it. So a restart repeats nothing at or below one.
+//!
+//! Two duplicates can still follow a resolved timestamp: a request of a stalled node that has lost the job, and one
+//! that the destination stores after it has timed out.
 
 mod definition;
 mod delivery;

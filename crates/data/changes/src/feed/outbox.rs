@@ -4,6 +4,10 @@
 //! message is left, which is then the cause. It also halves a batch that keeps failing in another way: a server may close
 //! the connection on a large request, and a slow link may not carry one in time. Each full batch that is delivered lets the
 //! next one grow a little.
+//!
+//! Only a row that is refused alone can be skipped. Truncations and resolved timestamps never are, nor is a row on
+//! which the destination closes the connection without a response. An update carries the old values too, so the change
+//! that repairs a row may also be skipped.
 
 use std::collections::VecDeque;
 

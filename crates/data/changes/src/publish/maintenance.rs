@@ -1,5 +1,9 @@
 //! The background task that moves the protected timestamps of slots, and reports or invalidates those that fall behind.
 //! It also deletes change notes.
+//!
+//! A slot's lag is the age of the oldest change that waits for its consumer. Its status is `reserved` below both an
+//! hour and half the retention, `lost` beyond the retention, and `extended` in between, where the nodes log a warning
+//! every ten minutes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,6 +12,10 @@
 //!
 //! The oracle leaves the space for this between timestamps, and a large transaction reserves more. So the changes of one row have
 //! increasing LSNs. As in PostgreSQL, a change may be below the COMMIT of a concurrent transaction.
+//!
+//! For a change above 4 kB and for format 1 of `wal2json`, the LSN plus the length is valid only in a status update,
+//! not as a starting point or for `pg_replication_slot_advance`. A transactional `pg_logical_emit_message` returns only
+//! an approximate LSN.
 
 use std::collections::BTreeMap;
 

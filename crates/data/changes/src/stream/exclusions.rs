@@ -2,6 +2,8 @@
 //!
 //! Rows that agree in the parts that are compared by equality share one key, as if they all collided. Comparing their old and
 //! new values in pairs shows that most do not, so that their updates need not be split.
+//!
+//! Above 500 changed rows the pairs are not compared, and all updates that share a key count as swaps.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,10 @@
 //! MVCC pairs the old and the new value of a key. The notes tell which of them belong to one row: a row's *origin* is the key
 //! that it had first. Each value is filed under its origin, and the values with one origin are paired again. Any pairing gives
 //! the same final rows, so missing notes cost only precision.
+//!
+//! A row that is inserted into a published table and deleted again is sent with its last values, in the order of the
+//! inserting statements. It is not sent if it shares a unique value with an updated row, or if the transaction also
+//! creates, truncates or rewrites its table.
 
 use bytes::Bytes;
 use catalog::Map;

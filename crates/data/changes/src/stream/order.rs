@@ -9,6 +9,10 @@
 //!
 //! A transaction with too many changes for the graph keeps the order of its tables, and every update that takes a key from
 //! another update is split.
+//!
+//! A split row is not parked if its primary key or a foreign key changes, if the transaction alters its table, or if
+//! the constraint is an exclusion constraint. Its delete and its insert count as updates for `publish`. No row is split
+//! for `test_decoding`, for a deferrable constraint, or for a constraint with an unpublished column.
 
 use std::hash::BuildHasher;
 

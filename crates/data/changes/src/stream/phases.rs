@@ -7,6 +7,16 @@
 //! moment         0 ── phase 0 ── 1 ── phase 1 ── 2 ── phase 2 ── 3
 //! a row    before the commit    copy            copy       at the commit
 //! ```
+//!
+//! A statement ends a phase if it changes the name, columns, types, persistence or publication of a table that the
+//! transaction has written. So does the truncation of a new table, or of a partitioned one that is published through
+//! its root. Each phase stores the earlier writes again, so hundreds of phases are slow.
+//!
+//! * A transaction that creates both a table and a publication sends all the table's rows under their last versions.
+//! * A table that is created and dropped in one phase is not sent. Neither is one of a transaction that leaves no other
+//!   schema change.
+//! * The last replica identity applies to all changes. A table that had one for only a part of the transaction is sent
+//!   with the full identity.
 
 use std::collections::BTreeMap;
 

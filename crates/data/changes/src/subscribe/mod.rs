@@ -6,6 +6,11 @@
 //! Several of the publisher's transactions are applied in one local transaction, which also advances the subscription's
 //! [`Progress`] if that is unchanged. Each is therefore applied exactly once, even while two workers run. The publisher
 //! is told of a position only after that commit.
+//!
+//! Changes are applied through SQL in an ordinary session, so constraints, partitions and triggers need no second
+//! implementation. The position is not in the job's checkpoint, whose lease renewals would conflict with long
+//! transactions. Unlike in PostgreSQL, the other tables wait while one is copied, which saves a handshake between
+//! nodes.
 
 mod apply;
 mod connection;

@@ -1,4 +1,8 @@
 //! The local side of a subscription: the session that runs its statements, and the tables that it may write.
+//!
+//! Triggers and the functions in defaults, checks and indexes run as the table's owner. If its partitions have several
+//! owners, they run as one whose privileges the others have, or else with those of PUBLIC. Only `nextval` for serial
+//! columns runs as the subscription's owner.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! The statements that apply the changes of one published table to its local table.
+//!
+//! Unless the publisher has REPLICA IDENTITY FULL, updates and deletes of a partitioned table need a key on that table,
+//! not only on its partitions.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
 //! Writes rows to a Parquet file, a row group at a time.
+//!
+//! With numerics, timestamps or arrays the export runs its query twice, first to see whether the values fit. A NaN,
+//! more than 38 digits or a second dimension makes the column text.
 
 use std::io::Write;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! Two nodes are closer the more locality tiers they share, starting from the widest. One pair of replicas in a zone
 //! outweighs any count of pairs that share only a region, so two replicas share a zone only if there is no alternative.
+//!
+//! Where fewer nodes meet a table's constraints than it has replicas, a lost replica is not replaced elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 

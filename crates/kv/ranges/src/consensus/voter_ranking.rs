@@ -1,9 +1,13 @@
-//! Which followers a leader's commits wait for (docs/internals/decisions/0091-deferred-appends.md).
+//! Which followers a leader's commits wait for.
 //!
 //! A commit needs only a quorum. Appends to the other followers may be held briefly, so that each handles many entries
 //! with one wake-up and one sync. The followers are ranked by their acknowledged index, and then by which got there
 //! first, so one that stalls loses its rank as soon as the held appends are acknowledged. The first append after a tick
 //! goes to all at once, which lets a quicker follower win its rank back. A quiet range thus defers nothing.
+//!
+//! The transport holds the appends, so Raft sees only a slower network and keeps its flow control. When the quickest
+//! follower stalls, commits take up to 8 ms longer. After a leader fails, the deferred follower may be unable to win
+//! the election, which delays it by two ticks.
 
 /// The ranking of one leader's voters. It only affects when messages are sent, so it may be stale.
 #[derive(Default)]

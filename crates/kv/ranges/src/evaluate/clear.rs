@@ -8,6 +8,10 @@
 //!
 //! Each request clears one command's worth, so the caller sets the pace. It keeps no state, and finds the remaining
 //! versions again.
+//!
+//! Small spans get no range deletions, which would pile up on the read path of a test suite that truncates its tables.
+//! The leader counts the versions of a range deletion first, because counting them during apply would block the log
+//! loop.
 
 use env::Priority;
 use keyspace::{Span, Timestamp};

@@ -2,6 +2,9 @@
 //!
 //! Each range takes the steps of a one-range commit, and all finish one step before any begins the next. The keys are
 //! registered as in flight in all ranges or in none, so a commit that waits holds only locks.
+//!
+//! This commit cannot serve replicated ranges with one leader: followers acknowledge each range by itself, so a new
+//! leader could lack one of the entries. If a replica is quarantined in the turn that appends them, the node stops.
 
 use std::pin::pin;
 

@@ -3,6 +3,10 @@
 //! The stored state of a sequence is an ordinary version, and an upper bound of all values handed out. The leader
 //! counts in memory below a bound that it has stored itself, as long as that version is the newest. Any other write
 //! (`setval`, another leader) therefore voids the counter, with no further protocol.
+//!
+//! The leader reserves by demand, and writes the exact state back when it is idle and before a split, a transfer or a
+//! shutdown. So only a crash under load leaves a gap, of at most 256 values. Gateways cache no blocks, because
+//! applications rely on values that increase across the cluster.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -22,6 +22,9 @@
 //! `Subsume` from then on, then unfreezes the right range, and last clears the left range's state. So if the right range
 //! is frozen by an attempt that the left range does not know, the merge has succeeded. Late requests are rejected,
 //! because both epochs have changed.
+//!
+//! The right range is frozen through its own log, because the left log would otherwise block while a slow replica of
+//! the right range catches up. Every node keeps a small record of each subsumed range.
 
 use keyspace::{Epoch, Key, RangeId, Timestamp};
 use rpc::range::RangeDescriptor;

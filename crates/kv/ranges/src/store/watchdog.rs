@@ -1,4 +1,8 @@
 //! Background tasks that watch the disk.
+//!
+//! With the default reserve, a disk counts as nearly full below 768 MiB of free space, and until 896 MiB are free
+//! again. Below 640 MiB the replicas stop accepting log entries. The size of the memtables is added to each threshold,
+//! and a store below 512 MiB or a disk below 4 GiB has lower ones.
 
 use std::sync::Weak;
 use std::time::Duration;

@@ -24,6 +24,10 @@
 //!
 //! Between the first prewrite and the decision, the coordinator heartbeats the record. A reader that meets an intent
 //! and finds the record expired aborts or recovers the transaction there, and a later attempt to commit sees that.
+//!
+//! Keeping intents matters because eviction from a busy timestamp cache pushes even unread keys within milliseconds.
+//! The price is that readers of the written keys wait during the refresh, and a SERIALIZABLE transaction learns of a
+//! changed read only after it has written all its intents.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,6 +3,10 @@
 //! PostgreSQL applies the publications, and the definition of a table, to each write as they were at that moment. MVCC keeps
 //! only a transaction's last version of a row. So the statement copies the writes of the phase into change notes. It copies
 //! those to all tables, because their order matters for foreign keys and truncations.
+//!
+//! The writes are copied even if no slot exists, because one may be created before the commit. Only a change of an
+//! unpublished table's names or columns needs a slot that could send it. A TRUNCATE ends a phase too if no change of
+//! storage would show it, as for a new table or a published root.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! The definitions on which the copies of an online rewrite depend. All rows must be converted with the same ones.
+//!
+//! A function whose body is a string uses every function, type, view and table whose name occurs in it. A body with
+//! EXECUTE uses all objects of the database. DDL on a used definition fails with 55006. If a transaction that was open
+//! when the job began gives such a name a new meaning, the job fails with 55000.
 
 use std::collections::BTreeSet;
 

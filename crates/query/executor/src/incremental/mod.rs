@@ -10,6 +10,19 @@
 //!                                                   the view    one row is updated
 //! ```
 //!
+//! The method is that of DBSP (Budiu et al., 2023). A join needs indexes on its sources, and a round holds its changes
+//! in memory. With triggers, writers would conflict on groups. Stored inputs of joins would copy each source for each
+//! view.
+//!
+//! The job runs the whole query again after:
+//!
+//! * a truncation or rewrite of a source, or a change of its partitions or children, if that concerns more than 100,000
+//!   rows;
+//! * a change of a definition on which the query relies;
+//! * a restore, or a copy of the database;
+//! * a transaction whose changes exceed the owner's `statement_memory`, or a pause of more than an hour;
+//! * CREATE or REFRESH in a transaction that had changed a source or the schema. The view has no timestamp until then.
+//!
 //! # Invariants
 //!
 //! * If a view has a [`Progress`], its rows and its state are those of its query at that timestamp. One transaction writes all

@@ -1,4 +1,4 @@
-//! Joins and aggregations of large scans that several nodes compute together (decision 58).
+//! Joins and aggregations of large scans that several nodes compute together.
 //!
 //! ```text
 //!   map       the ranges filter their rows, and keep those of one hash partition      columnar::fragment::Partition
@@ -6,6 +6,10 @@
 //!   reduce    it joins or groups them, and reduces the result like a range does       task.rs, workers.rs
 //!   gather    the gateway collects the results, and repeats a task that has failed    gather.rs
 //! ```
+//!
+//! The ranges filter their rows once for each partition, so there are at most eight partitions. Only a step directly
+//! above scans is shuffled. Pushing rows to the tasks would scan only once, but a dead node would then fail all
+//! streams, and a slow task would stop all ranges.
 
 mod adaptive;
 mod gather;

@@ -2,6 +2,13 @@
 //!
 //! It runs in rounds when the statement ends. Referential actions write rows, whose events form the next round, so
 //! cascades proceed breadth first as in PostgreSQL. Statements inside a trigger have queues of their own.
+//!
+//! Foreign key work is batched for each constraint, with the deleted keys of a command before its changed ones. An
+//! action on a partitioned table is one command for all partitions. If the child table has a BEFORE row trigger for the
+//! action, each parent gets its own command, unless one has taken another's key.
+//!
+//! The statement triggers of a command follow the rows that were written before it ended. They wait for the next round
+//! if an action has just written to the same table.
 
 use std::sync::Arc;
 

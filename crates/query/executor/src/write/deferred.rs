@@ -3,6 +3,10 @@
 //! A check records which rows to look at, not their values. A row that has changed again is therefore checked in its
 //! final state, and a row that no longer exists is not checked. The list is persistent, so a savepoint copies it in
 //! constant time.
+//!
+//! After each deferred trigger the events move to the session's catalog, which that trigger may have changed. Those
+//! that wait behind a trigger still count as pending for its schema changes. A table keeps the triggers that it had at
+//! its first due event, as in PostgreSQL.
 
 mod queue;
 

@@ -1,4 +1,8 @@
 //! The `Modify` operator: derives changes from its input rows, has them written, and computes RETURNING.
+//!
+//! The input of an INSERT is computed one row at a time if it calls a volatile user function, or if it is volatile and
+//! a later stage could notice. A data-modifying CTE returns each row before it writes the next if its statement calls
+//! such a function, `currval` or `lastval`.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,9 @@
 //!
 //! A batch is checked with one run of each policy, before its keys are checked for uniqueness. Referential actions are
 //! exempt, as in PostgreSQL.
+//!
+//! ON CONFLICT DO UPDATE checks the existing row before it evaluates anything over it. It can therefore raise 42501
+//! where PostgreSQL's WHERE clause, which sees the hidden row, would have skipped it.
 
 use planner::plan::Modify;
 use planner::plan::write::{CheckedRow, PolicyCheck};

@@ -3,6 +3,10 @@
 //! Such a reference is bound after the plan of its FROM item has been built. It gets an id like any other column, and
 //! [`LateColumns::supply`] then adds the column to that plan. The place is found by following an *anchor*, which is an
 //! ordinary column of the same item, down the plan.
+//!
+//! `xmin` is a 32-bit hash of the id of the row's writer, which RETURNING knows before the commit. Ranges send it only
+//! on request. `xmax`, `cmin` and `cmax` are 0, except that RETURNING has the writer in `xmax` for a row that ON
+//! CONFLICT has updated. Clients distinguish updates from inserts by that.
 
 use std::collections::{BTreeMap, BTreeSet};
 

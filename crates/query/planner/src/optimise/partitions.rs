@@ -8,6 +8,10 @@
 //! | constants | here | this pass |
 //! | parameters, `now()`, settings | when the statement starts | the caller, which keeps a plan for each [`PartitionChoice`] |
 //! | outer rows, subqueries, user functions | when the scan starts | the `Append` |
+//!
+//! Values that select more than 32 partitions and more than a quarter of all share one plan, which prunes when its scan
+//! starts. A write uses all partitions, because locking one when a row reaches it would wait for a schema change after
+//! rows have been written.
 
 mod hierarchy;
 mod scan;

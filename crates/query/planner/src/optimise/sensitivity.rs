@@ -1,6 +1,9 @@
 //! How the estimates of a plan depend on the values of its parameters.
 //!
 //! `state = $1` may select three rows or nearly all. Values that give estimates of about the same size share a plan.
+//!
+//! Values only guide estimates, so any variant is correct for any values. PostgreSQL's rule of five custom plans would
+//! either plan every execution, or give rare values the plan of common ones.
 
 use functions::{Expr, Volatility};
 use smallvec::SmallVec;

@@ -3,6 +3,9 @@
 //! `default_transaction_read_only` is only a default: `BEGIN READ WRITE` overrides it, and some drivers begin every
 //! transaction that way. Each table therefore gets a trigger that refuses writes as long as the database has that default.
 //! The triggers are created before the pause, and one ALTER DATABASE, which locks no table, turns them all on or off.
+//!
+//! These triggers do not stop a session that has set `session_replication_role = replica`, nor one that has set
+//! `cairn_migrate.allow_writes = on`.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 

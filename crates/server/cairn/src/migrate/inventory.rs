@@ -1,4 +1,7 @@
 //! The objects of one side with their definitions, in a form that can be compared with the other side's.
+//!
+//! The inventory leaves out replica identities, the modes of enabled triggers, which superuser owns an object, the rows
+//! of materialized views, and a role's password, settings, LOGIN, SUPERUSER, REPLICATION and CREATEROLE.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

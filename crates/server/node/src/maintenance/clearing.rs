@@ -20,6 +20,8 @@
 //!
 //! The second pass is for coordinators that were declared dead while they wrote rows ahead of a commit. The commit can
 //! no longer succeed, but those rows are separate transactions.
+//!
+//! Rows that such a coordinator writes after the second pass are never visible, and never removed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,6 +6,9 @@
 //! than in a large one.
 //!
 //! A range has one GC threshold. If a protection of another table holds back much garbage, the range is split.
+//!
+//! Inserts count as possible garbage, so a range that only grows is read again each time it has grown by a third. Exact
+//! statistics would make every write read the version that it replaces.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

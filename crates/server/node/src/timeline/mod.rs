@@ -8,6 +8,9 @@
 //!
 //! A node records only itself. The node that serves a console keeps the samples that it fetches, so the history of a node stays
 //! in the charts after the node has died. Nothing here needs a quorum.
+//!
+//! Replicated time series would fail when the cluster does, and would keep its ranges awake. A node's history is lost
+//! with its disk. A period keeps only its largest statements, so a sum over periods can undercount one.
 
 mod archive;
 mod collector;

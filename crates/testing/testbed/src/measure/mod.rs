@@ -1,4 +1,10 @@
 //! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the table of the page on performance.
+//!
+//! It builds the profile `dist`, unless `CAIRN` or `--binary` names a binary, and refuses one with uncommitted changes.
+//! A group that misses a bar is published with its failures. One that cannot run to its end keeps its earlier results.
+//!
+//! To publish a new figure, record it with `Bed::record`, `figure` or `bar`, add a group to `groups.rs`, and measure
+//! it. To show it on the page, add a row to `table.rs` and use `--render`.
 
 mod groups;
 mod results;

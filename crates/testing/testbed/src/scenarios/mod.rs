@@ -1,4 +1,7 @@
 //! Each scenario starts a cluster, does something to it under load, and compares its figures with their bars.
+//!
+//! Every scenario also fails if a node's log shows a panic. Scenarios are blocking code, in which every wait checks for
+//! an interruption. Only the clients of the workloads are asynchronous, on their own threads.
 
 mod bed;
 mod bench;

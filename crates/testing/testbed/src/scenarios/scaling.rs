@@ -24,7 +24,7 @@ const RANGES_LED_TOGETHER: u64 = 4;
 /// For how long a balance must last.
 const BALANCE_PERIOD: Duration = Duration::from_secs(5);
 
-/// All clients use node 1, which attracts the leaders (decision 32). So the replicas must be balanced under the load, and the
+/// All clients use node 1, which attracts the leaders. So the replicas must be balanced under the load, and the
 /// leaders after it.
 pub fn grow(bed: &Bed) -> Result<()> {
     const RATE: u32 = 200;

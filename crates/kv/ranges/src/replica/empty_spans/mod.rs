@@ -6,6 +6,9 @@
 //! Scans add the runs of deleted keys that they find. A write removes its keys before it is proposed. A scan's snapshot
 //! may lack writes that were in flight when it began, or began later, so their keys are removed from what it adds.
 //! The cache holds for one term and one span of the range: only then do all writes pass through this replica.
+//!
+//! Range tombstones would survive a leader change, but every reader would have to know them. A short retention would
+//! need tuning, and one long transaction would undo it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! A range that knows which keys can match does not send the other rows. Usually the right input, which is read first,
 //! filters the left one. A small left input that cannot go to the right is read ahead, and filters the right one.
+//!
+//! A filter is a bitmap of integer, date or timestamp keys, and travels with each request. It is sent only into a
+//! subtree that has no effects and whose expressions cannot fail.
 
 use columnar::fragment::KeyFilter;
 use functions::Expr;

@@ -1,4 +1,7 @@
 //! `SKIP LOCKED` on one table, with the leaders deciding which rows to skip (protocol.md, rule 38).
+//!
+//! If the query reads the primary index in order, one request filters, skips and locks. Other queries read candidates
+//! consistently, because an index entry has to match its row, and offer many of them to one locking request.
 
 use std::collections::VecDeque;
 

@@ -1,6 +1,8 @@
 //! Replaces the scan of a [hierarchy](catalog::Catalog::hierarchy) by scans of its members.
 //!
 //! A member is left out if the conditions contradict one of its checks. PostgreSQL calls that constraint exclusion.
+//!
+//! Dropping such a check therefore conflicts with readers. Parameters exclude no member.
 
 use catalog::{ColumnId, SystemColumn, Table};
 use functions::Expr;

@@ -1,4 +1,8 @@
 //! Kafka topics. A key's partition is the one that Kafka's Java producer would choose.
+//!
+//! In a topic's name, `_` replaces each character other than an ASCII letter, a digit, `.` or `-`. Truncations and
+//! resolved timestamps go to every partition, with a key that begins with `{"__cairn":`, because a compacted topic
+//! requires one. The feed's TLS files also apply to `sasl_token_url`.
 
 mod brokers;
 mod channel;

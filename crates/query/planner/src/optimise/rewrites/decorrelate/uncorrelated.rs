@@ -7,6 +7,10 @@
 //! ```
 //!
 //! It reads the subquery's tables whole, where the original may find a few rows in an index. The search compares the two.
+//!
+//! The uncorrelated form needs a correlation by equalities. A correlated IN below OR and `ARRAY(SELECT …)` do not have
+//! it. Neither has an aggregate such as `string_agg` if an index finds its rows, because a group that no outer row asks
+//! for might not fit into memory.
 
 use functions::{Aggregate, Expr};
 use sqlstate::SqlResult;
