@@ -6,7 +6,6 @@ use bytes::Bytes;
 use catalog::builtin;
 use env::BoxFuture;
 use jobs::{Job, JobKind};
-use keyspace::cluster_version::V8;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
@@ -23,9 +22,6 @@ pub struct Rewrites(pub Arc<Server>);
 impl JobKind for Rewrites {
     fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            if !self.0.is_version_active(V8).await {
-                return Err(try_again("this node has not learned of the cluster version yet".to_owned()));
-            }
             let details = decode(details)?;
             let mut session = self.open(&details).await?;
             let result = session.run_rewrite(job, &details.statement).await;

@@ -1,7 +1,6 @@
 //! ALTER SYSTEM, which changes a setting on every node of the cluster.
 
 use catalog::{Principal, Privileges, Securable};
-use keyspace::cluster_version::V6;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::SetVariable;
 
@@ -19,10 +18,6 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     let definition = name.map(settings::cluster_setting).transpose()?;
     let assignment = definition.zip(variable.value.as_deref());
     let text = assignment.map(|(definition, values)| settings::cluster_text(definition, values)).transpose()?;
-    if !cx.server().is_version_active(V6).await {
-        let message = "ALTER SYSTEM is not available until every node has been upgraded";
-        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
-    }
     store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
     if let Some((definition, _)) = assignment.filter(|(definition, _)| definition.meaning.is_none()) {
         let message = format!("parameter \"{}\" has no effect in Cairn", definition.name);

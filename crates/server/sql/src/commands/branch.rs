@@ -5,7 +5,6 @@ use std::sync::Arc;
 use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::{DatabaseCopy, RowTtl};
-use keyspace::cluster_version::V8;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use txn::{Transaction, TxnOptions};
@@ -25,11 +24,7 @@ pub async fn copy_database(
     copy: DatabaseCopy<'_>,
 ) -> SqlResult<Vec<Descriptor>> {
     let (server, client) = (cx.server(), &cx.server().config.txn);
-    // A node that has just started first waits to learn the version.
-    let may_branch = copy.may_branch
-        && txn.fast_paths().are_enabled()
-        && server.is_version_active(V8).await
-        && txn.cluster_version() >= V8;
+    let may_branch = copy.may_branch && txn.fast_paths().are_enabled();
     let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
     let present = Template { reader: txn, catalog, database: copy.template };
     let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {
@@ -75,7 +70,7 @@ pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) ->
     // The transaction ends before the wait, so that it does not hold back garbage collection.
     let database = in_transaction(cx, Box::pin(database_to_detach(cx, call, command))).await?;
     let user = cx.state().role().name.to_string();
-    let service = cx.guard(cx.server().job_service()).await?;
+    let service = cx.server().job_service()?;
     let id = cx.settle(Box::pin(service.backup.detach(&database, user))).await?.id;
     let hint = format!("Job {id} continues. CANCEL JOB {id} ends it.");
     let job = cx.guard(service.jobs.wait(id)).await.map_err(|error| error.with_hint(hint))?;

@@ -4,7 +4,6 @@
 //! `cairn.ranges` and `cairn.placement_log` show the progress.
 
 use keyspace::NodeId;
-use keyspace::cluster_version::V8;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
@@ -60,9 +59,6 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
     let cluster = cluster.ok_or_else(|| SqlError::not_supported("the operation of a cluster"))?;
     let mut operation = operation(&ids);
     if let Operation::CollectGarbage { caller } = &mut operation {
-        if !cx.server().is_version_active(V8).await {
-            return Err(SqlError::not_supported("cairn.collect_garbage in a cluster with nodes of an older version"));
-        }
         *caller = snapshot.open.txn.id();
     }
     let done = cx.guard(cluster.operate(operation)).await?;

@@ -13,9 +13,8 @@
 
 use std::time::Duration;
 
-use catalog::cluster_version::V8;
-use catalog::{Catalog, TableUse};
-use ddl::{IndexStep, Locking, as_build_error};
+use catalog::TableUse;
+use ddl::{IndexStep, as_build_error};
 use executor::write::{BackfillBatch, backfill};
 use keyspace::{Key, TableId};
 use sqlstate::{Retry, SqlError, SqlResult};
@@ -24,8 +23,7 @@ use txn::LockMode;
 use types::Oid;
 
 use super::schema_change::{self, Change, Changed};
-use super::schema_locks;
-use super::vector_merge;
+use super::{schema_locks, vector_merge};
 use crate::services::Modes;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, commit, snapshot, transaction};
@@ -89,14 +87,9 @@ async fn build(cx: &StatementContext, index: Oid, last: IndexStep) -> SqlResult<
 /// Drops a write-only index once the transactions that may have read it have ended.
 async fn drop_when_unused(cx: &StatementContext, index: Oid) -> SqlResult<()> {
     let wait = async {
-        let mut snapshot = snapshot::begin_statement(cx).await?;
+        let snapshot = snapshot::begin_statement(cx).await?;
         let Some(table) = snapshot.catalog.index(index).map(|(table, _)| table.clone()) else { return Ok(()) };
-        if cx.server().is_version_active(V8).await {
-            return schema_locks::wait_for_users(cx, &snapshot.open, &[(table, LockMode::AccessExclusive)]).await;
-        }
-        // Only a table lock finds the writers on older nodes.
-        let needed = |_: &Catalog| vec![(table.clone(), LockMode::Exclusive)];
-        schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, needed).await
+        schema_locks::wait_for_users(cx, &snapshot.open, &[(table, LockMode::AccessExclusive)]).await
     };
     Box::pin(in_transaction(cx, wait)).await?;
     commit_step(cx, IndexStep::Drop(index)).await.map(drop)

@@ -57,7 +57,7 @@ pub async fn abandon_rewrite(cx: &StatementContext, job: u64) -> SqlResult<()> {
 async fn submit(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -> SqlResult<()> {
     CatalogStep { step: RewriteStep::Check(statement), command: Some(command), lease: None }.commit(cx).await?;
     super::job::check_room(cx).await?;
-    let (jobs, new) = (&cx.guard(cx.server().job_service()).await?.jobs, new_job(cx, command)?);
+    let (jobs, new) = (&cx.server().job_service()?.jobs, new_job(cx, command)?);
     let id = cx.settle(Box::pin(jobs.create(&new))).await?.id;
     let interruption = match cx.guard(jobs.wait(id)).await {
         Ok(job) => return job.failure().map_or(Ok(()), Err),
@@ -177,7 +177,7 @@ async fn save(cx: &StatementContext, job: &Job, position: &RewriteCheckpoint, fr
         // Only the last step completes the job.
         update.job.progress = fraction.min(0.99) as f32;
     };
-    cx.server().job_service().await?.jobs.update(job.lease(), record).await.map(drop)
+    cx.server().job_service()?.jobs.update(job.lease(), record).await.map(drop)
 }
 
 struct CatalogStep<'a> {
@@ -196,7 +196,7 @@ impl CatalogStep<'_> {
         transaction::require_read_write(cx, TAG)?;
         Box::pin(schema_change::run(cx, Change::RewriteStep(self.step), self.command, None)).await?;
         let Some(lease) = self.lease else { return Ok(()) };
-        let (jobs, snapshot) = (&cx.server().job_service().await?.jobs, snapshot::begin_statement(cx).await?);
+        let (jobs, snapshot) = (&cx.server().job_service()?.jobs, snapshot::begin_statement(cx).await?);
         let txn = &snapshot.open.txn;
         txn.set_lock_timeout(None);
         match self.step {

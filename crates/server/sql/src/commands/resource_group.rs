@@ -1,7 +1,6 @@
 //! `CALL cairn.set_resource_group` and `CALL cairn.drop_resource_group`.
 
 use catalog::Catalog;
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
@@ -22,9 +21,6 @@ pub async fn call(cx: &StatementContext, procedure: &str, call: &Call, command: 
     let (server, snapshot) = (cx.server(), snapshot::begin_statement(cx).await?);
     if !cx.principal(&snapshot.catalog).is_superuser() {
         return Err(SqlError::permission_denied(format!("permission denied for procedure {procedure}")));
-    }
-    if !server.is_version_active(V8).await {
-        return Err(SqlError::not_supported("a resource group in a cluster with nodes of an older version"));
     }
     let types: Vec<SqlType> =
         parameters.iter().map(|name| if *name == "concurrency" { SqlType::INT8 } else { SqlType::TEXT }).collect();

@@ -155,7 +155,7 @@ async fn drop_subscription(
         error.with_hint(KEEP_SLOT)
     })?;
     // The worker uses the slot, and would learn of this statement only from its commit.
-    let jobs = &cx.guard(cx.server().job_service()).await?.jobs;
+    let jobs = &cx.server().job_service()?.jobs;
     let is_own = |job: &jobs::Job| job.kind == JOB_KIND && job.subject == Some(subscription.oid.0.into());
     let job = cx.guard(jobs.active()).await?.0.into_iter().find(is_own).map(|job| job.id);
     let control = async |control| match job {
@@ -189,7 +189,7 @@ async fn connect(
     catalog: &Catalog,
     subscription: &SubscriptionDescriptor,
 ) -> SqlResult<Publisher> {
-    let external_dir = cx.guard(cx.server().job_service()).await?.backup.external_dir.as_ref();
+    let external_dir = cx.server().job_service()?.backup.external_dir.as_ref();
     cx.guard(Publisher::connect(cx.env(), external_dir, catalog, subscription)).await
 }
 

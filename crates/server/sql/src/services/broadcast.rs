@@ -1,14 +1,13 @@
 //! Events that one node's SQL layer sends to all others, as the messages of `proto/sessions.proto`.
 
 use bytes::Bytes;
+use env::BoxFuture;
 use keyspace::Timestamp;
 use prost::Message;
 
 use super::Server;
 use super::proto::broadcast::Event;
 use super::proto::{Broadcast, CancelQuery, NotificationsCommitted};
-use catalog::cluster_version::V3;
-use env::BoxFuture;
 
 /// The first byte of a broadcast. The requests of [`peers`](super::peers) use the same RPC and begin with 1.
 pub(crate) const FORMAT: u8 = 2;
@@ -17,13 +16,13 @@ impl Server {
     /// Carries out a CancelRequest, on whichever node has the session. The client is not told whether the key was right.
     pub fn cancel_query(&self, session: u32, key: u32) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if !self.sessions.cancel(session, key) && self.is_version_active(V3).await {
+            if !self.sessions.cancel(session, key) {
                 self.broadcast(Event::CancelQuery(CancelQuery { session, key })).await;
             }
         })
     }
 
-    /// Best effort: a node that does not respond promptly misses the event. The cluster version must be at least 3.
+    /// Best effort: a node that does not respond promptly misses the event.
     pub(crate) async fn broadcast(&self, event: Event) {
         if let Some(cluster) = &self.views().cluster {
             let message = [vec![FORMAT], Broadcast { event: Some(event) }.encode_to_vec()].concat();

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
-use keyspace::cluster_version::V8;
 use keyspace::{Constraint, Locality, Span, Timestamp};
 use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
@@ -124,11 +123,6 @@ impl Server {
     /// Writes the text of a setting in a new transaction, which the caller commits. No text removes its value, and no name
     /// removes all but the resource groups and the limit on the cluster version, whose removal cannot be undone.
     pub(crate) async fn write_setting(&self, name: Option<&str>, text: Option<&str>) -> SqlResult<Transaction> {
-        if let Some(name @ (HISTORY_RETENTION | PRIMARY_REGION)) = name
-            && !self.is_version_active(V8).await
-        {
-            return Err(SqlError::not_supported(format!("{name} in a cluster with nodes of an older version")));
-        }
         if let Some(region) = text.filter(|text| name == Some(PRIMARY_REGION) && !text.is_empty()) {
             self.check_region(region).await?;
         }

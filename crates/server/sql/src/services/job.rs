@@ -9,7 +9,7 @@ use env::BoxFuture;
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::NodeId;
-use keyspace::cluster_version::{V6, V8};
+use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 
 use super::Server;
@@ -67,7 +67,7 @@ impl Server {
     pub(crate) async fn keep_releasing_stale_protections(self: Arc<Self>) {
         loop {
             self.config.env.sleep(STALE_PROTECTIONS_INTERVAL).await;
-            let Ok(service) = self.job_service().await else { continue };
+            let Ok(service) = self.job_service() else { continue };
             if let Err(error) = service.jobs.release_stale_protections(&*service.protections).await {
                 tracing::debug!(%error, "could not release the protections of finished jobs");
             }
@@ -81,7 +81,7 @@ impl Server {
 
     /// The catalog at a past timestamp.
     pub(crate) async fn catalog_as_of(&self, at: keyspace::Timestamp) -> SqlResult<Arc<catalog::Catalog>> {
-        self.job_service().await?.changes.catalog_at(at).await
+        self.job_service()?.changes.catalog_at(at).await
     }
 
     /// Where `file:` URLs lead, once the jobs have started.
@@ -89,27 +89,14 @@ impl Server {
         self.views().jobs.get()?.backup.external_dir.as_ref()
     }
 
-    /// Fails until every node can run jobs.
-    pub(crate) async fn job_service(&self) -> SqlResult<&JobService> {
-        let service = self.views().jobs.get().ok_or_else(|| SqlError::not_supported("a job without a cluster"))?;
-        if !self.is_version_active(jobs::CLUSTER_VERSION).await {
-            return Err(SqlError::not_supported("a job in a cluster with nodes of an older version").with_hint(
-                "Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max.",
-            ));
-        }
-        Ok(service)
+    /// Fails until the jobs have started.
+    pub(crate) fn job_service(&self) -> SqlResult<&Arc<JobService>> {
+        self.views().jobs.get().ok_or_else(|| SqlError::not_supported("a job without a cluster"))
     }
 
-    /// Fails until every node can serve change streams.
-    pub(crate) async fn change_service(&self) -> SqlResult<&Arc<changes::Service>> {
-        let service = self.job_service().await?;
-        if !self.is_version_active(V6).await {
-            return Err(SqlError::not_supported("a change stream in a cluster with nodes of an older version")
-                .with_hint(
-                    "Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max.",
-                ));
-        }
-        Ok(&service.changes)
+    /// Fails until the jobs have started.
+    pub(crate) fn change_service(&self) -> BoxFuture<'_, SqlResult<&Arc<changes::Service>>> {
+        Box::pin(async move { Ok(&self.job_service()?.changes) })
     }
 
     /// `task` is what follows [`FORMAT`].
@@ -129,7 +116,7 @@ struct OtherNodes {
 
 impl Peers for OtherNodes {
     fn cluster_version(&self) -> u32 {
-        self.cluster.as_ref().map_or(V8, |cluster| cluster.version().unwrap_or(jobs::CLUSTER_VERSION))
+        self.cluster.as_ref().and_then(|cluster| cluster.version()).unwrap_or(V8)
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>> {
@@ -145,7 +132,6 @@ impl Peers for OtherNodes {
     fn reload_settings(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Some(server) = self.server.upgrade()
-                && server.is_version_active(V6).await
                 && let Err(error) = server.reload_settings_everywhere().await
             {
                 tracing::debug!(%error, "could not load the restored settings");

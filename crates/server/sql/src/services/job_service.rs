@@ -49,7 +49,6 @@ impl JobService {
     /// All jobs, each with the end of its hold on the GC threshold.
     pub(crate) async fn list(&self) -> SqlResult<Vec<(Job, Option<Timestamp>)>> {
         let jobs = self.jobs.list().await?;
-        // A cluster with nodes of an older release has no jobs, and may not know of protections.
         let protections = if jobs.is_empty() { Vec::new() } else { self.protections.list().await? };
         let ends: BTreeMap<String, Timestamp> = protections.into_iter().map(|it| (it.owner, it.expires)).collect();
         let with_end = |job: Job| {

@@ -1,6 +1,6 @@
 //! Collects the statistics and sessions of all nodes, as the messages of `proto/monitor.proto`.
 //!
-//! Nothing here needs a quorum. A node that does not respond promptly, or runs an older release, is left out.
+//! Nothing here needs a quorum. A node that does not respond promptly is left out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

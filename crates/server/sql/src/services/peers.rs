@@ -38,7 +38,7 @@ pub(crate) enum PeerRequest {
     Announced,
     /// The receiver's open transactions, with the keys of their locked rows unless those are too many for a response.
     Transactions,
-    /// The same with only the counts of locked rows. A node of an older release lists their keys all the same.
+    /// The same with only the counts of locked rows.
     TransactionSummaries,
     /// The ids under which its sessions hold locks.
     Owners,
@@ -207,7 +207,7 @@ async fn other_transactions(views: &Views) -> Vec<TransactionRow> {
     all
 }
 
-/// The advisory locks held on all nodes that respond. A node of an older release rejects the request and is left out.
+/// The advisory locks held on all nodes that respond.
 pub(crate) async fn all_advisory_locks(views: &Views) -> Vec<AdvisoryLockRow> {
     let mut all: Vec<_> = views.sessions.iter().flat_map(|sessions| sessions.advisory_locks()).collect();
     for response in ask_others(views, &PeerRequest::AdvisoryLocks).await {

@@ -3,10 +3,9 @@
 mod blocks;
 
 use catalog::SequenceDescriptor;
-use catalog::cluster_version::V3;
-use catalog_store::sequence::{current_state, options, request, value_key};
+use catalog_store::sequence::{request, value_key};
 use sqlstate::{Retry, SqlError, SqlResult};
-use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, SequenceState, Transaction, TxnOptions, TxnResult};
+use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, SequenceState, TxnOptions, TxnResult};
 
 pub(crate) use self::blocks::{Blocks, SessionSequences};
 use super::Server;
@@ -17,36 +16,27 @@ const TRIES_MAX: u32 = 100;
 impl Server {
     /// The sequence's `last_value` and `is_called` at this moment, whatever the caller's snapshot is.
     pub(crate) async fn sequence_state(&self, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-        Ok(current_state(sequence, &self.config.txn, self.is_version_active(V3).await).await?)
+        Ok(self.config.txn.allocate(request(sequence, 0)).await?.state)
     }
 
     /// Up to `count` values.
     pub(crate) async fn allocate(&self, sequence: &SequenceDescriptor, count: u64) -> SqlResult<Allocation> {
-        if self.is_version_active(V3).await {
-            return with_retries(|| self.config.txn.allocate(request(sequence, count))).await;
-        }
-        let allocate = || async {
-            let (txn, state) = self.lock_sequence(sequence).await?;
-            let allocation = state.allocate(&options(sequence), count);
-            store(txn, sequence, allocation.state).await.map(|()| allocation)
-        };
-        Box::pin(with_retries(allocate)).await
+        with_retries(|| self.config.txn.allocate(request(sequence, count))).await
     }
 
     pub(crate) async fn set_sequence(&self, sequence: &SequenceDescriptor, state: SequenceState) -> SqlResult<()> {
-        with_retries(|| async { store(self.lock_sequence(sequence).await?.0, sequence, state).await }).await
+        with_retries(|| self.store_sequence(sequence, state)).await
     }
 
-    /// A new transaction that has locked the sequence's stored state.
-    async fn lock_sequence(&self, sequence: &SequenceDescriptor) -> TxnResult<(Transaction, SequenceState)> {
+    async fn store_sequence(&self, sequence: &SequenceDescriptor, state: SequenceState) -> TxnResult<()> {
         let read_committed = TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() };
         let txn = self.config.txn.begin(read_committed).await?;
         txn.begin_statement().await?;
+        let key = value_key(sequence.storage);
         let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-        let mut found =
-            txn.get_latest(txn.snapshot().with_own_writes(), &[value_key(sequence.storage)], Some(lock)).await?;
-        let state = SequenceState::load(found.pop().flatten().as_deref(), &options(sequence))?;
-        Ok((txn, state))
+        txn.get_latest(txn.snapshot().with_own_writes(), std::slice::from_ref(&key), Some(lock)).await?;
+        txn.put(key, Some(state.encode()), false)?;
+        txn.commit().await.map(drop)
     }
 }
 
@@ -58,9 +48,4 @@ async fn with_retries<T, F: Future<Output = TxnResult<T>>>(attempt: impl Fn() ->
             result => return result,
         }
     }
-}
-
-async fn store(txn: Transaction, sequence: &SequenceDescriptor, state: SequenceState) -> TxnResult<()> {
-    txn.put(value_key(sequence.storage), Some(state.encode()), false)?;
-    txn.commit().await.map(drop)
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catalog::cluster_version::V5;
 use catalog::{Catalog, ColumnId, Table, TableDescriptor};
 use executor::statistics::{Analysis, StatisticsEntry};
 use executor::{CancelToken, Pace};
@@ -243,11 +242,7 @@ impl Server {
         Ok(())
     }
 
-    /// Before cluster version 5, statistics stay in the memory of the node that collected them.
     async fn store(&self, storage: TableId, value: Option<Vec<u8>>) -> TxnResult<()> {
-        if !self.is_version_active(V5).await {
-            return Ok(());
-        }
         let txn =
             self.config.txn.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
         txn.begin_statement().await?;

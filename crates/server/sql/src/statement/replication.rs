@@ -11,7 +11,6 @@ use executor::Context;
 use executor::change_notes::{self, Kind, LogicalMessage};
 use futures::FutureExt;
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use system_views::listed_columns_and_filter;
 use txn::{Isolation, TxnOptions};
@@ -124,17 +123,8 @@ async fn position(cx: StatementContext) -> SqlResult<Datum> {
     Ok(Lsn::after(cx.server().config.txn.timestamp().await?.at).to_datum())
 }
 
-async fn require_upgrade(cx: &StatementContext, function: &str) -> SqlResult<()> {
-    if cx.server().is_version_active(V8).await {
-        return Ok(());
-    }
-    Err(SqlError::not_supported(format!("{function} in a cluster with nodes of an older version"))
-        .with_hint("Upgrade all nodes, decommission those that are gone, and check cairn.cluster_version_max."))
-}
-
 /// A transactional message gets its LSN at the commit, so the result is only a position before that.
 async fn emit_message(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
-    require_upgrade(&cx, "pg_logical_emit_message").await?;
     let (database, is_transactional) = (cx.state().database.oid, matches!(args[0], Datum::Bool(true)));
     let content = if let Datum::Bytea(bytes) = &args[2] { bytes.to_vec() } else { text(&args[2]).as_bytes().to_vec() };
     let note = Kind::Message(LogicalMessage { is_transactional, prefix: text(&args[1]).to_owned(), content });
@@ -156,7 +146,6 @@ async fn current_snapshot(cx: StatementContext, ctx: &Context, function: Functio
     let (server, last, at) = (cx.server(), cx.session().cache::<LastSnapshot>(), ctx.snapshot().timestamp);
     let is_known = last.0.lock().0 == at;
     if !is_known {
-        require_upgrade(&cx, "pg_current_snapshot").await?;
         let mut running = server.running.in_cluster(&*server.sessions, server.views().cluster.as_deref(), at).await?;
         running.extend(server.config.txn.prepared_at(at).await?.into_iter().map(|txn| txn.0));
         let others: Vec<String> = running.iter().filter(|id| **id != ctx.txn().id().0).map(u64::to_string).collect();

@@ -23,7 +23,7 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
     if !is_delegated(cx, statement).await {
         cx.require_superuser(tag).await?;
     }
-    let service = cx.guard(cx.server().job_service()).await?;
+    let service = cx.server().job_service()?;
     let rows = match statement {
         JobStatement::Backup { url, system_time, options } => {
             let as_of = history::timestamp_of(cx, system_time.as_ref()).await?;
@@ -133,7 +133,7 @@ pub(super) async fn check_room(cx: &StatementContext) -> SqlResult<()> {
     if cx.latest_catalog().await?.is_superuser(cx.state().role().oid) {
         return Ok(());
     }
-    let service = cx.guard(cx.server().job_service()).await?;
+    let service = cx.server().job_service()?;
     let (jobs, _) = cx.guard(service.jobs.active()).await?;
     catalog::check_job_count(jobs.len() + 1)
 }

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catalog::cluster_version::V3;
 use env::Env;
 use keyspace::Timestamp;
 use txn::{Transaction, TxnResult};
@@ -33,13 +32,6 @@ pub(crate) async fn commit(
 ) -> TxnResult<()> {
     if notifications.is_empty() {
         return super::commit(server, txn).await;
-    }
-    if !server.is_version_active(V3).await {
-        // During an upgrade from a release without the notification log, notifications are delivered only on their own
-        // node.
-        super::commit(server, txn).await?;
-        server.channels.deliver(database, Timestamp::MAX, notifications);
-        return Ok(());
     }
     let txn = match txn {
         Some(txn) if txn.is_writer() => txn,

@@ -34,7 +34,6 @@ impl PeerRequest {
             }
             PeerRequest::Announced => out.push(3),
             PeerRequest::Transactions => out.push(4),
-            // An older release ignores the second byte.
             PeerRequest::TransactionSummaries => out.extend_from_slice(&[4, 1]),
             PeerRequest::Owners => out.push(5),
             PeerRequest::AdvisoryLocks => out.push(20),
@@ -105,7 +104,6 @@ impl PeerResponse {
                 out.push(4);
                 put_uint(&mut out, list.len() as u64);
                 list.iter().for_each(|transaction| put_transaction(&mut out, transaction));
-                // An older release neither writes nor reads these counts.
                 list.iter().for_each(|transaction| put_uint(&mut out, transaction.unlisted_locks));
             }
             PeerResponse::Owners(list) => {
@@ -160,7 +158,7 @@ impl PeerResponse {
                 let mut list: Vec<TransactionRow> =
                     (0..count).map(|_| take_transaction(&mut rest)).collect::<Option<_>>()?;
                 for transaction in &mut list {
-                    transaction.unlisted_locks = take_uint(&mut rest).unwrap_or(0);
+                    transaction.unlisted_locks = take_uint(&mut rest)?;
                 }
                 PeerResponse::Transactions(list)
             }
@@ -288,8 +286,7 @@ fn take_snapshot(rest: &mut &[u8]) -> Option<SharedSnapshot> {
         database,
         is_serializable,
         read_only,
-        // An earlier release does not send it.
-        is_historic: flag().unwrap_or(false),
+        is_historic: flag()?,
     })
 }
 
@@ -330,7 +327,7 @@ mod tests {
             assert!((0..bytes.len()).all(|end| PeerRequest::decode(&bytes[..end]).is_none()), "truncated");
         }
         let summaries = PeerRequest::TransactionSummaries.encode();
-        assert!(summaries.starts_with(&PeerRequest::Transactions.encode()), "an older release understands it");
+        assert!(summaries.starts_with(&PeerRequest::Transactions.encode()), "it extends the other request");
         assert_eq!(PeerRequest::decode(&summaries), Some(PeerRequest::TransactionSummaries));
         let transaction = TransactionRow {
             node: NodeId(2),

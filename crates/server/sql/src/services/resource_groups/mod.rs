@@ -20,7 +20,7 @@ use crate::monitor::proto::GroupUsage;
 /// The setting that names the group of a session.
 pub(crate) const MEMBERSHIP: &str = "cairn.resource_group";
 
-/// Precedes a group's name among the stored settings. No parameter begins with it, so an older node skips the row.
+/// Precedes a group's name among the stored settings. No parameter begins with it.
 pub(crate) const STORED_PREFIX: &str = "resource_group.";
 
 #[derive(Default)]

@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catalog::cluster_version::V8;
 use catalog_store::UsedTables;
 use catalog_store::rows::{barrier_key, table_lock_key};
 use env::BoxFuture;
@@ -110,14 +109,10 @@ impl Announcer {
     }
 
     /// Makes the transactions whose use of `table` conflicts with `mode` hold the owner's [`barrier_key`] until they end.
-    /// Before cluster version 8 this reaches only the local ones.
     pub async fn enter_barrier(&self, table: Oid, mode: LockMode) -> SqlResult<()> {
         let lock = Announcement { table, owner: self.owner, node: self.server.config.node, mode };
         self.server.enter_barrier(lock).await?;
-        if self.server.is_version_active(V8).await {
-            self.send_to_others(&PeerRequest::EnterBarrier(lock)).await?;
-        }
-        Ok(())
+        self.send_to_others(&PeerRequest::EnterBarrier(lock)).await
     }
 
     async fn send_to_others(&self, request: &PeerRequest) -> SqlResult<()> {

@@ -5,7 +5,6 @@ use catalog_store::rows::descriptor_key;
 use executor::Context;
 use executor::large_objects::{LargeObjects, LockedObject, SIZE_MAX, no_such_object};
 use functions::FunctionEntry;
-use keyspace::cluster_version::V8;
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, TxnOptions};
 use types::{Datum, Oid};
@@ -87,9 +86,6 @@ impl<'a> Access<'a> {
     /// For OID 0 it chooses one at random. That spreads new objects over the ranges, and leaves the catalog's OIDs alone.
     pub async fn create(&self, wanted: Oid) -> SqlResult<LockedObject<'a>> {
         self.require_read_write()?;
-        if !self.ctx.shared.host.is_version_active(V8).await {
-            return Err(SqlError::not_supported("a large object in a cluster with nodes of an older version"));
-        }
         let owner = self.cx.state().role().oid;
         self.keep_role(owner).await?;
         let (catalog, database) = (&self.ctx.shared.catalog, self.cx.state().database.oid);
