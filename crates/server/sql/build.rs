@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-const FILES: [&str; 4] = ["monitor.proto", "rewrite.proto", "sessions.proto", "timeline.proto"];
+const FILES: [&str; 1] = ["rewrite.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Read at run time, because clones that share a target folder also share this program.

@@ -5,6 +5,7 @@
 mod batches;
 mod bounds;
 mod folds;
+mod row_buffers;
 mod row_formats;
 mod shards;
 mod spans;

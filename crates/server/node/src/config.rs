@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use external::ExternalDir;
+use gateway::Directories;
 use keyspace::Locality;
 use placement::version::VERSIONS;
 use rpc::cluster::{NodeInfo, Versions};
-use sql::services::Directories;
 use storage::StoreKeys;
 
 use crate::memory::MemoryPlan;

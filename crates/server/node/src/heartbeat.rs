@@ -36,7 +36,7 @@ pub struct Heartbeat {
     pub contact: Arc<Contact>,
     pub txn: txn::TxnClient,
     /// The SQL server, whose exported snapshots and listeners read outside transactions.
-    pub sql: Arc<sql::session::Server>,
+    pub sql: Arc<gateway::Server>,
 }
 
 /// The state that this node shares with the system range's leader.
@@ -218,7 +218,7 @@ impl Heartbeat {
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node).is_none_or(|known| *known < before) {
                         if node == self.node {
-                            self.sql.end_lost_sessions(before);
+                            self.sql.locks.end_lost_sessions(before);
                         }
                         self.store.end_sessions(node, before);
                         self.contact.sessions_over.lock().insert(node, before);

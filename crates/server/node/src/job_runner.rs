@@ -5,19 +5,18 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use external::ExternalDir;
+use gateway::JobsConfig;
 use jobs::{ProtectedTimestamps, Protection, ProtectionScope};
 use keyspace::Timestamp;
-use keyspace::cluster_version::V8;
 use placement::Placement;
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Protect, Scope};
 use sql::SqlResult;
-use sql::services::job::JobsConfig;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError};
 
 pub struct JobRunner {
-    pub sql: Arc<sql::session::Server>,
+    pub sql: Arc<gateway::Server>,
     pub placement: Placement,
     pub cluster: u64,
     pub external_dir: Option<ExternalDir>,
@@ -27,7 +26,7 @@ impl JobRunner {
     pub fn start(self, stopping: watch::Receiver<bool>) {
         let JobRunner { sql, placement, cluster, external_dir } = self;
         let protections = Arc::new(SystemLeader { placement, txn: sql.catalogs().client().clone() });
-        sql.start_jobs(JobsConfig { cluster, protections, external_dir }, stopping);
+        background::start(&sql, JobsConfig { cluster, protections, external_dir }, stopping);
     }
 }
 
@@ -53,9 +52,6 @@ impl ProtectedTimestamps for SystemLeader {
         scope: &'a ProtectionScope,
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            if self.txn.cluster_version() < V8 {
-                return self.protect(owner, at, ttl).await;
-            }
             let hold = Hold {
                 owner: owner.to_owned(),
                 at: at.0,

@@ -15,12 +15,12 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId};
+use monitor::proto::EventKind;
 use pgfront::Gateway;
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::NodeInfo;
 use rpc::{KvResult, Transport};
-use sql::monitor::proto::EventKind;
 use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;
@@ -56,7 +56,7 @@ struct Inner {
     placement: Placement,
     peers: Peers,
     txn: TxnClient,
-    sql: Arc<sql::session::Server>,
+    sql: Arc<gateway::Server>,
     contact: Arc<Contact>,
     quorums: Arc<Quorums>,
     arrival: Mutex<health::Arrival>,
@@ -115,7 +115,7 @@ impl Node {
         self.0.merges.merge(key, None).await.map(drop)
     }
 
-    pub fn sql(&self) -> &Arc<sql::session::Server> {
+    pub fn sql(&self) -> &Arc<gateway::Server> {
         &self.0.sql
     }
 

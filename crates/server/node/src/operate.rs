@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
+use peers::Operation;
 use rpc::KvError;
 use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
-use sql::services::providers::Operation;
 use sql::{SqlError, SqlResult};
 
 use crate::maintenance::collect_now::Collection;

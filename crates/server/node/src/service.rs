@@ -28,7 +28,7 @@ pub struct Membership {
     pub placement: Placement,
     pub peers: Peers,
     pub txn: txn::TxnClient,
-    pub sql: Arc<sql::session::Server>,
+    pub sql: Arc<gateway::Server>,
     pub traffic: Arc<Traffic>,
     pub timeline: Arc<Collector>,
     pub collection_steps: Arc<Steps>,
@@ -146,7 +146,7 @@ impl Membership {
             ClusterRequest::Forward(request) => {
                 let anchor = Key::from(&request.anchor[..]);
                 self.store.note_forwarded(from, &anchor);
-                let run = self.sql.proxy_for(&anchor, &request.statement);
+                let run = sql::session::proxy_for(&self.sql, &anchor, &request.statement);
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {

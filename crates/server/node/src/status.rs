@@ -7,11 +7,11 @@ pub mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use background::health::Problem;
 use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
 use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
-use sql::services::health::Problem;
 
 pub use self::overview::placement;
 use crate::status::key_labels::KeyLabels;

@@ -12,7 +12,7 @@ use placement::version::VERSIONS;
 use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove, NodeMode, RangeSummary, Versions};
 use rpc::range::{LockMode, LockSpec, LockWait};
 use rpc::{Fate, KvResult};
-use sql::session::Startup;
+use sql::session::{Session, Startup};
 use storage::memory::Faults;
 use storage::{MemoryDisk, MemoryEngine};
 use txn::{Isolation, Transaction, TxnError, TxnOptions};
@@ -391,7 +391,7 @@ pub async fn set_mode(cluster: &Cluster, node: u64, mode: NodeMode) {
 
 async fn connect(cluster: &Cluster, index: usize) -> Result<(), String> {
     let startup = Startup { user: "root".into(), database: "cairn".into(), ..Startup::default() };
-    cluster.node(index).sql().connect(startup).await.map(drop).map_err(|error| error.0.message)
+    Session::connect(cluster.node(index).sql(), startup).await.map(drop).map_err(|error| error.0.message)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::health::Check;
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use node::{Cluster, ClusterOptions, Node};
-use sql::services::health::Check;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use env::{Env, Places};
+use gateway::Server;
 use security::Security;
-use sql::session::Server;
 
 /// The limits of the wire protocol. The defaults are PostgreSQL's where it has one.
 #[derive(Clone, Debug)]

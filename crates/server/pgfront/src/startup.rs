@@ -152,7 +152,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
             has_tls: front.security.has_tls(),
             is_job: false,
         };
-        let session = gateway.server.connect(startup).await?;
+        let session = Session::connect(&gateway.server, startup).await?;
         let replication = if request.is_replication { Some(session.begin_replication().await?) } else { None };
         session.note_authentication(method, &user);
         client.audit_login(method, session.id());

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
+use gateway::{JobsConfig, Server};
 use jobs::{Lease, ProtectedTimestamps, Protection};
 use keyspace::{NodeId, Timestamp};
 use prost::Message;
-use sql::services::job::JobsConfig;
-use sql::session::{Server, Session, Startup};
+use sql::session::{Session, Startup};
 use sql::{SqlError, SqlResult};
 use tokio::sync::watch;
 use txn::fake::FakeOracle;
@@ -72,14 +72,18 @@ impl Cluster {
         let (env, txn) = (fake.env(), fake.client(NodeId(1)));
         let (protections, stopping) = (Arc::new(Protections::default()), watch::Sender::new(false));
         let (cluster, external_dir) = (id, Some(files.clone()));
-        server.start_jobs(JobsConfig { cluster, protections: protections.clone(), external_dir }, stopping.subscribe());
+        background::start(
+            &server,
+            JobsConfig { cluster, protections: protections.clone(), external_dir },
+            stopping.subscribe(),
+        );
         let session = support::connect(&server).await;
         Cluster { env, txn, oracle: fake.oracle(), server, session, protections, _stopping: stopping }
     }
 
     pub async fn connect(&mut self, user: &str, database: &str) {
         let startup = Startup { user: user.into(), database: database.into(), ..Startup::default() };
-        self.session = self.server.connect(startup).await.unwrap();
+        self.session = Session::connect(&self.server, startup).await.unwrap();
     }
 
     /// The rows, as `psql -At` prints them.

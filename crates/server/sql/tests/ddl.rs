@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::BoxFuture;
-use sql::services::providers::{ClusterView, NodeRow, RangeRow};
-use sql::session::{Server, Session, Startup};
+use gateway::Server;
+use peers::{ClusterView, NodeRow, RangeRow};
+use sql::session::{Session, Startup};
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::mpsc;
 use txn::{ScanSpec, TxnOptions, fake};
@@ -240,7 +241,7 @@ async fn run_line(server: &Arc<Server>, session: &mut Session, line: &str) -> St
         ("table", name) => TABLE.join(";").replace("$1", &format!("'{name}'::regclass")),
         ("database", name) => {
             let startup = Startup { user: "root".into(), database: name.into(), ..Startup::default() };
-            *session = server.connect(startup).await.expect("the database exists");
+            *session = Session::connect(server, startup).await.expect("the database exists");
             return String::new();
         }
         ("dropped", _) => return format!("{} dropped\n", count_dropped(server).await),

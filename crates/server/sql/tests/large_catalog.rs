@@ -2,8 +2,8 @@
 
 use catalog::{Descriptor, testing};
 use catalog_store::rows::descriptor_key;
+use gateway::Server;
 use keyspace::catalog_version_key;
-use sql::session::Server;
 use txn::TxnOptions;
 use types::{Oid, SqlType};
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use sql::session::{Server, Session, Startup};
+use gateway::Server;
+use sql::session::{Session, Startup};
 
 use crate::pair::pair;
 use crate::support::{Answer, block_on, connect, run};
@@ -20,7 +21,7 @@ async fn sqlstate(session: &mut Session, statement: &str) -> String {
 
 async fn connect_as(server: &Arc<Server>, user: &str) -> Session {
     let startup = Startup { user: user.into(), database: "cairn".into(), ..Startup::default() };
-    server.connect(startup).await.expect("the role connects")
+    Session::connect(server, startup).await.expect("the role connects")
 }
 
 async fn sessions() -> (Session, Session) {

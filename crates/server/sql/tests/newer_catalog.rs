@@ -2,9 +2,9 @@
 
 use catalog::{Descriptor, DescriptorKind, TableDescriptor};
 use catalog_store::rows::{descriptor_key, descriptor_span};
+use gateway::Server;
 use keyspace::encoding::put_uint;
 use keyspace::{Key, catalog_version_key};
-use sql::session::Server;
 use txn::TxnOptions;
 
 use crate::support::{block_on, connect, run, server};

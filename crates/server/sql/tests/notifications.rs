@@ -67,7 +67,7 @@ fn each_database_has_its_own_channels() {
         run(&mut listener, "CREATE DATABASE other").await.unwrap();
         run(&mut listener, "LISTEN c").await.unwrap();
         let startup = Startup { user: "root".into(), database: "other".into(), ..Startup::default() };
-        run(&mut one.connect(startup).await.unwrap(), "NOTIFY c, 'elsewhere'").await.unwrap();
+        run(&mut Session::connect(&one, startup).await.unwrap(), "NOTIFY c, 'elsewhere'").await.unwrap();
         run(&mut connect(&one).await, "NOTIFY c, 'here'").await.unwrap();
         assert_eq!(heard(&mut listener).await, ["here"]);
     });

@@ -22,9 +22,9 @@ async fn execute(session: &mut Session, text: &str) {
     run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
 }
 
-async fn log_in(server: &std::sync::Arc<sql::session::Server>, user: &str) -> Session {
+async fn log_in(server: &std::sync::Arc<gateway::Server>, user: &str) -> Session {
     let startup = Startup { user: user.to_owned(), database: "cairn".to_owned(), ..Startup::default() };
-    server.connect(startup).await.expect("the role may log in")
+    Session::connect(server, startup).await.expect("the role may log in")
 }
 
 const SETUP: &str =

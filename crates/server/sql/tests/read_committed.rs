@@ -5,7 +5,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sql::session::{Server, Session};
+use gateway::Server;
+use sql::session::Session;
 
 use crate::support::{Answer, block_on, cluster, connect, run, server};
 

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::support::{Answer, block_on, cluster, connect, run, server};
 use bytes::Bytes;
 use env::BoxFuture;
 use keyspace::Key;
+use peers::{ClusterView, NodeRow, RangeRow};
 use proptest::prelude::*;
 use sql::SqlResult;
-use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::Session;
 use txn::fake::Fake;
+
+use crate::support::{Answer, block_on, cluster, connect, run, server};
 
 const PLAIN: &str = "CREATE TABLE plain (a int, b int, c int, PRIMARY KEY (a, b), UNIQUE (c));
     CREATE INDEX ON plain (b DESC, c)";

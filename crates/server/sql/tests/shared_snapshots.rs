@@ -1,8 +1,9 @@
 //! `pg_export_snapshot()` and `SET TRANSACTION SNAPSHOT`: on the session's own node and from another one.
 
+use sql::session::{Session, Startup};
+
 use crate::pair::pair;
 use crate::support::{block_on, connect, run};
-use sql::session::{Session, Startup};
 
 async fn texts(session: &mut Session, text: &str) -> Vec<String> {
     let answer = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
@@ -102,7 +103,7 @@ fn postgresqls_rules() {
         let id = export(&mut one).await;
         let import = format!("{SERIALIZABLE}; SET TRANSACTION SNAPSHOT '{id}'");
         let startup = Startup { user: "root".into(), database: "postgres".into(), ..Startup::default() };
-        let mut elsewhere = first.connect(startup).await.expect("the database is there from the beginning");
+        let mut elsewhere = Session::connect(&first, startup).await.expect("the database is there from the beginning");
         assert_eq!(refusal(&mut elsewhere, &import).await.0, "0A000", "of another database");
     });
 }

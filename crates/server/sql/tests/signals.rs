@@ -1,8 +1,9 @@
 //! `pg_cancel_backend` and `pg_terminate_backend`: on the session's own node and from another one.
 
+use sql::session::Session;
+
 use crate::pair::pair;
 use crate::support::{Answer, block_on, connect, run, server};
-use sql::session::Session;
 
 async fn ask(session: &mut Session, text: &str) -> Answer {
     run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"))
@@ -60,7 +61,7 @@ fn only_members_and_superusers_may() {
             database: "cairn".into(),
             ..sql::session::Startup::default()
         };
-        let ben = server.connect(startup("ben")).await.expect("ben connects");
+        let ben = Session::connect(&server, startup("ben")).await.expect("ben connects");
         ask(&mut ann, "SET ROLE ann").await;
         let refused = run(&mut ann, &format!("SELECT pg_cancel_backend({})", root.id())).await.err().unwrap();
         assert_eq!((refused.state(), &*refused.0.message), ("42501", "must be a superuser to cancel superuser query"));

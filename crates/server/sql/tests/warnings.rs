@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use env::BoxFuture;
 use keyspace::Key;
+use peers::{ClusterView, NodeRow, RangeRow};
 use sql::SqlResult;
-use sql::services::providers::{ClusterView, NodeRow, RangeRow};
 use sql::session::Session;
 
 use crate::support;

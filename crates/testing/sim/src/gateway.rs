@@ -5,8 +5,8 @@ use std::future::Future;
 use std::sync::{Arc, Weak};
 
 use env::sync::Mutex;
+use gateway::Server;
 use keyspace::Timestamp;
-use sql::session::Server;
 use tokio::sync::oneshot;
 use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 

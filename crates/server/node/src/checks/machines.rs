@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use background::health::{Check, Problem, brief};
 use keyspace::NodeId;
-use sql::services::health::{Check, Problem, brief};
 
 use crate::timeline::Probe;
 

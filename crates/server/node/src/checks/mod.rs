@@ -9,13 +9,13 @@ mod transitions;
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::health::{BackgroundHealth, Check, Problem, background_health};
 use env::sync::Mutex;
 use futures::future::join;
 use keyspace::Timestamp;
+use monitor::proto::EventKind;
 use placement::Peers;
 use rpc::retention::Retention;
-use sql::monitor::proto::EventKind;
-use sql::services::health::{BackgroundHealth, Check, Problem};
 
 use self::transitions::Conditions;
 use crate::maintenance::history::{History, name_holders};
@@ -83,7 +83,7 @@ impl Checks {
         let (sql, previous) = (&self.history.sql, self.findings());
         // A job or slot exists before its protection, so the protections are listed first.
         let retention = self.history.retention().await.ok()?;
-        let background = sql.background_health(&previous.background).await;
+        let background = background_health(sql, &previous.background).await;
         let background = background.inspect_err(|error| tracing::debug!(%error, "could not check the jobs")).ok()?;
         let age_ms = match retention.common_threshold().unix_ms() {
             0 => 0,

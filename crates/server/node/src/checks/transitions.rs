@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sql::monitor::EventLog;
-use sql::monitor::proto::EventKind;
+use monitor::EventLog;
+use monitor::proto::EventKind;
 
 /// The sentences of conditions, each under a key that stays the same while it lasts.
 pub type Conditions = BTreeMap<String, String>;

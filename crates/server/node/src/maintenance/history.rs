@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::health::brief;
 use env::{Counter, Env};
 use futures::future::join;
 use keyspace::{NodeId, Span, Timestamp};
@@ -15,7 +16,6 @@ use rpc::range::{AdminRequest, RangeBody};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Retention};
 use sql::SqlResult;
-use sql::services::health::brief;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnResult};
 
@@ -38,7 +38,7 @@ pub struct History {
     pub txn: TxnClient,
     pub leader: LeaderClient,
     pub contact: Arc<Contact>,
-    pub sql: Arc<sql::session::Server>,
+    pub sql: Arc<gateway::Server>,
     pub gc_read_bytes: Counter,
 }
 

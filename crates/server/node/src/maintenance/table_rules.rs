@@ -22,7 +22,7 @@ pub struct TableRules {
     pub store: Store,
     pub txn: TxnClient,
     pub placement: Placement,
-    pub sql: Arc<sql::session::Server>,
+    pub sql: Arc<gateway::Server>,
 }
 
 /// The term of the leader, with the last change of the catalog and the primary region that were passed on to it.

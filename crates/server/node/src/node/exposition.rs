@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use sql::monitor::Latency;
+use monitor::Latency;
 
 #[derive(Default)]
 pub struct Exposition(String);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use keyspace::{NodeId, RangeId};
+use monitor::proto::EventKind;
 use rpc::cluster::RangeSummary;
-use sql::monitor::proto::EventKind;
 
 use super::Node;
 use crate::quorum::{Replication, has_majority, name_ranges, voters};

@@ -1,11 +1,11 @@
 //! The contents of `/metrics`. Values that other components keep anyway are read at the time of the scrape, so that
 //! they cost statements nothing. The other metrics are in the registry of `env`.
 
+use background::health::Check;
+use gateway::Server;
+use monitor::StatementKind;
 use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::range::ReplicaRole;
-use sql::monitor::StatementKind;
-use sql::services::health::Check;
-use sql::session::Server;
 use storage::{Engine, Family};
 
 use super::Node;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
+use gateway::{Server, ServerConfig};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
+use monitor::proto::EventKind;
 use placement::{Peers, Placement, version};
 use ranges::{Store, StoreConfig};
 use rpc::cluster::NodeInfo;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
-use sql::monitor::proto::EventKind;
-use sql::session::{Server, ServerConfig};
 use storage::Engine;
 use tokio::sync::watch;
 use txn::TxnClient;

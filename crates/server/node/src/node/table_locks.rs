@@ -8,7 +8,7 @@ impl Node {
         let learn_missed = async {
             loop {
                 self.0.contact.until_restored().await;
-                while self.0.sql.learn_table_locks().await.is_err() {
+                while self.0.sql.locks.learn_table_locks().await.is_err() {
                     env.sleep(env.knobs().node_heartbeat).await;
                 }
             }
@@ -16,7 +16,7 @@ impl Node {
         let forget_ended = async {
             loop {
                 env.sleep(env.knobs().node_expiry).await;
-                self.0.sql.forget_ended_table_locks().await;
+                self.0.sql.locks.forget_ended_table_locks().await;
             }
         };
         tokio::select! {

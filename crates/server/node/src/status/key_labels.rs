@@ -2,8 +2,8 @@
 
 use catalog::{Catalog, ColumnId};
 use keyspace::{IndexId, Key};
+use monitor::{KeyName, KeyNames};
 use serde_json::{Value, json};
-use sql::monitor::{KeyName, KeyNames};
 use types::Oid;
 
 pub struct KeyLabels<'c> {

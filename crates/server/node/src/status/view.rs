@@ -7,6 +7,7 @@ use bytes::Bytes;
 use env::{BoxFuture, Env};
 use futures::future::{join, join_all, join3};
 use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
+use peers::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{
@@ -15,7 +16,6 @@ use rpc::cluster::{
 };
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
-use sql::services::providers::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use sql::{SqlError, SqlResult};
 use txn::TxnClient;
 use types::datetime::from_unix_ms;

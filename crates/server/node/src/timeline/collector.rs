@@ -9,12 +9,12 @@ use env::Env;
 use env::sync::Mutex;
 use futures::future::join_all;
 use keyspace::NodeId;
+use monitor::proto::timeline_request::Subject;
+use monitor::proto::{Nothing, ResourceSample, TimelineRequest, TimelineResponse, Vitals};
 use placement::Peers;
 use prost::Message;
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::{Network, Request, Response};
-use sql::monitor::proto::timeline_request::Subject;
-use sql::monitor::proto::{Nothing, ResourceSample, TimelineRequest, TimelineResponse, Vitals};
 
 use super::history::History;
 use super::recorder::Recorder;

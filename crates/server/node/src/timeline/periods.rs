@@ -1,7 +1,7 @@
 //! A node's statements, minute by minute.
 
-use sql::monitor::proto::{Period, Window};
-use sql::session::Server;
+use gateway::Server;
+use monitor::proto::{Period, Window};
 
 use super::history::{History, MINUTE_MS, Sample};
 

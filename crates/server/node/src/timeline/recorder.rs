@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use keyspace::NodeId;
+use monitor::proto::timeline_request::Subject;
+use monitor::proto::{Event, Period, ResourceSample, RoundTrip, TimelineResponse, Vitals};
 use prost::Message;
 use rpc::codec;
-use sql::monitor::proto::timeline_request::Subject;
-use sql::monitor::proto::{Event, Period, ResourceSample, RoundTrip, TimelineResponse, Vitals};
 use tokio::sync::watch;
 use types::Oid;
 

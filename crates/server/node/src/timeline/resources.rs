@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use env::{Env, Mono};
+use gateway::Server;
+use monitor::proto::{Gauge, ResourceSample, Vitals};
 use ranges::Store;
-use sql::monitor::proto::{Gauge, ResourceSample, Vitals};
-use sql::session::Server;
 use storage::{Engine, Family};
 use txn::TxnClient;
 

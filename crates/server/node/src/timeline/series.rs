@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use keyspace::{Key, NodeId, Span};
+use monitor::Latency;
+use monitor::proto::{Gauge, ResourceSample};
 use rpc::cluster::TrafficSample;
-use sql::monitor::Latency;
-use sql::monitor::proto::{Gauge, ResourceSample};
 
 use super::history::Sample;
 use super::keys::{KeyCounts, index_prefix};

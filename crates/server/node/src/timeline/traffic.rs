@@ -6,10 +6,10 @@ use env::Env;
 use env::sync::Mutex;
 use futures::future::join_all;
 use keyspace::{Key, NodeId};
+use monitor::Totals;
 use ranges::replica::load::Window;
 use rpc::cluster::{ClusterReply, ClusterRequest, TrafficSample};
 use rpc::{Network, Request, Response};
-use sql::monitor::Totals;
 
 use super::history::{self, History, SAMPLE_MS, Sample};
 use super::keys::KeyCounts;

@@ -4,7 +4,6 @@ use catalog::{Principal, Privileges, Securable};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::SetVariable;
 
-use crate::settings;
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {

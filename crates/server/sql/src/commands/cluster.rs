@@ -4,13 +4,13 @@
 //! `cairn.ranges` and `cairn.placement_log` show the progress.
 
 use keyspace::NodeId;
+use monitor::KeyNames;
+use peers::Operation;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
 use super::{branch, prepare, resource_group};
-use crate::monitor::KeyNames;
-use crate::services::providers::Operation;
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
 /// Name, number of arguments, and operation.

@@ -12,7 +12,7 @@ pub async fn run(cx: &StatementContext, what: Discard) -> SqlResult<Execution> {
         Discard::All => {
             transaction::forbid_block(cx, "DISCARD ALL")?;
             session.portals.close_all();
-            state.advisory.unlock_all(cx.server(), &state.cancel).await;
+            state.advisory.unlock_all(&cx.server().locks, &state.cancel).await;
             session.statements.clear();
             session.clear_caches();
             session.listener.stop();

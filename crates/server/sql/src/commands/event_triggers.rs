@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseEvent, EventTriggerDescriptor, ObjectId};
 use ddl::{DroppedObject, Report, ReportedCommand, Subject};
+use gateway::ddl_scope::EventData;
 use sqlstate::SqlResult;
 use syntax::ast::{AlterTableAction, ColumnChange, Ddl};
 use system_views::row::ToDatum;
@@ -14,7 +15,6 @@ use system_views::{Address, Identity, address_class};
 use types::{Datum, Oid, Row};
 
 use crate::routines;
-use crate::services::ddl_scope::EventData;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{StatementContext, commit, snapshot, transaction};
 
@@ -114,7 +114,7 @@ pub async fn fire_login_triggers(cx: &StatementContext) -> SqlResult<()> {
     let result = Box::pin(retry(cx, Unit::Transaction, &mut login)).await;
     transaction::abort(cx.session()).await;
     result?;
-    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, false).await;
+    cx.state().advisory.end_statement(&cx.server().locks, &cx.state().cancel, false).await;
     Ok(())
 }
 

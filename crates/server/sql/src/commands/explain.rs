@@ -15,6 +15,7 @@ use planner::plan::explain::json::{Object, Value, document};
 use planner::plan::explain::{Actual, explain_json};
 use planner::plan::{ExplainStyle, Field, Plan, explain};
 use sqlstate::{SqlError, SqlResult};
+use statement_cache::planned_part;
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
 use txn::ReadCounts;
 use types::{Datum, SqlType};
@@ -25,11 +26,9 @@ use self::serialization::Serialization;
 use super::fields::text_field;
 use super::prepare;
 use super::schema_change::{self, Analysis, Change};
-use crate::prepared::planned_part;
 use crate::statement::execution::Consumer;
-use crate::statement::runner;
 use crate::statement::snapshot::StatementSnapshot;
-use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history, newer_relations};
+use crate::statement::{Command, Execution, Prepared, Request, StatementContext, history, newer_relations, runner};
 
 pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_>) -> SqlResult<Execution> {
     check_options(statement)?;

@@ -20,6 +20,7 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
     if cx.is_nested() || is_writer == Some(true) {
         return Ok(false);
     }
+    let Some(catch_up_view) = cx.server().catch_up_view.get() else { return Ok(false) };
     let catalog = cx.latest_catalog().await?;
     let found = cx.find_table(&catalog, name).ok();
     let Some(view) = found.filter(|view| view.is_maintained() && cx.principal(&catalog).may_maintain(view)) else {
@@ -31,7 +32,7 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "REFRESH MATERIALIZED VIEW")?;
     let lock_timeout = cx.state().active().lock_timeout;
-    while let Err(error) = cx.guard(cx.server().catch_up_view(&catalog, &view, lock_timeout)).await {
+    while let Err(error) = cx.guard(catch_up_view(cx.server(), &catalog, &view, lock_timeout)).await {
         if error.state() != sqlstate::LOCK_NOT_AVAILABLE || lock_timeout.is_some() {
             return Err(error);
         }

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use catalog::{Catalog, Privileges, RelationKind, Securable, Table, TableDescriptor};
 use planner::bind;
+use session_functions::read_only_error;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ObjectName, Statement, TableLockMode};
 use txn::LockMode;
 
-use super::copy;
-use crate::session_functions::read_only_error;
 use crate::statement::{Execution, StatementContext, locks, snapshot, transaction};
 
 /// Locks the tables one after the other, in the order written, as PostgreSQL does.

@@ -38,16 +38,18 @@ use executor::RoutineResult;
 use executor::write::TriggerCall;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
+use statement_cache::{Prepared, planned_part};
 use syntax::ast::{Ddl, JobStatement, ObjectKind, Statement, Utility};
 use types::{Datum, Row, SqlType};
 
 pub use self::event_triggers::fire_login_triggers;
 pub use self::incremental_view::recompute_view;
 pub use self::online_rewrite::abandon_rewrite;
-use crate::prepared::{Prepared, planned_part};
 use crate::routines;
-use crate::statement::{Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, describe};
-use crate::statement::{audit, newer_relations, transaction, two_phase};
+use crate::statement::{
+    Command, Dispatch, Execution, ResultWriter, RoutineCall, StatementContext, audit, describe, newer_relations,
+    transaction, two_phase,
+};
 
 /// Implements the statement runner's calls to commands and routines.
 pub struct Dispatcher;

@@ -17,6 +17,7 @@ use catalog::TableUse;
 use ddl::{IndexStep, as_build_error};
 use executor::write::{BackfillBatch, backfill};
 use keyspace::{Key, TableId};
+use settings::Modes;
 use sqlstate::{Retry, SqlError, SqlResult};
 use syntax::ast::{Ddl, IsolationLevel};
 use txn::LockMode;
@@ -24,7 +25,6 @@ use types::Oid;
 
 use super::schema_change::{self, Change, Changed};
 use super::{schema_locks, vector_merge};
-use crate::services::Modes;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, commit, snapshot, transaction};
 

@@ -20,7 +20,7 @@ use types::Oid;
 use super::online_index::in_transaction;
 use super::schema_change::{self, Change};
 use super::variable;
-use crate::services::proto::{RewriteCheckpoint, RewriteDetails, RewriteSetting};
+use crate::proto::{RewriteCheckpoint, RewriteDetails, RewriteSetting};
 use crate::statement::owner_settings::VALUE_SETTINGS;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, snapshot, transaction};

@@ -1,12 +1,12 @@
 //! `CALL cairn.set_resource_group` and `CALL cairn.drop_resource_group`.
 
 use catalog::Catalog;
+use gateway::resource_groups::{GroupLimits, MEMBERSHIP, STORED_PREFIX, no_such_group};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Call;
 use types::{Datum, SqlType};
 
 use super::{alter_system, prepare};
-use crate::services::resource_groups::{GroupLimits, MEMBERSHIP, STORED_PREFIX, no_such_group};
 use crate::statement::{Command, Execution, StatementContext, snapshot, transaction};
 
 pub const SET: &str = "set_resource_group";

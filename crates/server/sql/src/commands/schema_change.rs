@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{Catalog, Lsn, Principal, Table, TableUses};
-use catalog::{RoutineDescriptor, SearchPath, StandardBody, TriggerTiming};
+use catalog::{Catalog, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUses, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
 use ddl::{AtRewrite, DdlContext, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, services};
 use env::BoxFuture;
 use env::sync::Mutex;
 use executor::{Context, Demand, PlanRef, Profile, Scope, SettingUse};
+use gateway::requests;
 use keyspace::NodeId;
 use planner::bind::Environment;
 use planner::plan::Plan;
@@ -22,13 +22,12 @@ use types::{EvalContext, Oid, Row, Volatility};
 
 use super::event_triggers::Events;
 use super::{branch, constraints, placement_warning, schema_locks, variable};
-use crate::services::peers;
+use crate::routines;
 use crate::statement::locks::lock_for_query;
 use crate::statement::planning::refuse_user_views;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::snapshot::{self, StatementSnapshot};
 use crate::statement::{Command, Prepared, StatementContext, audit, transaction};
-use crate::{routines, settings};
 
 /// How long a change that [gives way](Change::gives_way) waits for a further lock once it has those of its tables.
 const GIVE_WAY_TIMEOUT: Duration = Duration::from_millis(200);
@@ -315,7 +314,7 @@ impl Host<'_> {
             session: self.cx.state().id,
             extension: self.cx.state().ddl.script.get().map(|script| script.extension),
             wants_report: self.work.wants_report,
-            hash_password: crate::services::password::stored_form,
+            hash_password: gateway::password::stored_form,
             executor: &self.ctx,
             client: self,
             queries: self,
@@ -428,7 +427,7 @@ impl services::Settings for Host<'_> {
         let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
         let name = settings::stored_name(catalog, &set.name, &text)?;
         // An unknown group is only a warning, so that a dump can be restored before its groups exist.
-        if name == crate::services::resource_groups::MEMBERSHIP
+        if name == gateway::resource_groups::MEMBERSHIP
             && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)
         {
             self.cx.notice(warning);
@@ -485,7 +484,7 @@ impl services::OtherStatements for Host<'_> {
 
 impl services::Cluster for Host<'_> {
     fn node_with_full_catalog(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(peers::node_with_full_catalog(self.cx.server().views()))
+        Box::pin(requests::node_with_full_catalog(self.cx.server().views()))
     }
 
     fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>> {

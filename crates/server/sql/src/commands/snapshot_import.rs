@@ -1,12 +1,12 @@
 //! SET TRANSACTION SNAPSHOT.
 
+use peers::{SharedSnapshot, SnapshotId};
+use settings::Modes;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::IsolationLevel;
 use txn::Isolation;
 use types::Oid;
 
-use crate::services::Modes;
-use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
 use crate::statement::{Execution, StatementContext, history, snapshot, transaction};
 
 pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {

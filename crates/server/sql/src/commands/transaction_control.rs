@@ -1,11 +1,10 @@
 //! BEGIN, COMMIT, ROLLBACK, SAVEPOINT and SET TRANSACTION.
 
 use keyspace::Timestamp;
+use settings::{Modes, SettingId, Value};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{SourceExpr, TransactionMode, Utility};
 
-use crate::services::Modes;
-use crate::settings::{SettingId, Value};
 use crate::statement::{StatementContext, commit, history, transaction, two_phase};
 
 /// Returns the command tag; `None` for any other statement.

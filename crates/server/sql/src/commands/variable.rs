@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use planner::plan::Field;
+use settings::{Definition, Modes};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SetVariable;
 use types::Datum;
 
 use super::fields::text_field;
-use crate::services::Modes;
-use crate::settings::{self, Definition};
 use crate::statement::{Execution, StatementContext, transaction};
 
 pub async fn set(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Execution> {

@@ -2,11 +2,11 @@
 
 use catalog::{Table, TableUse};
 use executor::vector_index::{self, MergeProgress};
+use settings::Modes;
 use sqlstate::SqlResult;
 use syntax::ast::IsolationLevel;
 use types::Oid;
 
-use crate::services::Modes;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{StatementContext, commit, snapshot, transaction};
 

@@ -10,10 +10,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use env::TaskPriority;
 use futures::FutureExt;
+use gateway::resource_groups::{ResourceGroup, Slot};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Utility;
 
-use crate::services::resource_groups::{ResourceGroup, Slot};
 use crate::statement::{Prepared, SessionContext, StatementContext};
 
 pub(super) struct Admission {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
+use gateway::{Effect, Phase};
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
@@ -12,18 +13,14 @@ use super::record::Produced;
 use super::run::end_statement;
 use super::{Output, Session};
 use crate::commands;
-use crate::services::Effect;
-use crate::services::Phase;
-use crate::statement::commit;
 use crate::statement::describe::refresh_labels;
 use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
 use crate::statement::portal::Progress;
 use crate::statement::retry::{Attempt, Unit, retry};
-use crate::statement::runner;
-use crate::statement::transaction;
 use crate::statement::{
     BoundParameters, Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext,
+    commit, runner, transaction,
 };
 
 impl Session {

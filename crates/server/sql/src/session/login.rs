@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable};
 use env::BoxFuture;
+use gateway::{Server, SessionState, requests, reserved_sessions};
+use settings::{ClusterValues, Identity, Settings, parse_options};
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::admission::Admission;
 use super::{Reported, Session, fatal};
 use crate::commands::{Dispatcher, fire_login_triggers};
-use crate::services::{Server, SessionState, peers};
-use crate::settings::{ClusterValues, Identity, Settings};
 use crate::statement::{Placement, SessionContext};
 
 /// A client's StartupMessage, after authentication.
@@ -37,62 +37,36 @@ pub struct Startup {
 /// The largest value of `max_connections`, as in PostgreSQL.
 pub const MAX_CONNECTIONS_LIMIT: usize = 262_143;
 
-/// The number of sessions that only superusers may take. At least one session remains for other roles.
-fn reserved_sessions(max_connections: usize) -> usize {
-    max_connections.saturating_sub(1).min(3)
-}
-
-impl Server {
-    /// Fails with 53300 unless a listener that has `open` sessions may admit `user`, who has been authenticated.
-    pub fn check_session_limit(&self, user: &str, open: usize, max_connections: usize) -> SqlResult<()> {
-        let is_superuser =
-            || self.catalogs.newest().is_some_and(|catalog| catalog.role(user).is_some_and(|role| role.superuser));
-        let message = if open >= max_connections {
-            "sorry, too many clients already"
-        } else if open >= max_connections - reserved_sessions(max_connections) && !is_superuser() {
-            "remaining connection slots are reserved for non-replication superuser connections"
-        } else {
-            return Ok(());
-        };
-        Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, message))
-    }
-
-    /// Completes with the error for a login in progress when this node has no quorum. The client can then try another node,
-    /// instead of waiting for a timeout.
-    pub async fn until_quorum_is_lost(&self) -> SqlError {
-        let Some(cluster) = &self.views().cluster else { return std::future::pending().await };
-        let why = cluster.until_quorum_is_lost().await;
-        fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why)).with_hint(sqlstate::NO_QUORUM)
-    }
-
+impl Session {
     /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
-    pub fn connect(self: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
+    pub fn connect(server: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
         Box::pin(async move {
-            if self.is_refusing() {
+            if server.is_refusing() {
                 return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
                     .with_hint("Connect to another node of the cluster."));
             }
-            let timestamp = self.config.txn.timestamp().await?;
-            let catalog = self.catalogs.at(timestamp, None).await?;
+            let timestamp = server.config.txn.timestamp().await?;
+            let catalog = server.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-            let cluster = if startup.is_job { None } else { Some(self.cluster_values().await?) };
-            let (settings, warnings) = self.settings_of(&startup, &catalog, role, found, cluster).map_err(fatal)?;
+            let cluster = if startup.is_job { None } else { Some(server.cluster_values().await?) };
+            let (settings, warnings) = settings_of(server, &startup, &catalog, role, found, cluster).map_err(fatal)?;
             let user = Identity { oid: role.oid, name: role.name.as_str().into() };
             let database = Identity { oid: found.oid, name: found.name.as_str().into() };
-            let id = self.sessions.number();
+            let id = server.sessions.number();
             let reported = settings.reported().map(|(_, _, value)| value).collect();
             let generation = settings.generation();
-            let mut state = SessionState::new(id, user, database, startup.client_address, self.now_micros(), settings);
+            let mut state =
+                SessionState::new(id, user, database, startup.client_address, server.now_micros(), settings);
             state.is_job = startup.is_job;
             state.server_address = startup.server_address;
             debug_assert!(!state.is_job || state.role().oid == role.oid, "no stored default changes the role of a job");
             let state = Arc::new(state);
-            let cancel_key = self.config.env.random_u64() as u32;
+            let cancel_key = server.config.env.random_u64() as u32;
             for error in warnings {
                 state.notice(Notice { severity: "WARNING", error });
             }
-            self.sessions.add(&state, cancel_key);
-            let context = Arc::new(SessionContext::new(self.clone(), state, catalog.clone(), &Dispatcher));
+            server.sessions.add(&state, cancel_key);
+            let context = Arc::new(SessionContext::new(server.clone(), state, catalog.clone(), &Dispatcher));
             let reported = Reported { generation, values: reported };
             let mut session = Session {
                 context,
@@ -104,7 +78,7 @@ impl Server {
                 tag: String::new(),
             };
             if !startup.is_job {
-                check_connection_limits(self, role, found).await.map_err(fatal)?;
+                check_connection_limits(server, role, found).await.map_err(fatal)?;
                 if !catalog.event_triggers(found.oid).is_empty() {
                     fire_login_triggers(&session.statement_context(Placement::default())).await.map_err(fatal)?;
                 }
@@ -113,41 +87,41 @@ impl Server {
             Ok(session)
         })
     }
+}
 
-    /// Also returns warnings about stored settings that could not be applied.
-    fn settings_of(
-        &self,
-        startup: &Startup,
-        catalog: &Catalog,
-        role: &RoleDescriptor,
-        database: &DatabaseDescriptor,
-        cluster: Option<Arc<ClusterValues>>,
-    ) -> SqlResult<(Settings, Vec<SqlError>)> {
-        let version = format!("15.0 (Cairn {})", self.config.version);
-        let statement_kb = (self.config.env.knobs().statement_bytes >> 10).to_string();
-        let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
-        let reserved = startup.max_connections.map_or(0, reserved_sessions).to_string();
-        let socket = self.directories().socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default();
-        let fixed: [(&str, &str); _] = [
-            ("max_connections", &max_connections),
-            ("superuser_reserved_connections", &reserved),
-            ("server_version", &version),
-            ("ssl", if startup.has_tls { "on" } else { "off" }),
-            ("statement_memory", &statement_kb),
-            ("unix_socket_directories", &socket),
-        ];
-        let (mut client, mut named) = (Vec::new(), Vec::new());
-        for (name, value) in &startup.settings {
-            if name == "options" {
-                client.extend(parse_options(value)?);
-            } else if !name.starts_with("_pq_.") {
-                named.push((name.clone(), value.clone()));
-            }
+/// Also returns warnings about stored settings that could not be applied.
+fn settings_of(
+    server: &Server,
+    startup: &Startup,
+    catalog: &Catalog,
+    role: &RoleDescriptor,
+    database: &DatabaseDescriptor,
+    cluster: Option<Arc<ClusterValues>>,
+) -> SqlResult<(Settings, Vec<SqlError>)> {
+    let version = format!("15.0 (Cairn {})", server.config.version);
+    let statement_kb = (server.config.env.knobs().statement_bytes >> 10).to_string();
+    let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
+    let reserved = startup.max_connections.map_or(0, reserved_sessions).to_string();
+    let socket = server.directories().socket.as_ref().map(|path| path.display().to_string()).unwrap_or_default();
+    let fixed: [(&str, &str); _] = [
+        ("max_connections", &max_connections),
+        ("superuser_reserved_connections", &reserved),
+        ("server_version", &version),
+        ("ssl", if startup.has_tls { "on" } else { "off" }),
+        ("statement_memory", &statement_kb),
+        ("unix_socket_directories", &socket),
+    ];
+    let (mut client, mut named) = (Vec::new(), Vec::new());
+    for (name, value) in &startup.settings {
+        if name == "options" {
+            client.extend(parse_options(value)?);
+        } else if !name.starts_with("_pq_.") {
+            named.push((name.clone(), value.clone()));
         }
-        // A parameter of its own overrides `options`, wherever it stands in the message.
-        client.extend(named);
-        Settings::at_login(catalog, role, database, &fixed, &client, cluster)
     }
+    // A parameter of its own overrides `options`, wherever it stands in the message.
+    client.extend(named);
+    Settings::at_login(catalog, role, database, &fixed, &client, cluster)
 }
 
 fn identify<'c>(
@@ -194,7 +168,7 @@ async fn check_connection_limits(
     if role.superuser || of_role.is_none() && of_database.is_none() {
         return Ok(());
     }
-    let counts = peers::count_sessions(server, role.oid, database.oid).await;
+    let counts = requests::count_sessions(server, role.oid, database.oid).await;
     for (kind, name, count, limit) in
         [("role", &role.name, counts.of_role, of_role), ("database", &database.name, counts.of_database, of_database)]
     {
@@ -206,61 +180,4 @@ async fn check_connection_limits(
         }
     }
     Ok(())
-}
-
-/// Parses the startup parameter `options`: `-c name=value`, `-cname=value` and `--name=value`, as on PostgreSQL's command
-/// line. A backslash escapes the space or backslash that follows it.
-fn parse_options(text: &str) -> SqlResult<Vec<(String, String)>> {
-    let mut words: Vec<String> = Vec::new();
-    let mut chars = text.chars().peekable();
-    while let Some(&c) = chars.peek() {
-        if c.is_whitespace() {
-            chars.next();
-            continue;
-        }
-        let mut word = String::new();
-        while let Some(c) = chars.next_if(|c| !c.is_whitespace()) {
-            word.push(if c == '\\' { chars.next().unwrap_or('\\') } else { c });
-        }
-        words.push(word);
-    }
-    let mut settings = Vec::new();
-    let mut words = words.into_iter();
-    while let Some(word) = words.next() {
-        let (assignment, is_long) = match (word.strip_prefix("--"), word.strip_prefix("-c")) {
-            (Some(long), _) => (long.to_owned(), true),
-            (None, Some("")) => (words.next().unwrap_or_default(), false),
-            (None, Some(short)) => (short.to_owned(), false),
-            (None, None) => {
-                return Err(SqlError::new(
-                    sqlstate::SYNTAX_ERROR,
-                    format!("invalid command-line argument for server process: {word}"),
-                ));
-            }
-        };
-        let Some((name, value)) = assignment.split_once('=') else {
-            let form = if is_long { "--" } else { "-c " };
-            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("{form}{assignment} requires a value")));
-        };
-        settings.push((name.replace('-', "_"), value.to_owned()));
-    }
-    Ok(settings)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn options_of_the_startup_message() {
-        let parse = |text| parse_options(text).map_err(|error| error.0.message);
-        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        assert_eq!(
-            parse(r"-c statement_timeout=5s --search-path=a -cDateStyle=ISO,\ DMY").unwrap(),
-            [pair("statement_timeout", "5s"), pair("search_path", "a"), pair("DateStyle", "ISO, DMY")]
-        );
-        assert_eq!(parse("").unwrap(), []);
-        assert_eq!(parse("-c work_mem").unwrap_err(), "-c work_mem requires a value");
-        assert!(parse("-x").is_err());
-    }
 }

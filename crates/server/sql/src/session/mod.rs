@@ -10,7 +10,6 @@ mod admission;
 mod extended;
 mod forwarded;
 mod function_call;
-mod inspect;
 mod job;
 mod login;
 mod point;
@@ -24,16 +23,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::BoxFuture;
+pub use notifications::Notification;
+use settings::Settings;
 pub use sqlstate::Notice;
 use sqlstate::{Severity, SqlError, SqlResult};
 pub use syntax::ast::CopyFormat;
 
 use self::admission::Admission;
-pub use self::inspect::SizeEstimate;
+pub use self::forwarded::proxy_for;
+pub use self::job::{JobSession, Outcome};
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
-pub use crate::services::notify::Notification;
-pub use crate::services::{Server, ServerConfig};
-use crate::settings::Settings;
+pub use crate::statement::owner_settings::view_settings;
 pub use crate::statement::{Mark, Output, TransactionStatus};
 use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
@@ -71,7 +71,7 @@ impl Session {
         }
     }
 
-    /// The secret of BackendKeyData, for [`Server::cancel_query`].
+    /// The secret of BackendKeyData, for [`gateway::Server::cancel_query`].
     pub fn cancel_key(&self) -> u32 {
         self.cancel_key
     }
@@ -195,7 +195,7 @@ impl Drop for Session {
         let catalog = &self.context.catalog;
         let held = if self.context.has_block() { catalog.before_transaction() } else { catalog.current() };
         server.release_temporary_tables(state.id, held);
-        state.advisory.clone().close(server.clone());
+        state.advisory.clone().close(server.locks.clone());
         server.sessions.remove(state);
     }
 }

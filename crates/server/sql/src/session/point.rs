@@ -10,9 +10,9 @@ use catalog::Catalog;
 use env::FastPath;
 use keyspace::Key;
 use sqlstate::{Retry, SqlResult};
+use statement_cache::Planned;
 use txn::CatalogTimestamp;
 
-use crate::prepared::Planned;
 use crate::statement::{Execution, Request, StatementContext, snapshot};
 
 /// `None` if the general path has to run the statement.
@@ -22,7 +22,7 @@ pub async fn read_without_transaction(cx: &StatementContext, request: Request<'_
         && cx.fast_paths().are_enabled()
         && request.prepared.is_point_read()
         && !cx.session().has_block()
-        && !cx.server().table_locks.are_announced();
+        && !cx.server().locks.tables.are_announced();
     if !applies {
         return Ok(None);
     }

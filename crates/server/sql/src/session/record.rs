@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use catalog::Catalog;
+use gateway::Phase;
+use monitor::proto::{ErrorCount, SlowExecution};
+use monitor::statements::{Outcome, Run, RunPlan, StatementKey};
+use monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
 use sqlstate::SqlResult;
 use syntax::ast::Utility;
 
-use crate::monitor::proto::{ErrorCount, SlowExecution};
-use crate::monitor::statements::{Outcome, Run, RunPlan, StatementKey};
-use crate::monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
-use crate::services::Phase;
 use crate::statement::{Planned, Prepared, Request, ResultShape, StatementContext};
 
 /// Of a statement in the log.

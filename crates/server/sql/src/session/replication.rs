@@ -8,15 +8,15 @@ pub use changes::Lsn;
 pub use changes::publish::{Command, Decoder, Message, SlotHold};
 use changes::publish::{DecoderOptions, NewSlot, SlotSession, SnapshotAction};
 use env::BoxFuture;
+use gateway::Phase;
+use peers::{SharedSnapshot, SnapshotId};
 use planner::plan::Field;
+use settings::Value;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, Transaction, TxnOptions};
 use types::{Datum, SqlType};
 
 use super::{Output, Session};
-use crate::services::Phase;
-use crate::services::shared_snapshot::{SharedSnapshot, SnapshotId};
-use crate::settings::{self, Value};
 use crate::statement::block::Block;
 use crate::statement::replication::{end_statement, may_use_slots, slot_session, text_style};
 use crate::statement::{Placement, StatementContext, snapshot, transaction};

@@ -2,19 +2,17 @@
 
 use std::sync::Arc;
 
+use session_functions::EvalScope;
 use sqlstate::{SqlError, SqlResult};
 
 use super::record::{self, Produced};
 use super::{Session, point};
-use crate::session_functions::EvalScope;
-use crate::statement::commit;
 use crate::statement::execution::Consumer;
 use crate::statement::retry::{Attempt, Unit, retry};
-use crate::statement::runner;
 use crate::statement::{
-    Execution, Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult,
+    Execution, Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult, commit, forward,
+    name_location, replication, runner, transaction,
 };
-use crate::statement::{forward, name_location, replication, transaction};
 
 impl Session {
     /// Sends everything up to CommandComplete, or returns the rows if `results` [stores](ResultWriter::storing) them.
@@ -92,7 +90,7 @@ pub(super) async fn end_statement(
         context.state.take_notifies();
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
-    context.state.advisory.end_statement(&context.server, &context.state.cancel, false).await;
+    context.state.advisory.end_statement(&context.server.locks, &context.state.cancel, false).await;
     replication::end_statement(context, result.map(drop)).await
 }
 

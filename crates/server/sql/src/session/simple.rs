@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use env::{BoxFuture, Mono};
 use sqlstate::{Retry, SqlError, SqlResult};
+use statement_cache::{Lookup, Prepared};
 use syntax::ast::Utility;
 
 use super::{Mark, Output, Reported, Session};
-use crate::prepared::{Lookup, Prepared};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Placement, Request, ResultWriter, StatementContext, transaction};
 
@@ -71,7 +71,7 @@ impl Session {
         self.context.state.cancel.check()?;
         if request.prepared.parameter.is_some() {
             self.check_block(request.prepared)?;
-            check_parameters(request.prepared)?;
+            request.prepared.check_has_no_parameters()?;
         }
         out.set_binary(self.fetches_binary(request.prepared));
         self.run(request, ResultWriter::new(out, true), placement).await.map(drop)
@@ -129,35 +129,5 @@ impl Attempt for ScriptTransaction<'_> {
             self.session.reported.clone_from(reported);
         }
         may_retry
-    }
-}
-
-/// A Query message has no parameter values. Only PREPARE may name parameters.
-fn check_parameters(prepared: &Prepared) -> SqlResult<()> {
-    match prepared.parameter {
-        Some((number, at)) if !matches!(prepared.utility(), Some(Utility::Prepare { .. })) => {
-            let error = SqlError::new(sqlstate::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"));
-            Err(error.at(Some(syntax::position(&prepared.source, at))))
-        }
-        _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_real_parameters_are_reported() {
-        let missed = |source: &str| {
-            let prepared = Prepared::parsed(source.into(), syntax::parse(source).unwrap().pop().unwrap(), Vec::new());
-            check_parameters(&prepared).err().map(|error| (error.0.message, error.0.position))
-        };
-        let no = |number: &str, position: u32| Some((format!("there is no parameter ${number}"), Some(position)));
-        assert_eq!(missed("select 'ä$1', $12 + $3"), no("12", 15));
-        assert_eq!(missed("select 'ä'; select /* $1 */ a$1 from t where b = $2::int"), no("2", 50));
-        assert_eq!(missed("select '$1', $$ $2 $$, a$3 -- $4"), None);
-        assert_eq!(missed("prepare p as select $1"), None);
-        assert_eq!(missed("execute p($1)"), no("1", 11));
     }
 }

@@ -3,11 +3,11 @@
 use catalog::{Catalog, Table};
 use ddl::AfterCommit;
 use env::BoxFuture;
+use gateway::Server;
 use keyspace::{IndexId, Key, Timestamp, TxnId};
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::StatementContext;
-use crate::services::Server;
 
 /// Ranges are split further when their load calls for it.
 const SHARD_RANGES_PER_NODE: usize = 4;

@@ -11,21 +11,19 @@ use catalog_store::{CatalogMark, TableModes, UsedTables};
 use ddl::AfterCommit;
 use env::Reservation;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
+use gateway::open_objects::OpenObjects;
+use gateway::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
 use keyspace::Timestamp;
+use notifications::{Pending, PendingMark};
+use session_functions::BlockStatus;
+use session_locks::advisory::AtSavepoint;
+use session_locks::tables::Announcer;
+use settings::{Layers, Modes, SessionMemory};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 
 use super::audit;
-use crate::services::Modes;
-use crate::services::advisory::AtSavepoint;
-use crate::services::notify::{Pending, PendingMark};
-use crate::services::open_objects::OpenObjects;
-use crate::services::table_locks::Announcer;
-use crate::services::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
-use crate::session_functions::BlockStatus;
-use crate::session_memory::SessionMemory;
-use crate::settings::Layers;
 
 pub struct Block {
     /// BEGIN opened it. An implicit block ends with its statement, its message, or Sync.
@@ -42,7 +40,7 @@ pub struct Block {
     pub is_unused: bool,
     /// A statement has read at that timestamp. LOCK TABLE does not, so the snapshot can still move after it has waited.
     pub has_queried: bool,
-    /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the last timestamp was fetched.
+    /// [`TableLocks::ends`](gateway::table_locks::TableLocks::ends) before the last timestamp was fetched.
     pub ends_seen: u64,
     /// The same counter when the transaction began.
     ends_at_begin: u64,

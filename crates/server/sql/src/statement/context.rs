@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath, Table};
 use env::{Budget, Env, FastPaths, Mono};
+use gateway::{Server, SessionState};
+use session_functions::EvalScope;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::ObjectName;
 use types::Oid;
 
 use super::{Planned, SessionContext};
-use crate::services::{Server, SessionState};
-use crate::session_functions::EvalScope;
 
 /// A statement's session, time limit and nesting. It is cheap to clone, and does not keep the transaction alive.
 #[derive(Clone)]

@@ -4,6 +4,7 @@ mod current_of;
 pub mod state;
 
 use executor::HeldRows;
+use gateway::Effect;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
@@ -13,9 +14,7 @@ pub use self::current_of::fill_current_of;
 use self::state::{Cursor, CursorOptions, no_such_cursor};
 use super::execution::Consumer;
 use super::portal::{CursorMark, Portal, PortalChanges, Progress};
-use super::runner;
-use super::{Execution, Request, StatementContext, history, transaction};
-use crate::services::Effect;
+use super::{Execution, Request, StatementContext, history, runner, transaction};
 
 /// Rows read at a time when a cursor moves.
 const STEP: usize = 1024;

@@ -4,10 +4,9 @@
 //! catalogs. `pg_dumpall` prints the warnings of the server, and `pg_dump` does so with `--verbose`.
 
 use catalog::{Catalog, Privileges, virtual_relations};
+use gateway::SessionState;
 use sqlstate::Notice;
 use types::{Datum, Oid, Row, quote_identifier};
-
-use crate::services::SessionState;
 
 const PG_ATTRIBUTE: Oid = Oid(1249);
 const PG_AUTH_MEMBERS: Oid = Oid(1261);

@@ -4,12 +4,12 @@ use catalog::{Catalog, RelationKind, Table};
 use catalog_store::rows::parse_table_lock_key;
 use executor::write::NamedKey;
 use keyspace::{Key, RangeId, table_span};
+use session_functions::Functions;
 use sqlstate::{SCHEMA_CHANGED, SqlError, TRY_AGAIN};
 use txn::TxnError;
 use types::EvalContext;
 
 use super::{SessionContext, privileges};
-use crate::session_functions::Functions;
 
 /// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
 pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlError {

@@ -8,7 +8,9 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use env::{FastPath, TaskPriority};
+use gateway::proxies::image_of;
 use keyspace::{Key, Timestamp};
+use peers::proto::ForwardedStatement;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
@@ -16,8 +18,6 @@ use txn::{Forwarded, TxnError};
 
 use super::session_context::Beginning;
 use super::{Execution, Planned, Request, StatementContext, locks};
-use crate::services::proto::ForwardedStatement;
-use crate::services::proxies::image_of;
 
 /// A larger statement gains little, and the proxy keeps session images in memory.
 const STATEMENT_BYTES_MAX: usize = 32 << 10;

@@ -11,6 +11,10 @@ use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
 use functions::{Expr, Routine};
+use monitor::proto::Progress;
+use server_views::ServerViews;
+use session_functions::Functions;
+use settings::Active;
 use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
@@ -20,10 +24,6 @@ use super::restricted::Restriction;
 use super::settings_mark::MarkedSettings;
 use super::snapshot::StatementSnapshot;
 use super::{Planned, RoutineCall, StatementContext};
-use crate::monitor::proto::Progress;
-use crate::server_views::ServerViews;
-use crate::session_functions::{self, Functions};
-use crate::settings::Active;
 
 /// A session's share of the node's temporary files.
 #[derive(Default)]
@@ -133,10 +133,10 @@ impl SessionHost {
 
     /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
     fn is_serial_default(&self, function: FunctionId, args: &[Datum]) -> bool {
-        let [argument] = args else { return false };
-        let relation = self.functions.catalog.table(Oid(session_functions::oid(argument)));
+        let [Datum::Oid(sequence)] = args else { return false };
+        let relation = self.functions.catalog.table(Oid(*sequence));
         let Some(RelationKind::Sequence(sequence)) = relation.map(|it| &it.kind) else { return false };
-        functions::by_id(function).is_some_and(|entry| entry.source == "nextval_oid")
+        session_functions::is_nextval(function)
             && sequence.owned_by.zip(self.functions.target()).is_some_and(|((table, _), target)| table == target.oid)
     }
 
@@ -207,15 +207,12 @@ impl Host for SessionHost {
         args: &'a [Datum],
         ty: SqlType,
     ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
-        let entry = functions::by_id(function).filter(|entry| entry.extension == Some("tablefunc"))?;
-        Some(Box::pin(async move {
-            self.cx.state().require_client()?;
-            super::table_functions::call(self.caller(ctx, None), ctx, entry.source, args, ty).await
-        }))
+        super::table_functions::call(|| self.caller(ctx, None), ctx, function, args, ty)
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
-        if functions::by_id(function).is_some_and(|entry| entry.source == "pg_listening_channels") {
+        const PG_LISTENING_CHANNELS: FunctionId = FunctionId(3035);
+        if function == PG_LISTENING_CHANNELS {
             self.cx.state().require_client()?;
             return Ok(self.cx.session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
         }
@@ -319,7 +316,7 @@ impl Host for SessionHost {
     }
 
     fn is_custom_setting(&self, name: &str) -> bool {
-        crate::settings::find(name).is_none()
+        settings::find(name).is_none()
     }
 
     fn adopt_settings(&self) -> SqlResult<()> {

@@ -24,7 +24,7 @@ use super::{Planned, StatementContext};
 /// Fetches the latest catalog if a schema change has ended since it was last fetched. With `is_exact` it also does while one is
 /// announced, which may have committed already.
 pub(super) async fn refresh(cx: &StatementContext, is_exact: bool) -> SqlResult<()> {
-    let locks = &cx.server().table_locks;
+    let locks = &cx.server().locks.tables;
     let announcements = SchemaAnnouncements { is_pending: is_exact && locks.were_announced(), ended: locks.ends() };
     cx.guard(cx.session.catalog.refresh_latest(announcements)).await
 }

@@ -1,4 +1,4 @@
-//! Takes a statement's table locks. [`crate::services::table_locks`] explains the protocol.
+//! Takes a statement's table locks. [`gateway::table_locks`] explains the protocol.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 use catalog::{Catalog, Table, TableUses};
 use catalog_store::rows::table_lock_key;
 use keyspace::{Span, TxnId, table_span};
+use session_locks::tables::{DEFINITIONS, modes_of};
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{Keep, LockMode, LockWait};
 use types::Oid;
@@ -13,7 +14,6 @@ use types::Oid;
 use super::block::{Block, Open};
 use super::snapshot::{self, StatementSnapshot};
 use super::{Planned, StatementContext, latest_schema};
-use crate::services::table_locks::{DEFINITIONS, modes_of};
 
 /// Waits for as long as `lock_timeout` allows.
 pub const BLOCK: LockWait = LockWait::Block { timeout: None };
@@ -48,7 +48,7 @@ pub async fn lock_for_plan(
         cx.session.block(|block| block.has_queried = true);
         return Ok(true);
     }
-    let (open, table_locks) = (&snapshot.open, &cx.server().table_locks);
+    let (open, table_locks) = (&snapshot.open, &cx.server().locks.tables);
     let wanted = || weak_locks_of(&planned.tables);
     confirm_lease(cx, open).await?;
     // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
@@ -107,7 +107,7 @@ async fn confirm_lease(cx: &StatementContext, open: &Open) -> SqlResult<()> {
 async fn are_still_held(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> SqlResult<bool> {
     for &(table, mode) in wanted {
         if open.used.lock_held(table).is_some_and(|held| is_weak(held) && held.includes(mode))
-            && cx.server().table_locks.is_against(table, mode, open.txn.id())
+            && cx.server().locks.tables.is_against(table, mode, open.txn.id())
             && !is_granted(take(cx, open, table, mode, LockWait::NoWait).await)?
         {
             open.used.forget_lock(table);
@@ -203,7 +203,7 @@ pub async fn lock_table(
     let wait = if nowait { LockWait::NoWait } else { BLOCK };
     if is_weak(mode) {
         open.used.record_mode(table.oid, mode);
-        if !cx.server().table_locks.are_announced() || contested(cx, open, &[(table.oid, mode)]).is_empty() {
+        if !cx.server().locks.tables.are_announced() || contested(cx, open, &[(table.oid, mode)]).is_empty() {
             return Ok(false);
         }
         let has_waited = take(cx, open, table.oid, mode, wait).await.map_err(name_table)?;
@@ -241,7 +241,7 @@ pub async fn within_lock_timeout(
 
 /// True if a new transaction would probably have to request a lock on one of the plan's tables.
 pub fn may_be_contested(cx: &StatementContext, planned: &Planned) -> bool {
-    let locks = &cx.server().table_locks;
+    let locks = &cx.server().locks.tables;
     locks.were_announced()
         && weak_locks_of(&planned.tables).into_iter().any(|(table, mode)| locks.is_against(table, mode, TxnId(0)))
 }
@@ -250,11 +250,11 @@ pub fn may_be_contested(cx: &StatementContext, planned: &Planned) -> bool {
 fn contested(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> Vec<(Oid, LockMode)> {
     let server = cx.server();
     if let Some(cluster) = &server.views().cluster {
-        server.table_locks.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
+        server.locks.tables.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
     }
     let is_contested = |&(table, mode): &(Oid, LockMode)| {
         let is_held = open.used.lock_held(table).is_some_and(|held| held.includes(mode));
-        !is_held && server.table_locks.is_against(table, mode, open.txn.id())
+        !is_held && server.locks.tables.is_against(table, mode, open.txn.id())
     };
     wanted.iter().copied().filter(is_contested).collect()
 }
@@ -281,7 +281,7 @@ pub async fn after_wait(cx: &StatementContext, snapshot: &mut StatementSnapshot)
 }
 
 async fn catch_up(cx: &StatementContext, snapshot: &mut StatementSnapshot, has_waited: bool) -> SqlResult<()> {
-    let ends = cx.server().table_locks.ends();
+    let ends = cx.server().locks.tables.ends();
     cx.session.block(|block| block.ends_seen = ends);
     let txn = &snapshot.open.txn;
     if !cx.session.block_is(|block| block.has_queried) {

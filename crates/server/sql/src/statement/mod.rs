@@ -48,7 +48,6 @@ pub mod replication;
 mod restricted;
 mod results;
 pub mod retry;
-mod row_buffer;
 mod row_styles;
 pub mod runner;
 pub mod server_file;
@@ -63,6 +62,8 @@ mod text_search;
 pub mod transaction;
 pub mod two_phase;
 
+pub use statement_cache::{Planned, Prepared};
+
 pub use self::context::{Placement, StatementContext};
 pub use self::dispatch::{Command, Dispatch, RoutineCall};
 pub use self::error_context::name_location;
@@ -73,6 +74,4 @@ pub use self::output::{Mark, Output, TransactionStatus};
 pub use self::parameters::BoundParameters;
 pub use self::planning::Request;
 pub use self::results::{ResultWriter, StoredResult};
-use self::row_buffer::RowBuffer;
 pub use self::session_context::{Prefetched, SessionContext};
-pub use crate::prepared::{Planned, Prepared};

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use env::Reservation;
 use env::sync::Mutex;
+use gateway::providers::PreparedRow;
+use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
 use types::SqlType;
 
 use super::{Planned, Prepared};
-use crate::services::providers::PreparedRow;
-use crate::session_memory::SessionMemory;
 
 #[derive(Default)]
 pub struct NamedStatements(Mutex<BTreeMap<String, NamedStatement>>);

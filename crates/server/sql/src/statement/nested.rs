@@ -5,21 +5,21 @@ use std::sync::Arc;
 use executor::write::TransitionTable;
 use executor::{Context, Scope};
 use functions::Volatility;
+use gateway::Effect;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{FetchDirection, Utility};
 use types::{Datum, Row};
 
 use super::block::Block;
-use super::commit;
 use super::cursor::state::CursorOptions;
 use super::execution::Consumer;
 use super::guard::EndingTransaction;
 use super::retry::{Attempt, needs_own_retry, retry_alone};
-use super::{Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext};
-use super::{cursor, runner};
-use super::{host, latest_schema, loops, planning, snapshot, transaction};
-use crate::services::Effect;
+use super::{
+    Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext, commit, cursor, host,
+    latest_schema, loops, planning, runner, snapshot, transaction,
+};
 
 const DEPTH_MAX: u16 = 1000;
 

@@ -8,11 +8,11 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use catalog::Catalog;
 use functions::PostponedChecks;
+use session_functions::{EvalScope, Functions};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
 
 use super::SessionContext;
-use crate::session_functions::{EvalScope, Functions};
 
 #[derive(Default)]
 pub struct BoundParameters {

@@ -9,11 +9,11 @@ use functions::PostponedChecks;
 use planner::bind;
 use planner::optimise::Hints;
 use sqlstate::{SqlError, SqlResult};
+use statement_cache::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 use types::{Datum, EvalContext};
 
 use super::StatementContext;
 use super::parameters::{BoundParameters, ParameterInput};
-use crate::prepared::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 
 /// A statement with the values of its parameters.
 #[derive(Clone, Copy)]

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use env::Reservation;
 use env::sync::Mutex;
+use gateway::providers::CursorRow;
+use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
 use super::cursor::state::Cursor;
 use super::results::StoredResult;
 use super::{BoundParameters, Execution, Planned, Prepared};
-use crate::services::providers::CursorRow;
-use crate::session_memory::SessionMemory;
 
 pub struct Portal {
     pub prepared: Arc<Prepared>,

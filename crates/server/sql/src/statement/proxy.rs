@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keyspace::{Key, Timestamp};
+use peers::proto::ForwardedStatement;
 use sqlstate::SqlResult;
+use statement_cache::Lookup;
 use txn::{Forwarded, ProxyTicket};
 use types::{Oid, Row};
 
@@ -15,8 +17,6 @@ use super::execution::Consumer;
 use super::retry::{Attempt, Unit, retry};
 use super::session_context::Beginning;
 use super::{Execution, Placement, Request, SessionContext, StatementContext, commit, runner, transaction};
-use crate::prepared::Lookup;
-use crate::services::proto::ForwardedStatement;
 
 /// The time up to the commit. A longer wait belongs at the gateway, where it can be seen and cancelled.
 const TIME_MAX: Duration = Duration::from_millis(200);

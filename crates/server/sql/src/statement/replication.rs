@@ -1,5 +1,6 @@
 //! The functions of logical replication.
 
+use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
 use catalog::Published;
@@ -10,15 +11,62 @@ use env::sync::Mutex;
 use executor::Context;
 use executor::change_notes::{self, Kind, LogicalMessage};
 use futures::FutureExt;
+use gateway::Effect;
 use keyspace::Timestamp;
+use session_functions::{Argument, Call, Entry, Table, Waiting, bind_arguments, void, waiting};
 use sqlstate::{SqlError, SqlResult};
 use system_views::listed_columns_and_filter;
 use txn::{Isolation, TxnOptions};
-use types::{Datum, EvalContext, FunctionId, SqlType};
+use types::{ArrayValue, Datum, EvalContext, FunctionId, SqlType};
 
 use super::{SessionContext, StatementContext};
-use crate::services::Effect;
-use crate::session_functions::{flag, integer, text};
+
+const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
+    waiting!("pg_logical_slot_get_changes", |call| changes(call, Format::Text, true).await),
+    waiting!("pg_logical_slot_peek_changes", |call| changes(call, Format::Text, false).await),
+    waiting!("pg_logical_slot_get_binary_changes", |call| changes(call, Format::Binary, true).await),
+    waiting!("pg_logical_slot_peek_binary_changes", |call| changes(call, Format::Binary, false).await),
+    waiting!("pg_get_publication_tables", |call; name: &str| publication_tables(call.session, name)),
+    waiting!("pg_current_wal_lsn" | "pg_current_wal_insert_lsn" | "pg_current_wal_flush_lsn", |call| {
+        Lsn::after(call.session.server().config.txn.timestamp().await?.at).to_datum()
+    }),
+    waiting!("pg_create_logical_replication_slot", |call; name: &str, plugin: &str, is_temporary: bool, is_two_phase: bool| {
+        let new = NewSlot { name: name.to_owned(), plugin: plugin.to_owned(), is_temporary, is_two_phase };
+        let slots = slot_session(call.session).await?;
+        let position = slots.create(&new, slots.service.now().await?).await?;
+        Datum::tuple([Datum::text(name), position.to_datum()])
+    }),
+    waiting!("pg_drop_replication_slot", |call; name: &str| {
+        slot_session(call.session).await?.drop_slot(name, false).await.map(void)
+    }),
+    waiting!("pg_replication_slot_advance", |call; name: &str, target: Position| {
+        let position = slot_session(call.session).await?.advance(name, target.0).await?;
+        Datum::tuple([Datum::text(name), position.to_datum()])
+    }),
+    waiting!("pg_logical_emit_message_text", |call; is_transactional: bool, prefix: &str, content: &str| {
+        emit_message(call.session, call.ctx, is_transactional, prefix, content.as_bytes()).await
+    }),
+    waiting!("pg_logical_emit_message_bytea", |call; is_transactional: bool, prefix: &str, content: &[u8]| {
+        emit_message(call.session, call.ctx, is_transactional, prefix, content).await
+    }),
+    waiting!("pg_current_snapshot", |call| current_snapshot(call.session, call.ctx, call.function.result.into()).await),
+    waiting!("pg_control_system", |call| control_system(call.session).await),
+];
+
+/// An argument of the type `pg_lsn`.
+struct Position(Lsn);
+
+impl Argument<'_> for Position {
+    fn read(value: &Datum) -> SqlResult<Position> {
+        Lsn::from_datum(value).map(Position).ok_or_else(|| types::convert::mismatch("pg_lsn", value))
+    }
+}
+
+#[derive(PartialEq, Eq)]
+enum Format {
+    Text,
+    Binary,
+}
 
 /// The versions of PostgreSQL 15's control file and system catalogs, by which tools tell what the catalogs look like.
 const CONTROL_VERSION: i32 = 1300;
@@ -35,20 +83,8 @@ pub(super) fn call<'a>(
     function: FunctionId,
     args: &'a [Datum],
 ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-    let source = functions::by_id(function)?.source;
-    Some(match source {
-        _ if source.starts_with("pg_logical_slot_") => Box::pin(changes(caller(), ctx, source, args)),
-        _ if args.iter().any(Datum::is_null) => return None,
-        "pg_get_publication_tables" => Box::pin(std::future::ready(publication_tables(&caller(), text(&args[0])))),
-        "pg_current_wal_lsn" | "pg_current_wal_insert_lsn" | "pg_current_wal_flush_lsn" => Box::pin(position(caller())),
-        "pg_create_logical_replication_slot" => Box::pin(create(caller(), args)),
-        "pg_drop_replication_slot" => Box::pin(drop_slot(caller(), text(&args[0]))),
-        "pg_replication_slot_advance" => Box::pin(advance(caller(), args)),
-        "pg_logical_emit_message_text" | "pg_logical_emit_message_bytea" => Box::pin(emit_message(caller(), ctx, args)),
-        "pg_current_snapshot" => Box::pin(current_snapshot(caller(), ctx, function)),
-        "pg_control_system" => Box::pin(control_system(caller())),
-        _ => return None,
-    })
+    static TABLE: LazyLock<Table<Waiting<StatementContext>>> = LazyLock::new(|| Table::new(&[FUNCTIONS]));
+    TABLE.start_with(caller, ctx, function, args)
 }
 
 pub async fn may_use_slots(cx: &StatementContext) -> SqlResult<bool> {
@@ -65,7 +101,7 @@ pub async fn slot_session(cx: &StatementContext) -> SqlResult<SlotSession> {
     let state = cx.state();
     state.note_effect(Effect::Irreversible);
     Ok(SlotSession {
-        service: cx.guard(cx.server().change_service()).await?.clone(),
+        service: cx.server().change_service()?.clone(),
         id: state.id,
         user: state.role().oid,
         database: state.database.oid,
@@ -103,10 +139,6 @@ pub fn text_style(cx: &StatementContext) -> TextStyle {
     TextStyle { settings: active.eval.clone(), encoding: active.client_encoding }
 }
 
-fn record<const N: usize>(values: [Datum; N]) -> Datum {
-    Datum::tuple(values)
-}
-
 fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
     let catalog = cx.catalog();
     let publication = catalog.require_publication(cx.state().database.oid, name)?;
@@ -114,20 +146,21 @@ fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
         let entry = publication.entry(published.table.oid);
         let [columns, filter] =
             entry.map_or([Datum::Null, Datum::Null], |entry| listed_columns_and_filter(published.table, entry));
-        record([Datum::Oid(published.table.oid.0), columns, published.filter.map_or(Datum::Null, |_| filter)])
+        Datum::tuple([Datum::Oid(published.table.oid.0), columns, published.filter.map_or(Datum::Null, |_| filter)])
     };
     Ok(Datum::array(SqlType::RECORD, catalog.published_tables(publication).into_iter().map(row).collect()))
 }
 
-async fn position(cx: StatementContext) -> SqlResult<Datum> {
-    Ok(Lsn::after(cx.server().config.txn.timestamp().await?.at).to_datum())
-}
-
 /// A transactional message gets its LSN at the commit, so the result is only a position before that.
-async fn emit_message(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
-    let (database, is_transactional) = (cx.state().database.oid, matches!(args[0], Datum::Bool(true)));
-    let content = if let Datum::Bytea(bytes) = &args[2] { bytes.to_vec() } else { text(&args[2]).as_bytes().to_vec() };
-    let note = Kind::Message(LogicalMessage { is_transactional, prefix: text(&args[1]).to_owned(), content });
+async fn emit_message(
+    cx: &StatementContext,
+    ctx: &Context,
+    is_transactional: bool,
+    prefix: &str,
+    content: &[u8],
+) -> SqlResult<Datum> {
+    let (database, prefix, content) = (cx.state().database.oid, prefix.to_owned(), content.to_vec());
+    let note = Kind::Message(LogicalMessage { is_transactional, prefix, content });
     if is_transactional {
         let (txn, sequence) = (ctx.txn(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
         change_notes::write(txn, database, sequence, txn.snapshot().command, note)?;
@@ -141,62 +174,40 @@ async fn emit_message(cx: StatementContext, ctx: &Context, args: &[Datum]) -> Sq
     Ok(Lsn::after(txn.commit().await?).to_datum())
 }
 
-async fn current_snapshot(cx: StatementContext, ctx: &Context, function: FunctionId) -> SqlResult<Datum> {
-    const TXID_CURRENT_SNAPSHOT: FunctionId = FunctionId(2944);
+async fn current_snapshot(cx: &StatementContext, ctx: &Context, ty: SqlType) -> SqlResult<Datum> {
     let (server, last, at) = (cx.server(), cx.session().cache::<LastSnapshot>(), ctx.snapshot().timestamp);
     let is_known = last.0.lock().0 == at;
     if !is_known {
-        let mut running = server.running.in_cluster(&*server.sessions, server.views().cluster.as_deref(), at).await?;
+        let mut running = server.running.in_cluster(&*server.sessions, server.node.cluster(), at).await?;
         running.extend(server.config.txn.prepared_at(at).await?.into_iter().map(|txn| txn.0));
         let others: Vec<String> = running.iter().filter(|id| **id != ctx.txn().id().0).map(u64::to_string).collect();
         *last.0.lock() = (at, format!("{}:{}:{}", running.first().unwrap_or(&at.0), at.0, others.join(",")));
     }
-    let ty = if function == TXID_CURRENT_SNAPSHOT { SqlType::TXID_SNAPSHOT } else { SqlType::PG_SNAPSHOT };
     let text = last.0.lock().1.clone();
     Datum::parse(&text, ty, &EvalContext::detached())
 }
 
-async fn control_system(cx: StatementContext) -> SqlResult<Datum> {
-    let cluster = Datum::Int8(cx.server().change_service().await?.cluster.cast_signed());
+async fn control_system(cx: &StatementContext) -> SqlResult<Datum> {
+    let cluster = Datum::Int8(cx.server().change_service()?.cluster.cast_signed());
     let started_at = Datum::TimestampTz(cx.server().started_at);
-    Ok(record([Datum::Int4(CONTROL_VERSION), Datum::Int4(CATALOG_VERSION), cluster, started_at]))
+    Ok(Datum::tuple([Datum::Int4(CONTROL_VERSION), Datum::Int4(CATALOG_VERSION), cluster, started_at]))
 }
 
-async fn create(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
-    let slots = slot_session(&cx).await?;
-    let [is_temporary, is_two_phase] = [2, 3].map(|at| flag(args.get(at).as_ref(), false));
-    let new =
-        NewSlot { name: text(&args[0]).to_owned(), plugin: text(&args[1]).to_owned(), is_temporary, is_two_phase };
-    let position = slots.create(&new, slots.service.now().await?).await?;
-    Ok(record([args[0].clone(), position.to_datum()]))
-}
-
-async fn drop_slot(cx: StatementContext, name: &str) -> SqlResult<Datum> {
-    slot_session(&cx).await?.drop_slot(name, false).await.map(|()| Datum::text(""))
-}
-
-async fn advance(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
-    let target = Lsn::from_datum(&args[1]).unwrap_or_default();
-    let position = slot_session(&cx).await?.advance(text(&args[0]), target).await?;
-    Ok(record([args[0].clone(), position.to_datum()]))
-}
-
-/// `pg_logical_slot_get_changes` and its three relatives.
-async fn changes(cx: StatementContext, ctx: &Context, source: &str, args: &[Datum]) -> SqlResult<Datum> {
-    let slots = slot_session(&cx).await?;
-    if args[0].is_null() {
-        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "slot name must not be null"));
-    }
-    let is_binary = source.contains("_binary_");
+/// `pg_logical_slot_get_changes` and its three relatives. `consumes` is false for those that only peek.
+async fn changes(call: Call<'_, StatementContext>, format: Format, consumes: bool) -> SqlResult<Datum> {
+    bind_arguments!(call.args.iter(); name: Option<&str>, end: Option<Position>, limit: Option<i64>, plugin: Option<&ArrayValue>);
+    let (cx, is_binary) = (call.session, format == Format::Binary);
+    let slots = slot_session(cx).await?;
+    let name = name.ok_or_else(|| SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "slot name must not be null"))?;
     let style = if is_binary {
-        text_style(&cx)
+        text_style(cx)
     } else {
-        TextStyle { settings: text_style(&cx).settings, ..TextStyle::default() }
+        TextStyle { settings: text_style(cx).settings, ..TextStyle::default() }
     };
-    let options = DecoderOptions { start: Lsn::default(), plugin: plugin_options(args.get(3))?, style };
-    let mut decoder = slots.decoder(text(&args[0]), options).await?;
-    let rows = read(&cx, ctx, &mut decoder, is_binary, args).await;
-    if rows.is_ok() && source.contains("_get_") {
+    let options = DecoderOptions { start: Lsn::default(), plugin: plugin_options(plugin)?, style };
+    let mut decoder = slots.decoder(name, options).await?;
+    let rows = read(cx, call.ctx, &mut decoder, is_binary, end, limit.filter(|limit| *limit != 0)).await;
+    if rows.is_ok() && consumes {
         // Nothing waits or fails after the confirmation, because a timeout or an error would then lose the changes.
         let permit = cx.session().slot_release.clone().acquire_owned().await;
         let hold = decoder.hold().clone();
@@ -217,7 +228,8 @@ async fn read(
     ctx: &Context,
     decoder: &mut Decoder,
     is_binary: bool,
-    args: &[Datum],
+    end: Option<Position>,
+    limit: Option<i64>,
 ) -> SqlResult<Datum> {
     if decoder.is_binary() && !is_binary {
         let message =
@@ -225,14 +237,13 @@ async fn read(
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let mut until = cx.server().config.txn.timestamp().await?;
-    until.at = Lsn::from_datum(&args[1]).map_or(until.at, |lsn| until.at.min(lsn.last_included()));
-    let limit = Some(&args[2]).filter(|limit| !limit.is_null()).map(integer).filter(|limit| *limit != 0);
+    until.at = end.map_or(until.at, |Position(lsn)| until.at.min(lsn.last_included()));
     let (mut rows, mut memory) = (Vec::new(), ctx.reservation());
     while let Some(batch) = decoder.next_until(until).await? {
         for Message { lsn, xid, data } in batch {
             memory.grow(data.len() + 4 * size_of::<Datum>())?;
             let data = if is_binary { Datum::Bytea(data.into()) } else { lossy_text(&data) };
-            rows.push(record([lsn.to_datum(), Datum::Oid(xid), data]));
+            rows.push(Datum::tuple([lsn.to_datum(), Datum::Oid(xid), data]));
         }
         if decoder.is_idle() && limit.is_some_and(|limit| rows.len() as i64 >= limit) {
             break;
@@ -247,14 +258,15 @@ fn lossy_text(bytes: &[u8]) -> Datum {
 }
 
 /// Pairs up the names and values in a text array.
-fn plugin_options(array: Option<&Datum>) -> SqlResult<PluginOptions> {
+fn plugin_options(array: Option<&ArrayValue>) -> SqlResult<PluginOptions> {
     let invalid = |message| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-    let Some(Datum::Array(array)) = array else { return invalid("options array must not be null") };
+    let Some(array) = array else { return invalid("options array must not be null") };
     match array.elements.as_chunks() {
         _ if array.elements.iter().any(Datum::is_null) => invalid("array must not contain nulls"),
-        (pairs, []) => {
-            Ok(pairs.iter().map(|[name, value]| (text(name).to_owned(), Some(text(value).to_owned()))).collect())
-        }
+        (pairs, []) => pairs
+            .iter()
+            .map(|[name, value]| Ok((<&str>::read(name)?.to_owned(), Some(<&str>::read(value)?.to_owned()))))
+            .collect(),
         _ => invalid("array must have even number of elements"),
     }
 }

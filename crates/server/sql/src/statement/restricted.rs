@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catalog::{SearchPath, TableDescriptor, TableUse};
+use settings::{Hidden, Layers, SettingId, Value};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Statement, Utility};
 use types::Oid;
 
 use super::settings_guard::SettingsGuard;
 use super::{Planned, SessionContext, StatementContext};
-use crate::settings::{Hidden, Layers, SettingId, Value};
 
 /// Ends the operation when dropped.
 #[must_use]

@@ -6,13 +6,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use executor::RowBuffer;
 use planner::plan::Field;
 use sqlstate::SqlResult;
 use txn::Scratch;
 use types::{EvalContext, Row};
 
 use super::row_styles::RowStyles;
-use super::{Output, Planned, ResultShape, RowBuffer};
+use super::{Output, Planned, ResultShape};
 
 pub struct ResultWriter<'a> {
     out: &'a mut dyn Output,

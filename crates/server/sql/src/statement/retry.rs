@@ -187,7 +187,7 @@ async fn restart_transaction(cx: &StatementContext, origin: Origin, aborts: &mut
     let session = &cx.session;
     cx.state().take_notices();
     cx.state().take_notifies();
-    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, true).await;
+    cx.state().advisory.end_statement(&cx.server().locks, &cx.state().cancel, true).await;
     snapshot::undo_transaction_attempt(cx);
     let (waits, restarts) = session.open().map(|open| open.txn.waits()).unwrap_or_default();
     {

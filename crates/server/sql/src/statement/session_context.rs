@@ -7,7 +7,12 @@ use std::sync::atomic::AtomicBool;
 use catalog::Catalog;
 use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
+use gateway::uncommitted_statistics::UncommittedStatistics;
+use gateway::{Server, SessionState};
 use keyspace::TxnId;
+use notifications::Listener;
+use session_functions::{EvalScope, Functions};
+use statement_cache::PlanSettings;
 use tokio::sync::Semaphore;
 use txn::{CatalogTimestamp, Waits};
 
@@ -16,11 +21,6 @@ use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
-use crate::prepared::PlanSettings;
-use crate::services::notify::Listener;
-use crate::services::uncommitted_statistics::UncommittedStatistics;
-use crate::services::{Server, SessionState};
-use crate::session_functions::{EvalScope, Functions};
 
 /// Only the session's own task takes these locks, and never across an await. They exist because statements nest.
 pub struct SessionContext {
@@ -95,7 +95,7 @@ pub(super) enum Beginning {
 #[derive(Clone, Copy)]
 pub struct Prefetched {
     pub timestamp: CatalogTimestamp,
-    /// [`TableLocks::ends`](crate::services::table_locks::TableLocks::ends) before the timestamp was fetched.
+    /// [`TableLocks::ends`](gateway::table_locks::TableLocks::ends) before the timestamp was fetched.
     pub table_lock_ends: u64,
 }
 
@@ -121,7 +121,7 @@ impl SessionContext {
         dispatch: &'static dyn Dispatch,
     ) -> SessionContext {
         SessionContext {
-            listener: Listener::new(server.clone(), state.id, state.database.oid),
+            listener: Listener::new(server.notifications.clone(), state.id, state.database.oid),
             catalog: TransactionCatalog::new(server.catalogs.clone(), catalog),
             server,
             state,

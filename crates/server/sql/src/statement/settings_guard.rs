@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use catalog::RoutineDescriptor;
+use gateway::SessionState;
+use settings::{Identity, Modes, Overridden};
 use sqlstate::SqlResult;
 use syntax::ast::TransactionMode;
 use types::Oid;
 
 use super::{SessionContext, StatementContext, transaction};
-use crate::services::{Modes, SessionState};
-use crate::settings::{Identity, Overridden};
 
 /// Restores the current role, and the settings that a routine's SET clauses have replaced.
 #[must_use]

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use executor::SettingsMark;
+use gateway::SessionState;
+use settings::Layers;
 use types::Oid;
-
-use crate::services::SessionState;
-use crate::settings::Layers;
 
 pub(super) struct MarkedSettings {
     state: Arc<SessionState>,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use catalog_store::UsedTables;
+use session_locks::tables::Announcer;
 use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 
@@ -11,7 +12,6 @@ use super::block::Open;
 use super::portal::PortalChanges;
 use super::session_context::{Beginning, RestartPoint};
 use super::{StatementContext, latest_schema, transaction};
-use crate::services::table_locks::Announcer;
 
 /// Everything that a statement sees.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
     let is_restarted = {
         let state = &mut *session.transaction();
         if let Some(block) = state.block.as_mut().filter(|block| block.may_advance() && !state.retries.is_restarted) {
-            block.ends_seen = state.prefetched.map_or_else(|| cx.server().table_locks.ends(), |it| it.table_lock_ends);
+            block.ends_seen = state.prefetched.map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
         }
         std::mem::take(&mut state.retries.is_restarted)
     };
@@ -47,7 +47,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
         return Ok(StatementSnapshot { open, catalog, reads });
     }
     if !is_restarted {
-        cx.state().advisory.begin_statement(cx.server(), open.txn.id());
+        cx.state().advisory.begin_statement(&cx.server().locks, open.txn.id());
         if let Some(modes) = session.block(|block| block.begin_statement()) {
             cx.state().set_modes(modes);
         }
@@ -128,7 +128,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     };
     txn.set_schema_guard(used.clone());
     txn.depend_on_lease(cx.state().advisory.held_since());
-    let announcer = Announcer::new(server.clone(), txn.id());
+    let announcer = Announcer::new(server.locks.clone(), txn.id());
     let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };
     cx.session.catalog.note_snapshot(cx.session.block(|block| block.ends_seen));
     cx.session.block(|block| block.set_open(open.clone()));
@@ -203,8 +203,8 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
         .with_hint(TRY_AGAIN));
     }
     cx.state().take_notifies();
-    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, true).await;
-    cx.state().advisory.begin_statement(cx.server(), open.txn.id());
+    cx.state().advisory.end_statement(&cx.server().locks, &cx.state().cancel, true).await;
+    cx.state().advisory.begin_statement(&cx.server().locks, open.txn.id());
     undo_nested_statements(cx);
     cx.session.block(|block| {
         block.deferred.restart_statement();

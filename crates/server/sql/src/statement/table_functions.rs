@@ -4,33 +4,59 @@ mod connect_by;
 mod crosstab;
 mod rows;
 
+use std::sync::LazyLock;
+
+use env::BoxFuture;
 use executor::{Context, RoutineResult};
+use session_functions::{Entry, Table, bind_arguments};
 use sqlstate::SqlResult;
-use types::{Datum, SqlType};
+use types::{Datum, FunctionId, SqlType};
 
 use self::rows::{Output, Source};
 use super::StatementContext;
-use crate::session_functions::text;
 
-/// Calls the function whose `prosrc` is `source`. `ty` has the columns of its definition list.
-pub(super) async fn call(
-    cx: StatementContext,
-    ctx: &Context,
-    source: &str,
-    args: &[Datum],
+#[derive(Clone, Copy)]
+enum Function {
+    Crosstab,
+    CrosstabByCategory,
+    ConnectBy { is_ordered: bool },
+}
+
+const FUNCTIONS: &[Entry<Function>] = &[
+    Entry { sources: &["crosstab"], run: Function::Crosstab },
+    Entry { sources: &["crosstab_hash"], run: Function::CrosstabByCategory },
+    Entry { sources: &["connectby_text"], run: Function::ConnectBy { is_ordered: false } },
+    Entry { sources: &["connectby_text_serial"], run: Function::ConnectBy { is_ordered: true } },
+];
+
+/// Starts the call if the function is one of these. `ty` has the columns of its definition list.
+pub(super) fn call<'a>(
+    caller: impl FnOnce() -> StatementContext,
+    ctx: &'a Context,
+    function: FunctionId,
+    args: &'a [Datum],
     ty: SqlType,
-) -> SqlResult<RoutineResult> {
-    if args.iter().any(Datum::is_null) {
-        return Ok(RoutineResult::Value(None));
-    }
-    let mut output = Output::new(ctx, ty)?;
-    match source {
-        "crosstab" => crosstab::by_position(Source::start(&cx, ctx, text(&args[0])).await?, &mut output).await?,
-        "crosstab_hash" => {
-            let categories = crosstab::categories(Source::start(&cx, ctx, text(&args[1])).await?).await?;
-            crosstab::by_category(Source::start(&cx, ctx, text(&args[0])).await?, &categories, &mut output).await?;
+) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
+    static TABLE: LazyLock<Table<Function>> = LazyLock::new(|| Table::new(&[FUNCTIONS]));
+    let (function, cx) = (*TABLE.get(function)?, caller());
+    Some(Box::pin(async move {
+        cx.state().require_client()?;
+        if args.iter().any(Datum::is_null) {
+            return Ok(RoutineResult::Value(None));
         }
-        _ => connect_by::walk(&cx, ctx, args, source == "connectby_text_serial", &mut output).await?,
-    }
-    Ok(output.finish())
+        let mut output = Output::new(ctx, ty)?;
+        match function {
+            Function::Crosstab => {
+                bind_arguments!(args.iter(); query: &str);
+                crosstab::by_position(Source::start(&cx, ctx, query).await?, &mut output).await?;
+            }
+            Function::CrosstabByCategory => {
+                bind_arguments!(args.iter(); query: &str, categories: &str);
+                let categories = crosstab::categories(Source::start(&cx, ctx, categories).await?).await?;
+                crosstab::by_category(Source::start(&cx, ctx, query).await?, &categories, &mut output).await?;
+            }
+            Function::ConnectBy { is_ordered } => connect_by::walk(&cx, ctx, args, is_ordered, &mut output).await?,
+        }
+        Ok(output.finish())
+    }))
 }

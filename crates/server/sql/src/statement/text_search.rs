@@ -1,15 +1,22 @@
 //! `ts_stat` and `ts_rewrite(query, select)`, the built-in functions that run a query.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use env::BoxFuture;
 use executor::{BATCH_ROWS, Context};
 use functions::{LexemeCounts, Rewriter};
+use session_functions::{Entry, Table, Waiting, waiting};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, FunctionId, SqlType, Volatility};
 
 use super::{Execution, Prepared, StatementContext};
-use crate::session_functions::text;
+
+const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
+    waiting!("ts_stat1" | "ts_stat2", |call; query: &str, weights: Option<&str>| {
+        statistics(call.session, call.ctx, query, weights.unwrap_or_default()).await
+    }),
+    waiting!("tsquery_rewrite_query", |call; query: &Datum, rules: &str| rewrite(call.session, query, rules).await),
+];
 
 /// Starts the call if the function is one of these. The result of `ts_stat` is an array of its rows.
 pub(super) fn call<'a>(
@@ -18,17 +25,13 @@ pub(super) fn call<'a>(
     function: FunctionId,
     args: &'a [Datum],
 ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-    match functions::by_id(function).filter(|_| !args.iter().any(Datum::is_null))?.source {
-        "ts_stat1" | "ts_stat2" => Some(Box::pin(statistics(caller(), ctx, args))),
-        "tsquery_rewrite_query" => Some(Box::pin(rewrite(caller(), args))),
-        _ => None,
-    }
+    static TABLE: LazyLock<Table<Waiting<StatementContext>>> = LazyLock::new(|| Table::new(&[FUNCTIONS]));
+    TABLE.start_with(caller, ctx, function, args)
 }
 
-async fn statistics(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlResult<Datum> {
-    let mut documents =
-        start(&cx, &args[0], &[SqlType::TSVECTOR], "ts_stat query must return one tsvector column").await?;
-    let (mut counts, mut memory) = (LexemeCounts::new(args.get(1).map_or("", text)), ctx.reservation());
+async fn statistics(cx: &StatementContext, ctx: &Context, query: &str, weights: &str) -> SqlResult<Datum> {
+    let mut documents = start(cx, query, &[SqlType::TSVECTOR], "ts_stat query must return one tsvector column").await?;
+    let (mut counts, mut memory) = (LexemeCounts::new(weights), ctx.reservation());
     while let Some(rows) = documents.next(BATCH_ROWS).await? {
         for document in rows.iter().flatten().filter(|document| !document.is_null()) {
             memory.grow(counts.add(document)?)?;
@@ -37,11 +40,11 @@ async fn statistics(cx: StatementContext, ctx: &Context, args: &[Datum]) -> SqlR
     Ok(Datum::array(SqlType::RECORD, counts.into_rows().map(Datum::tuple).collect()))
 }
 
-async fn rewrite(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
+async fn rewrite(cx: &StatementContext, query: &Datum, rules: &str) -> SqlResult<Datum> {
     let mut rules =
-        start(&cx, &args[1], &[SqlType::TSQUERY; 2], "ts_rewrite query must return two tsquery columns").await?;
+        start(cx, rules, &[SqlType::TSQUERY; 2], "ts_rewrite query must return two tsquery columns").await?;
     let cancellation = || cx.state().cancel.check();
-    let mut rewriter = interrupt::scope(&cancellation, || Rewriter::new(&args[0]))?;
+    let mut rewriter = interrupt::scope(&cancellation, || Rewriter::new(query))?;
     while let Some(rows) = rules.next(BATCH_ROWS).await? {
         for rule in rows.iter().filter(|rule| !rule.iter().any(Datum::is_null)) {
             interrupt::scope(&cancellation, || rewriter.apply(&rule[0], &rule[1]))?;
@@ -54,10 +57,10 @@ async fn rewrite(cx: StatementContext, args: &[Datum]) -> SqlResult<Datum> {
 }
 
 /// Starts a read-only query that must have these columns.
-async fn start(cx: &StatementContext, query: &Datum, columns: &[SqlType], otherwise: &str) -> SqlResult<Execution> {
+async fn start(cx: &StatementContext, query: &str, columns: &[SqlType], otherwise: &str) -> SqlResult<Execution> {
     let wrong = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, otherwise);
-    let [parsed] = <[_; 1]>::try_from(syntax::parse(text(query))?).map_err(|_| wrong())?;
-    let prepared = Arc::new(Prepared::new(text(query).into(), parsed.statement, Vec::new()));
+    let [parsed] = <[_; 1]>::try_from(syntax::parse(query)?).map_err(|_| wrong())?;
+    let prepared = Arc::new(Prepared::new(query.into(), parsed.statement, Vec::new()));
     let execution = cx.nested(Volatility::Stable)?.start(&prepared, &[]).await?;
     let types = execution.fields().unwrap_or_default().iter().map(|field| field.ty.base());
     if types.eq(columns.iter().copied()) { Ok(execution) } else { Err(wrong()) }

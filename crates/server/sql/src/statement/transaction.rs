@@ -1,5 +1,7 @@
 //! Begins and rolls back the session's transaction block and its savepoints.
 
+use gateway::Phase;
+use settings::Modes;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::TransactionMode;
 
@@ -7,7 +9,6 @@ use super::block::{Block, Open, SessionMark};
 use super::execution::without_restart;
 use super::portal::{Portal, Progress};
 use super::{SessionContext, StatementContext};
-use crate::services::{Modes, Phase};
 
 /// Opens an implicit block unless there is a block.
 pub fn ensure_block(session: &SessionContext) {
@@ -76,7 +77,7 @@ pub(super) fn reopen(session: &SessionContext) -> Option<Open> {
 }
 
 pub(super) async fn release_advisory_locks(session: &SessionContext) {
-    session.state.advisory.end_transaction(&session.server, &session.state.cancel).await;
+    session.state.advisory.end_transaction(&session.server.locks, &session.state.cancel).await;
 }
 
 /// Handles a failed top-level statement.
@@ -141,7 +142,7 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
     if let Some((open, savepoint)) = undo {
         open.txn.rollback_keeping(savepoint, open.announcer.weak_locks(&open.used)).await?;
     }
-    session.state.advisory.rollback_to(&session.server, &session.state.cancel, &mark.advisory).await
+    session.state.advisory.rollback_to(&session.server.locks, &session.state.cancel, &mark.advisory).await
 }
 
 /// Moves the `pg_notify` calls of the running statement to the transaction.
@@ -178,7 +179,7 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
 pub(super) async fn keep_side_effects(cx: &StatementContext) -> SqlResult<()> {
     queue_notifications(&cx.session)?;
     cx.state().keep_generated_values();
-    cx.state().advisory.end_statement(cx.server(), &cx.state().cancel, false).await;
+    cx.state().advisory.end_statement(&cx.server().locks, &cx.state().cancel, false).await;
     resume_statement(&cx.session);
     Ok(())
 }
@@ -222,7 +223,7 @@ pub(super) fn keep_writes(session: &SessionContext) {
 /// Call before a portal continues: while it waits, sessions that want this one's advisory locks wait for its transaction.
 pub fn resume_statement(session: &SessionContext) {
     if let Some(id) = session.block(|block| block.open().map(|open| open.txn.id())).flatten() {
-        session.state.advisory.begin_statement(&session.server, id);
+        session.state.advisory.begin_statement(&session.server.locks, id);
     }
 }
 
@@ -262,7 +263,7 @@ pub fn forbid_block(cx: &StatementContext, what: &str) -> SqlResult<()> {
 /// Fails in a read-only transaction.
 pub fn require_read_write(cx: &StatementContext, what: &str) -> SqlResult<()> {
     if cx.session.block_is(|block| block.modes.read_only) {
-        Err(crate::session_functions::read_only_error(what))
+        Err(session_functions::read_only_error(what))
     } else {
         Ok(())
     }

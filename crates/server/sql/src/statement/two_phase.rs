@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use catalog::Table;
 use catalog_store::rows::{parse_table_lock_key, table_lock_key};
-use keyspace::cluster_version::V8;
 use keyspace::{Span, table_span};
+use session_locks::tables::{Announcer, modes_of};
 use sqlstate::{Notice, Retry, SqlError, SqlResult};
 use txn::{AdvisoryLock, Isolation, Keep, LockMode, NotPrepared, Preparation, PreparedTxn, TableLock, Transaction};
 use types::Oid;
@@ -14,7 +14,6 @@ use super::block::Open;
 use super::{
     StatementContext, after_commit, commit, error_context, latest_schema, locks, prepared_wait, snapshot, transaction,
 };
-use crate::services::table_locks::{Announcer, modes_of};
 
 /// PostgreSQL's limit.
 const NAME_BYTES_MAX: usize = 199;
@@ -55,7 +54,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     commit::complete_change_notes(cx).await?;
     let open = snapshot::open_transaction(cx).await?;
     check_session_state(cx, &open)?;
-    check_request(cx, name, count_max).await?;
+    check_request(name, count_max)?;
     let mut locks = session.state.advisory.to_prepare()?;
     let advisory_locks: Vec<AdvisoryLock> = locks
         .iter()
@@ -124,7 +123,7 @@ fn check_session_state(cx: &StatementContext, open: &Open) -> SqlResult<()> {
     Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot PREPARE a transaction that has {what}")))
 }
 
-async fn check_request(cx: &StatementContext, name: &str, count_max: usize) -> SqlResult<()> {
+fn check_request(name: &str, count_max: usize) -> SqlResult<()> {
     if name.len() > NAME_BYTES_MAX {
         return Err(SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
@@ -134,9 +133,6 @@ async fn check_request(cx: &StatementContext, name: &str, count_max: usize) -> S
     if count_max == 0 {
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "prepared transactions are disabled")
             .with_hint("Set max_prepared_transactions to a nonzero value."));
-    }
-    if !cx.server().is_version_active(V8).await {
-        return Err(SqlError::not_supported("PREPARE TRANSACTION in a cluster with nodes of an older version"));
     }
     Ok(())
 }
@@ -199,10 +195,10 @@ pub async fn finish(cx: &StatementContext, name: &str, commits: bool) -> SqlResu
     let mut announcer = None;
     if commits && row.changes_catalog {
         let owner = server.config.txn.timestamp().await?.at.into();
-        cx.guard(announcer.insert(Announcer::new(server.clone(), owner)).announce_definitions()).await?;
+        cx.guard(announcer.insert(Announcer::new(server.locks.clone(), owner)).announce_definitions()).await?;
     }
     let decided = server.config.txn.decide_prepared(&row, commits).await?;
-    server.withdraw_prepared_locks(&row);
+    server.locks.withdraw_prepared_locks(&row);
     decided.map(|_| tag).ok_or_else(missing)
 }
 

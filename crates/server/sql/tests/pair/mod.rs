@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{BoxFuture, Budget};
+use gateway::{Server, ServerConfig};
 use keyspace::NodeId;
+use peers::{ClusterView, NodeRow, RangeRow};
 use sql::SqlResult;
-use sql::services::providers::{ClusterView, NodeRow, RangeRow};
-use sql::session::{Server, ServerConfig};
 use txn::fake;
 
 use crate::support::cluster;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use columnar::program::{Program, Runner};
 use env::{BoxFuture, Budget, Env};
+use gateway::{Server, ServerConfig};
 use keyspace::{Key, NodeId};
 use planner::plan::Field;
-use sql::session::{CopyFormat, Mark, Notice, Output, Server, ServerConfig, Session, Startup};
+use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup};
 use sql::{SqlError, SqlResult};
 use txn::{KeyValue, TxnClient, fake};
 use types::{EvalContext, Row};
@@ -88,7 +89,7 @@ pub async fn server_of(env: Env, txn: TxnClient) -> Arc<Server> {
 
 pub async fn connect(server: &Arc<Server>) -> Session {
     let startup = Startup { user: "root".into(), database: "cairn".into(), ..Startup::default() };
-    server.connect(startup).await.expect("root connects")
+    Session::connect(server, startup).await.expect("root connects")
 }
 
 /// What a client sees of one message.

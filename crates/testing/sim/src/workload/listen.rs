@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use sql::session::Server;
+use gateway::Server;
 
 use super::recorder::Recorded;
 use super::sql_client::SqlClient;

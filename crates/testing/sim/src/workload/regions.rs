@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
+use gateway::Server;
 use sql::SqlResult;
-use sql::session::Server;
 use txn::{IdKind, TxnClient};
 
 use super::recorder::Recorded;

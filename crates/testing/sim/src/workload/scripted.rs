@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use sql::session::Server;
+use gateway::Server;
 use txn::IdKind;
 
 use super::Shift;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
+use gateway::Server;
 use serde_json::Value;
 use sql::SqlResult;
-use sql::session::Server;
 use sql::session::replication::{Decoder, Lsn, Message};
 use txn::IdKind;
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
+use gateway::Server;
 use planner::plan::Field;
 use sql::SqlResult;
 use sql::session::replication::Decoder;
-use sql::session::{CopyFormat, Mark, Notice, Output, Server, Session, Startup};
+use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup};
 use types::{Datum, EvalContext, Row};
 
 pub(super) struct SqlClient {
@@ -21,7 +22,7 @@ impl SqlClient {
 
     pub async fn connect_to(server: &Arc<Server>, database: &str) -> SqlResult<SqlClient> {
         let startup = Startup { user: "root".into(), database: database.into(), ..Startup::default() };
-        Ok(SqlClient { session: server.connect(startup).await? })
+        Ok(SqlClient { session: Session::connect(server, startup).await? })
     }
 
     pub async fn start_replication(&mut self, command: &str) -> SqlResult<Decoder> {

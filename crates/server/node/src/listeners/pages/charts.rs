@@ -1,8 +1,8 @@
 //! The console's charts and its key heatmap as JSON.
 
 use keyspace::Span;
+use monitor::proto::Gauge;
 use serde_json::{Map, Value, json};
-use sql::monitor::proto::Gauge;
 
 use super::login::Viewer;
 use super::tables::overlapping;

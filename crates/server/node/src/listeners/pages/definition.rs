@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use catalog::{Catalog, ColumnDescriptor, Deparser, Identity, SearchPath, TableDescriptor};
 use console::Denial;
+use monitor::proto::IndexAdvice;
+use monitor::proto::timeline_request::Subject;
 use serde_json::{Value, json};
-use sql::monitor::proto::IndexAdvice;
-use sql::monitor::proto::timeline_request::Subject;
 use types::{Oid, quote_identifier};
 
 use super::login::Viewer;

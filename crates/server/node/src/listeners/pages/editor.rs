@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use console::Denial;
 use env::BoxFuture;
+use gateway::Server;
 use planner::plan::Field;
 use serde_json::{Value, json};
-use sql::session::{CopyFormat, Mark, Notice, Output, Server, Startup, TransactionStatus};
+use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup, TransactionStatus};
 use sql::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 use types::{Datum, EvalContext, Row, TypeCategory};
@@ -62,7 +63,7 @@ async fn execute(
     if let Some(limit) = startup.max_connections {
         server.check_session_limit(&startup.user, server.session_count(), limit)?;
     }
-    let mut session = server.connect(startup).await?;
+    let mut session = Session::connect(server, startup).await?;
     let (id, key) = (session.id(), session.cancel_key());
     let outcome = match browser.is_closed() {
         true => Ok(()),

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use catalog::Catalog;
+use monitor::proto::timeline_request::Subject;
+use monitor::proto::{ErrorCount, Event, EventKind, Nothing, Period, SlowExecution, Statement, Window};
 use serde_json::{Value, json};
-use sql::monitor::proto::timeline_request::Subject;
-use sql::monitor::proto::{ErrorCount, Event, EventKind, Nothing, Period, SlowExecution, Statement, Window};
 use types::Oid;
 
 use super::login::Viewer;

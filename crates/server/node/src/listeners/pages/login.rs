@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Privileges, Securable};
 use console::{Client, Credentials, Denial, User};
+use gateway::{Account, Verifier};
 use security::{Login, Method, Security};
 use serde_json::{Value, json};
-use sql::services::{Account, Verifier};
 use types::Oid;
 
 use crate::Node;

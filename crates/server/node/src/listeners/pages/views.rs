@@ -23,7 +23,7 @@ pub async fn read(node: &Node, viewer: &Viewer, name: &str, queryid: Option<&str
     if NEED_QUORUM.contains(&name) && node.has_lost_quorum() {
         return Err(no_quorum());
     }
-    let reading = node.sql().read_view(&viewer.catalog, database, viewer.role, view.oid);
+    let reading = server_views::read_view(node.sql(), &viewer.catalog, database, viewer.role, view.oid);
     let rows = node.env().timeout(node.env().knobs().node_expiry, reading).await.ok_or_else(no_quorum)?;
     let rows = rows.map_err(|error| match error.state() {
         sqlstate::INSUFFICIENT_PRIVILEGE => Denial::Forbidden(error.0.message),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use catalog::Catalog;
 use catalog::builtin::roles::{READ_SERVER_FILES, WRITE_SERVER_FILES};
+use env::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyStatement, CopyTarget};
 
@@ -71,14 +72,6 @@ impl<'a, 'o> Peer<'a, 'o> {
 }
 
 impl Channel<'_> {
-    /// The next data; `None` at the end. If the future is dropped, the next call returns it.
-    pub async fn receive(&mut self) -> SqlResult<Option<Bytes>> {
-        match self {
-            Channel::Client(out) => out.copy_data().await,
-            Channel::File(file) => Ok(file.read().await?.map(Bytes::from)),
-        }
-    }
-
     /// `ends` holds the end offset of each row in `data`.
     pub async fn send(&mut self, data: &[u8], ends: &[usize]) -> SqlResult<()> {
         match self {
@@ -91,6 +84,15 @@ impl Channel<'_> {
         match self {
             Channel::Client(out) => out.copy_out_done(),
             Channel::File(_) => Ok(()),
+        }
+    }
+}
+
+impl copy::Source for Channel<'_> {
+    fn receive(&mut self) -> BoxFuture<'_, SqlResult<Option<Bytes>>> {
+        match self {
+            Channel::Client(out) => out.copy_data(),
+            Channel::File(file) => Box::pin(async move { Ok(file.read().await?.map(Bytes::from)) }),
         }
     }
 }

@@ -2,26 +2,17 @@
 
 use std::sync::Arc;
 
-use types::{Datum, EvalContext};
-
-use super::channel::Peer;
-use super::columns::{copied_columns, query};
-use super::options::Options;
-use super::{binary, csv, text};
-use crate::commands::maintenance::require_rows;
-use crate::monitor::proto::Progress;
-use crate::statement::execution::Consumer;
-use crate::statement::runner;
-use crate::statement::{Prepared, Request, StatementContext, history, snapshot};
-use catalog::Catalog;
-use catalog::RelationKind;
+use catalog::{Catalog, RelationKind};
+use copy::{Options, Piece, Writer, copied_columns, select};
+use monitor::proto::Progress;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::CopyFormat;
-use syntax::ast::{
-    CopyHeader, CopySource, CopyStatement, Distinctness, Expr, ExprKind, Name, ObjectName, Query, QueryBody, Select,
-    Statement, TableRef, Target,
-};
+use syntax::ast::{CopySource, CopyStatement, Name, ObjectName, QueryBody, Statement};
+
+use super::channel::Peer;
+use crate::commands::maintenance::require_rows;
+use crate::statement::execution::Consumer;
+use crate::statement::{Prepared, Request, StatementContext, history, runner, snapshot};
 
 /// The bytes that are buffered before they are sent.
 const PIECE_BYTES: usize = 64 << 10;
@@ -58,9 +49,7 @@ pub async fn run(
     let Some(fields) = invocation.planned.fields().map(<[Field]>::to_vec) else {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY query must have a RETURNING clause"));
     };
-    let names: Vec<String> = fields.iter().map(|field| field.name.clone()).collect();
-    let force = options.force_quote.flags("FORCE_QUOTE", &names)?;
-    let mut writer = Writer { options, fields: &fields, force, form: Vec::new() };
+    let mut writer = Writer::new(options, &fields)?;
     // No row can be taken back, so a statement that may restart must have finished before the first is sent.
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
@@ -68,7 +57,7 @@ pub async fn run(
     let (mut scope, mut styles) = (cx.eval_scope(), execution.take_styles());
     let work = async {
         let mut out = peer.sink(cx, options.format, fields.len()).await?;
-        let mut piece = Piece { data: Vec::with_capacity(PIECE_BYTES), ends: Vec::new() };
+        let mut piece = Piece::with_capacity(PIECE_BYTES);
         writer.begin(&mut piece)?;
         loop {
             cx.state().progress(|shown| *shown = Some(progress.clone()));
@@ -76,8 +65,7 @@ pub async fn run(
             scope.refresh();
             let eval = scope.eval();
             for row in rows.iter() {
-                writer.put(&mut piece.data, row, &styles.take(1, eval).1)?;
-                piece.end_message();
+                writer.put(&mut piece, row, &styles.take(1, eval).1)?;
                 progress.rows += 1;
                 if piece.data.len() >= PIECE_BYTES {
                     progress.bytes += piece.data.len() as u64;
@@ -108,133 +96,4 @@ fn table_query(cx: &StatementContext, catalog: &Catalog, name: &ObjectName, colu
     }
     let columns: Vec<Name> = copied_columns(&table, columns)?.into_iter().map(|column| column.name).collect();
     Ok(Statement::Query(Box::new(select(name, &columns, true))))
-}
-
-/// `SELECT columns FROM [ONLY] name`
-pub(crate) fn select(name: &ObjectName, columns: &[Name], only: bool) -> Query {
-    let target =
-        |column: &Name| Target { expr: Expr::new(ExprKind::Column(vec![column.clone()]), column.at), alias: None };
-    let select = Select {
-        distinct: Distinctness::All,
-        targets: columns.iter().map(target).collect(),
-        from: vec![TableRef::Relation { name: name.clone(), only, alias: None, sampled: None }],
-        ..Select::default()
-    };
-    query(QueryBody::Select(Box::new(select)))
-}
-
-/// Messages for the client, one for each row.
-struct Piece {
-    data: Vec<u8>,
-    /// Where each of them ends.
-    ends: Vec<usize>,
-}
-
-impl Piece {
-    fn end_message(&mut self) {
-        self.ends.push(self.data.len());
-    }
-
-    fn clear(&mut self) {
-        self.data.clear();
-        self.ends.clear();
-    }
-}
-
-struct Writer<'a> {
-    options: &'a Options,
-    fields: &'a [Field],
-    /// For CSV, whether each column is always quoted (FORCE_QUOTE).
-    force: Vec<bool>,
-    /// A value's text before it is escaped.
-    form: Vec<u8>,
-}
-
-impl Writer<'_> {
-    fn begin(&self, piece: &mut Piece) -> SqlResult<()> {
-        let out = &mut piece.data;
-        if self.options.format == CopyFormat::Binary {
-            // As in PostgreSQL, the header shares the first row's message.
-            binary::put_header(out);
-        } else if self.options.header != CopyHeader::No {
-            for (at, field) in self.fields.iter().enumerate() {
-                if at > 0 {
-                    out.push(self.options.delimiter);
-                }
-                match self.options.format {
-                    CopyFormat::Csv => {
-                        csv::put(out, field.name.as_bytes(), self.options, false, self.fields.len() == 1);
-                    }
-                    _ => text::put(out, field.name.as_bytes(), self.options.delimiter),
-                }
-            }
-            out.push(b'\n');
-            self.options.converter.encode(out, 0)?;
-            piece.end_message();
-        }
-        Ok(())
-    }
-
-    fn put(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
-        match self.options.format {
-            CopyFormat::Binary => self.put_binary(out, row, eval),
-            _ => {
-                let start = out.len();
-                self.put_line(out, row, eval)?;
-                Ok(self.options.converter.encode(out, start)?)
-            }
-        }
-    }
-
-    fn put_line(&mut self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
-        let form = &mut self.form;
-        for (at, (field, value)) in self.fields.iter().zip(row).enumerate() {
-            if at > 0 {
-                out.push(self.options.delimiter);
-            }
-            if value.is_null() {
-                out.extend_from_slice(&self.options.null);
-                continue;
-            }
-            interrupt::reserve_encoded(out.len() + value.shallow_bytes())?;
-            interrupt::checkpoint();
-            let form = if let Datum::Text(text) = value {
-                text.as_bytes()
-            } else {
-                form.clear();
-                value.to_text_bytes(field.ty, eval, form)?;
-                &form[..]
-            };
-            match self.options.format {
-                CopyFormat::Csv => csv::put(out, form, self.options, self.force[at], self.fields.len() == 1),
-                _ => text::put(out, form, self.options.delimiter),
-            }
-        }
-        out.push(b'\n');
-        Ok(())
-    }
-
-    fn put_binary(&self, out: &mut Vec<u8>, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<()> {
-        out.extend_from_slice(&binary::column_count(self.fields.len())?.to_be_bytes());
-        for (field, value) in self.fields.iter().zip(row) {
-            interrupt::reserve_encoded(out.len() + value.shallow_bytes())?;
-            if value.is_null() {
-                out.extend_from_slice(&(-1_i32).to_be_bytes());
-                continue;
-            }
-            let at = out.len();
-            out.extend_from_slice(&[0; 4]);
-            value.to_binary(field.ty, eval, out)?;
-            let length = (out.len() - at - 4) as i32;
-            out[at..at + 4].copy_from_slice(&length.to_be_bytes());
-        }
-        Ok(())
-    }
-
-    fn end(&self, piece: &mut Piece) {
-        if self.options.format == CopyFormat::Binary {
-            binary::put_trailer(&mut piece.data);
-            piece.end_message();
-        }
-    }
 }

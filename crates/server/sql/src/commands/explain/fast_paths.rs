@@ -6,8 +6,7 @@ use env::{FastPath, FastPaths};
 use executor::Context;
 use planner::plan::Node;
 use sqlstate::SqlResult;
-
-use crate::prepared::Planned;
+use statement_cache::Planned;
 
 /// The paths for which the plan qualifies. The rows, and the earlier writes of the transaction, may still rule one out.
 pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath>> {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use executor::{Context, PlanRef, ScanFragment};
 use keyspace::Span;
+use peers::RangeRow;
 use planner::plan::explain::json::{Object, Value};
 use sqlstate::SqlResult;
 
-use crate::services::providers::RangeRow;
 use crate::statement::StatementContext;
 
 pub struct Fragment {

@@ -8,13 +8,13 @@ use catalog::quote::quote_ident;
 use catalog::{ExtensionDescriptor, ObjectId, Privileges, Securable};
 use ddl::{ExtensionStep, Report, ReportedCommand, Subject};
 use env::BoxFuture;
+use gateway::extensions::{self, Control, Package, Step};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Ddl, Name};
 use types::Oid;
 
 use super::event_triggers::Events;
 use super::schema_change::{self, Change};
-use crate::services::extensions::{self, Control, Package, Step};
 use crate::statement::{Command, StatementContext, audit, snapshot};
 
 /// Returns the command tag.

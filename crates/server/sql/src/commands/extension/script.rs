@@ -7,12 +7,11 @@ use catalog::quote::quote_ident;
 use catalog::{Catalog, ExtensionDescriptor};
 use executor::BATCH_ROWS;
 use executor::plpgsql::GrowStack;
+use gateway::ddl_scope::RunningScript;
+use gateway::extensions::Control;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use crate::services::ddl_scope::RunningScript;
-use crate::services::extensions::Control;
-use crate::settings;
 use crate::statement::{Prepared, StatementContext};
 
 /// Returns the arguments of its calls of `pg_extension_config_dump`. The settings that it changes are restored.

@@ -2,6 +2,7 @@
 
 use backup::{Archive, BackupDetails, BackupSummary, RestoreDetails, Scope, SourceCluster};
 use external::Store;
+use gateway::JobService;
 use jobs::NewJob;
 use keyspace::Timestamp;
 use sqlstate::{SqlError, SqlResult};
@@ -10,7 +11,6 @@ use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use super::options::{self, Options};
-use crate::services::job_service::JobService;
 use crate::statement::StatementContext;
 
 pub async fn back_up(

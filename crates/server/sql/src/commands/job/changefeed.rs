@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use catalog::builtin::roles::WRITE_SERVER_FILES;
-use catalog::cluster_version::V8;
 use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
@@ -21,7 +20,7 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     let now = cx.guard(cx.server().config.txn.timestamp()).await?;
     let (catalog, role) = (snapshot::catalog_at(cx, now).await?, cx.state().role());
     require_privileges(cx, &catalog, "create", &statement.url)?;
-    let service = cx.guard(cx.server().change_service()).await?;
+    let service = cx.server().change_service()?;
     let start = match history::timestamp_of(cx, statement.system_time.as_ref()).await? {
         Some(at) => at,
         None => cx.guard(service.now()).await?,
@@ -52,7 +51,7 @@ pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlRes
     require_privileges(cx, &catalog, "alter", statement.url.as_deref().unwrap_or_default())?;
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "ALTER CHANGEFEED")?;
-    let service = cx.guard(cx.server().change_service()).await?;
+    let service = cx.server().change_service()?;
     let missing = |_| SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {job} does not exist"));
     let id = u64::try_from(job).map_err(missing)?;
     let (mut feed, stored) = cx.guard(Feed::load(service, id)).await?;
@@ -96,16 +95,12 @@ fn warn_of_missing_children(cx: &StatementContext, catalog: &Catalog, feed: &Fee
     }
 }
 
-/// Fails unless every node understands the definition, and its destination works.
+/// Fails unless the destination works.
 async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
-    if feed.needs_version_8() && !cx.server().is_version_active(V8).await {
-        let message = "on_error, compression, client certificates and OAUTHBEARER need cluster version 8";
-        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Upgrade all nodes first."));
-    }
     if options.skips_probe {
         return Ok(());
     }
-    let service = cx.guard(cx.server().change_service()).await?;
+    let service = cx.server().change_service()?;
     cx.guard(feed.probe(service)).await.map_err(|error| match error.state() {
         sqlstate::IO_ERROR => error.with_hint("If the destination is not ready yet, add check_destination = false."),
         _ => error,

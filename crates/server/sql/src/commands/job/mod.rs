@@ -8,13 +8,13 @@ mod options;
 
 use backup::Caller;
 use bytes::Bytes;
+use gateway::{JobService, is_own_job};
 use jobs::Control;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{JobAction, JobStatement, SourceExpr};
 use types::{Datum, SqlType};
 
-use crate::services::job_service::{JobService, is_own_job};
 use crate::statement::{Command, Execution, StatementContext, history, transaction};
 
 pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Command<'_>) -> SqlResult<Execution> {

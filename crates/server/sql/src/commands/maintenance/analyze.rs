@@ -5,10 +5,10 @@ use std::sync::Arc;
 use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
 use executor::statistics::Analysis;
+use gateway::uncommitted_statistics::NewStatistics;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{MaintenanceTarget, Name};
 
-use crate::services::uncommitted_statistics::NewStatistics;
 use crate::statement::{StatementContext, snapshot};
 
 #[derive(Clone, Copy)]

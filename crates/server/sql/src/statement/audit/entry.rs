@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use gateway::SessionState;
+use monitor::proto::EventKind;
+use monitor::{EventLog, truncated};
 use tracing::Level;
-
-use crate::monitor::proto::EventKind;
-use crate::monitor::{EventLog, truncated};
-use crate::services::SessionState;
 
 /// The event log keeps only the beginning of a statement.
 const SUMMARIZED_BYTES_MAX: usize = 4096;

@@ -5,12 +5,12 @@ use catalog_store::rows::descriptor_key;
 use executor::Context;
 use executor::large_objects::{LargeObjects, LockedObject, SIZE_MAX, no_such_object};
 use functions::FunctionEntry;
+use gateway::open_objects::OpenObjects;
+use session_functions::{Call, Functions, read_only_error};
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, TxnOptions};
-use types::{Datum, Oid};
+use types::Oid;
 
-use crate::services::open_objects::OpenObjects;
-use crate::session_functions::{Functions, read_only_error};
 use crate::statement::StatementContext;
 
 /// One call of a function.
@@ -23,11 +23,15 @@ pub(super) struct Access<'a> {
 }
 
 impl<'a> Access<'a> {
-    pub fn new(cx: &'a StatementContext, ctx: &'a Context, function: &'static FunctionEntry) -> SqlResult<Access<'a>> {
-        let only_reads = matches!(function.name, "lo_get" | "lo_export");
-        let snapshot = if only_reads { ctx.snapshot() } else { ctx.snapshot().with_own_writes() };
-        let database = cx.state().database.oid;
+    pub fn of(call: &Call<'a, StatementContext>) -> SqlResult<Access<'a>> {
+        let Call { session: cx, ctx, function, .. } = *call;
+        let (database, snapshot) = (cx.state().database.oid, ctx.snapshot().with_own_writes());
         Ok(Access { cx, ctx, function, store: LargeObjects::of(&ctx.shared.catalog, database, ctx.txn(), snapshot)? })
+    }
+
+    /// For a function that reads a whole object.
+    pub fn at_start(call: &Call<'a, StatementContext>) -> SqlResult<Access<'a>> {
+        Access::of(call).map(|access| Access { store: access.store.at(call.ctx.snapshot()), ..access })
     }
 
     pub fn principal(&self) -> Principal<'a> {
@@ -137,13 +141,6 @@ fn duplicate(oid: Oid) -> SqlError {
         .with_detail(format!("Key (oid)=({}) already exists.", oid.0))
         .on_table("pg_catalog", "pg_largeobject_metadata")
         .on_constraint(INDEX)
-}
-
-pub(super) fn bytes(value: &Datum) -> &[u8] {
-    match value {
-        Datum::Bytea(bytes) => bytes,
-        _ => unreachable!("the argument is a bytea"),
-    }
 }
 
 pub(super) fn seek_target(offset: i64) -> SqlResult<u64> {

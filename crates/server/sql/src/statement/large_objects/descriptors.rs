@@ -2,12 +2,35 @@
 
 use catalog::Privileges;
 use executor::large_objects::{LargeObjects, LockedObject};
+use gateway::open_objects::OpenObject;
+use session_functions::{Call, Entry, Waiting, waiting};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid};
+use types::{Datum, Oid, SqlType};
 
-use super::access::{Access, bytes, checked_offset, seek_target};
-use crate::services::open_objects::OpenObject;
-use crate::session_functions::integer;
+use super::access::{Access, checked_offset, seek_target};
+use crate::statement::StatementContext;
+
+pub(super) const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
+    waiting!("be_lo_open", |call; oid: Oid, mode: i64| open(&Access::of(&call)?, oid, mode).await),
+    waiting!("be_lo_close", |call; number: i64| Access::of(&call)?.descriptors(|it| it.close(number)).map(|()| 0_i32)),
+    waiting!("be_loread", |call; number: i64, length: i64| Descriptor::of(&call, number)?.read(length).await),
+    waiting!("be_lowrite", |call; number: i64, data: &[u8]| {
+        let descriptor = Descriptor::of(&call, number)?;
+        descriptor.lock().await?.write(descriptor.object.position, data).await?;
+        descriptor.move_to(descriptor.object.position + data.len() as u64).map(|()| data.len() as i32)
+    }),
+    waiting!("be_lo_truncate*", |call; number: i64, length: i64| {
+        let mut locked = Descriptor::of(&call, number)?.lock().await?;
+        locked.truncate(checked_offset(length, "truncation")?).await.map(|()| 0_i32)
+    }),
+    waiting!("be_lo_lseek*", |call; number: i64, offset: i64, whence: i64| {
+        Descriptor::of(&call, number)?.seek(offset, whence).await
+    }),
+    waiting!("be_lo_tell*", |call; number: i64| {
+        let descriptor = Descriptor::of(&call, number)?;
+        descriptor.position_result(descriptor.object.position)
+    }),
+];
 
 const INV_WRITE: i64 = 0x20000;
 const INV_READ: i64 = 0x40000;
@@ -16,7 +39,7 @@ const SEEK_SET: i64 = 0;
 const SEEK_CUR: i64 = 1;
 const SEEK_END: i64 = 2;
 
-pub(super) async fn open(access: &Access<'_>, oid: Oid, mode: i64) -> SqlResult<Datum> {
+async fn open(access: &Access<'_>, oid: Oid, mode: i64) -> SqlResult<Datum> {
     let (is_writable, mut snapshot) = (mode & INV_WRITE != 0, None);
     if is_writable {
         access.require_read_write()?;
@@ -33,66 +56,72 @@ pub(super) async fn open(access: &Access<'_>, oid: Oid, mode: i64) -> SqlResult<
     access.descriptors(|open| open.open(OpenObject { oid, position: 0, is_writable, snapshot })).map(Datum::Int4)
 }
 
-/// `args` are those after the descriptor.
-pub(super) async fn call(access: &Access<'_>, descriptor: i64, args: &[Datum]) -> SqlResult<Datum> {
-    let object = access.descriptors(|open| open.get(descriptor))?;
-    let store = object.snapshot.as_ref().map_or(access.store, |snapshot| access.store.at(snapshot.get()));
-    let seek = |position: u64| access.descriptors(|open| open.seek(descriptor, position));
-    match access.function.name {
-        "lo_close" => access.descriptors(|open| open.close(descriptor)).map(|()| Datum::Int4(0)),
-        "loread" => {
-            let end = size(store, &object).await?.min(object.position + integer(&args[0]).max(0).unsigned_abs());
-            let data = store.read(object.oid, object.position..end).await?;
-            seek(object.position + data.len() as u64).map(|()| Datum::Bytea(data.into()))
-        }
-        "lowrite" => {
-            let data = bytes(&args[0]);
-            lock(access, descriptor, &object).await?.write(object.position, data).await?;
-            seek(object.position + data.len() as u64).map(|()| Datum::Int4(data.len() as i32))
-        }
-        "lo_truncate" | "lo_truncate64" => {
-            let mut locked = lock(access, descriptor, &object).await?;
-            locked.truncate(checked_offset(integer(&args[0]), "truncation")?).await.map(|()| Datum::Int4(0))
-        }
-        "lo_lseek" | "lo_lseek64" => {
-            let origin = match integer(&args[1]) {
-                SEEK_SET => 0,
-                SEEK_CUR => object.position,
-                SEEK_END => size(store, &object).await?,
-                other => {
-                    let message = format!("invalid whence setting: {other}");
-                    return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
-                }
-            };
-            let position = seek_target(integer(&args[0]).wrapping_add_unsigned(origin))?;
-            seek(position).and_then(|()| position_result(access, descriptor, position))
-        }
-        "lo_tell" | "lo_tell64" => position_result(access, descriptor, object.position),
-        other => Err(SqlError::not_supported(format!("function {other}"))),
-    }
+/// A call with an open descriptor.
+struct Descriptor<'a> {
+    access: Access<'a>,
+    number: i64,
+    object: OpenObject,
 }
 
-/// An object that another transaction has removed since it was opened is empty.
-async fn size(store: LargeObjects<'_>, object: &OpenObject) -> SqlResult<u64> {
-    Ok(store.find(object.oid).await?.map_or(0, |metadata| metadata.size))
-}
-
-async fn lock<'a>(access: &Access<'a>, descriptor: i64, object: &OpenObject) -> SqlResult<LockedObject<'a>> {
-    access.require_read_write()?;
-    if !object.is_writable {
-        let message = format!("large object descriptor {descriptor} was not opened for writing");
-        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+impl<'a> Descriptor<'a> {
+    fn of(call: &Call<'a, StatementContext>, number: i64) -> SqlResult<Descriptor<'a>> {
+        let access = Access::of(call)?;
+        let object = access.descriptors(|open| open.get(number))?;
+        Ok(Descriptor { access, number, object })
     }
-    access.store.lock(object.oid).await
-}
 
-fn position_result(access: &Access<'_>, descriptor: i64, position: u64) -> SqlResult<Datum> {
-    let name = access.function.name;
-    if name.ends_with("64") {
-        return Ok(Datum::Int8(position as i64));
+    fn store(&self) -> LargeObjects<'a> {
+        let store = self.access.store;
+        self.object.snapshot.as_ref().map_or(store, |snapshot| store.at(snapshot.get()))
     }
-    i32::try_from(position).map(Datum::Int4).map_err(|_| {
-        let message = format!("{name} result out of range for large-object descriptor {descriptor}");
-        SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
-    })
+
+    fn move_to(&self, position: u64) -> SqlResult<()> {
+        self.access.descriptors(|open| open.seek(self.number, position))
+    }
+
+    /// An object that another transaction has removed since it was opened is empty.
+    async fn size(&self) -> SqlResult<u64> {
+        Ok(self.store().find(self.object.oid).await?.map_or(0, |metadata| metadata.size))
+    }
+
+    async fn lock(&self) -> SqlResult<LockedObject<'a>> {
+        self.access.require_read_write()?;
+        if !self.object.is_writable {
+            let message = format!("large object descriptor {} was not opened for writing", self.number);
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+        }
+        self.access.store.lock(self.object.oid).await
+    }
+
+    async fn read(&self, length: i64) -> SqlResult<Datum> {
+        let OpenObject { oid, position, .. } = self.object;
+        let end = self.size().await?.min(position + length.max(0).unsigned_abs());
+        let data = self.store().read(oid, position..end).await?;
+        self.move_to(position + data.len() as u64).map(|()| Datum::Bytea(data.into()))
+    }
+
+    async fn seek(&self, offset: i64, whence: i64) -> SqlResult<Datum> {
+        let origin = match whence {
+            SEEK_SET => 0,
+            SEEK_CUR => self.object.position,
+            SEEK_END => self.size().await?,
+            other => {
+                let message = format!("invalid whence setting: {other}");
+                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            }
+        };
+        let position = seek_target(offset.wrapping_add_unsigned(origin))?;
+        self.move_to(position).and_then(|()| self.position_result(position))
+    }
+
+    fn position_result(&self, position: u64) -> SqlResult<Datum> {
+        let function = self.access.function;
+        if function.result == SqlType::INT8.oid {
+            return Ok(Datum::Int8(position as i64));
+        }
+        i32::try_from(position).map(Datum::Int4).map_err(|_| {
+            let message = format!("{} result out of range for large-object descriptor {}", function.name, self.number);
+            SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
+        })
+    }
 }

@@ -2,11 +2,11 @@
 
 use catalog::quote::quote_literal;
 use executor::Context;
+use session_functions::bind_arguments;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, SqlType};
 
 use super::rows::{Output, Source, wrong_result};
-use crate::session_functions::{integer, text};
 use crate::statement::StatementContext;
 
 /// The names among the arguments are SQL text, as PostgreSQL documents. `is_ordered` adds a sort key and a column that
@@ -18,13 +18,12 @@ pub async fn walk(
     is_ordered: bool,
     output: &mut Output<'_>,
 ) -> SqlResult<()> {
-    let (table, key, parent) = (text(&args[0]), text(&args[1]), text(&args[2]));
-    let order = if is_ordered { format!(" ORDER BY {}", text(&args[3])) } else { String::new() };
-    let rest = &args[3 + usize::from(is_ordered)..];
-    let (depth_max, delimiter) = (integer(&rest[1]), rest.get(2).map(text));
+    bind_arguments!(args.iter(); table: &str, key: &str, parent: &str, sort_key: &str);
+    let order = if is_ordered { format!(" ORDER BY {sort_key}") } else { String::new() };
+    bind_arguments!(args[3 + usize::from(is_ordered)..].iter(); root: &str, depth_max: i64, delimiter: Option<&str>);
     check_columns(&output.types, delimiter.is_some(), is_ordered)?;
     let (mut path, mut number, mut memory) = (Vec::<String>::new(), 0_u64, ctx.reservation());
-    let mut unvisited = vec![(text(&rest[0]).to_owned(), 0_usize)];
+    let mut unvisited = vec![(root.to_owned(), 0_usize)];
     while let Some((node, depth)) = unvisited.pop() {
         ctx.yield_if_due().await?;
         path.truncate(depth);

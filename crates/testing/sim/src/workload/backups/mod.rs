@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
+use gateway::Server;
 use keyspace::Timestamp;
 use sql::SqlResult;
-use sql::session::Server;
 use txn::IdKind;
 
 use super::Shift;

@@ -1,0 +1,43 @@
+//! What the sessions of a node share ([`Server`]), what each shows to the others ([`SessionState`]), and how they reach the
+//! sessions of other nodes.
+//!
+//! Nothing here runs a statement. `sql` does that with these parts, and `node` supplies the view of the cluster.
+
+mod activity;
+mod broadcast;
+mod cluster_settings;
+mod cluster_version;
+pub mod ddl_scope;
+pub mod extensions;
+mod job;
+mod job_service;
+pub mod monitoring;
+pub mod open_objects;
+pub mod password;
+mod pinned_names;
+pub mod providers;
+pub mod proxies;
+mod random;
+pub mod registry;
+pub mod requests;
+pub mod resource_groups;
+mod rewindable;
+pub mod sequence;
+mod server;
+mod session_state;
+mod shared_snapshot;
+mod shuffle;
+mod statistics;
+mod temporary;
+pub mod uncommitted_statistics;
+mod vector_backlogs;
+pub mod waits;
+
+pub use self::activity::Phase;
+pub use self::job::JobsConfig;
+pub use self::job_service::{JobService, is_own_job};
+pub use self::monitoring::Load;
+pub use self::password::{Account, Credential, Verifier};
+pub use self::server::{CatchUpView, Directories, Server, ServerConfig, reserved_sessions};
+pub use self::session_state::{Effect, SessionState};
+pub use self::statistics::SizeEstimate;

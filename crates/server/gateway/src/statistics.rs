@@ -1,0 +1,279 @@
+//! Stores and loads table statistics, and refreshes them in the background.
+//!
+//! A refresh is scheduled only when a statement uses a table, so an idle node does nothing. It reloads the statistics of
+//! the tables in use, which another node may have replaced, and analyses those that this node has changed much.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use catalog::{Catalog, ColumnId, Table, TableDescriptor};
+use env::BoxFuture;
+use executor::statistics::{Analysis, StatisticsEntry};
+use executor::{CancelToken, Pace};
+use keyspace::{Key, TableId, TxnId};
+use planner::statistics::{TableStatistics, key_of, parse_key, span};
+use sqlstate::SqlResult;
+use statement_cache::PlanStatistics;
+use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions, TxnResult};
+
+use crate::Server;
+use crate::uncommitted_statistics::{NewStatistics, UncommittedStatistics};
+
+const REFRESH_DELAY: Duration = Duration::from_secs(10);
+
+/// A statement waits no longer than this for statistics. It can do without them.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Statistics of a table that the catalog lacks are kept this long, because its transaction may still commit.
+const ORPHAN_MICROS: i64 = 3600 * 1_000_000;
+
+/// The memory of an automatic ANALYZE.
+const ANALYSIS_BYTES: usize = 128 << 20;
+
+/// The size of a table when it was last analysed.
+pub struct SizeEstimate {
+    pub rows: f64,
+    pub bytes: f64,
+}
+
+impl Server {
+    /// `None` if this node has no statistics of the table.
+    pub fn estimated_size(&self, table: &TableDescriptor) -> Option<SizeEstimate> {
+        let (statistics, _) = self.statistics.get(table)?;
+        Some(SizeEstimate { rows: statistics.rows, bytes: statistics.bytes })
+    }
+
+    /// Loads what [`PlanStatistics::must_load`] asks for.
+    pub fn load_statistics<'a>(&'a self, plan: &'a PlanStatistics) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let missing: Vec<_> = plan.missing().cloned().collect();
+            let load = async { if plan.shows_statistics { self.load_all().await } else { self.load(&missing).await } };
+            if let Some(Err(error)) = self.config.env.timeout(LOAD_TIMEOUT, load).await {
+                tracing::debug!(%error, "could not load table statistics");
+            }
+            missing.iter().for_each(|entry| entry.set_loaded(None));
+        })
+    }
+
+    /// The newest statistics of a table, on this node or in storage.
+    pub fn stored_statistics<'a>(
+        self: &'a Arc<Server>,
+        table: &'a Table,
+    ) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
+        Box::pin(async move {
+            let Some(entry) = self.statistics.entry_of(table) else { return Ok(None) };
+            self.load(std::slice::from_ref(&entry)).await?;
+            self.schedule_statistics_refresh();
+            Ok(entry.current())
+        })
+    }
+
+    /// The statistics of a table as a transaction sees them: its own, or else the stored ones.
+    pub async fn visible_statistics(
+        self: &Arc<Server>,
+        own: &UncommittedStatistics,
+        table: &Table,
+    ) -> SqlResult<Option<Arc<TableStatistics>>> {
+        match own.get(table) {
+            Some(statistics) => Ok(Some(statistics)),
+            None => self.stored_statistics(table).await,
+        }
+    }
+
+    /// Loads the statistics of a table, unless the background refresh keeps them recent.
+    pub async fn cache_statistics(self: &Arc<Server>, table: &Table) -> SqlResult<()> {
+        if self.statistics.entry_of(table).is_some_and(|entry| entry.current().is_none() || entry.note_use()) {
+            self.stored_statistics(table).await?;
+        }
+        Ok(())
+    }
+
+    /// Publishes the statistics of a transaction that has committed. A failure to store them is only logged.
+    pub async fn commit_statistics(&self, all: Vec<NewStatistics>) {
+        for NewStatistics { table, statistics, changes_seen, writer } in all {
+            let Some(entry) = self.statistics.entry_of(&table) else { continue };
+            let later_changes = entry.changes().saturating_sub(changes_seen);
+            let writer = entry.stale_since().unwrap_or(writer);
+            if let Err(error) = self.publish_statistics(&table, statistics).await {
+                tracing::warn!(table = %table.name, %error, "could not store table statistics");
+            }
+            entry.count_changes(later_changes, writer);
+        }
+    }
+
+    /// Makes new statistics those of a table: on this node at once, and on the others at their next refresh.
+    pub fn publish_statistics<'a>(
+        &'a self,
+        table: &'a TableDescriptor,
+        statistics: Arc<TableStatistics>,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let Some(entry) = self.statistics.entry_of(table) else { return Ok(()) };
+            let value = statistics.encode();
+            entry.set(statistics);
+            if !table.is_temporary() {
+                self.store(entry.storage, Some(value)).await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Keeps the statistics of a table that `writer` has rewritten, except those of the `changed` columns. They are
+    /// published at once, because no other transaction knows the new storage before the commit.
+    pub fn inherit_statistics<'a>(
+        self: &'a Arc<Server>,
+        own: &'a UncommittedStatistics,
+        old: &'a Table,
+        new: &'a Table,
+        rows: u64,
+        changed: &'a [ColumnId],
+        writer: TxnId,
+    ) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let Some(earlier) = self.visible_statistics(own, old).await?.filter(|earlier| earlier.rows > 0.0) else {
+                return Ok(());
+            };
+            let mut statistics = TableStatistics::clone(&earlier);
+            (statistics.rows, statistics.bytes) = (rows as f64, earlier.bytes / earlier.rows * rows as f64);
+            statistics.retain(|known| known.used_columns().iter().all(|column| !changed.contains(column)));
+            // A column without statistics calls for an automatic ANALYZE, as if all rows had changed.
+            let is_complete = new.visible_columns().all(|column| statistics.column(column).is_some());
+            let counted = self.statistics.entry_of(old).filter(|_| is_complete).map(|entry| entry.changes());
+            let seen = own.find(old).map_or(0, |uncommitted| uncommitted.changes_seen);
+            let changes = counted.map_or(rows, |counted| counted.saturating_sub(seen));
+            self.publish_statistics(new, Arc::new(statistics)).await?;
+            if let Some(entry) = self.statistics.entry_of(new) {
+                entry.count_changes(changes, writer);
+            }
+            Ok(())
+        })
+    }
+
+    /// `changed` has the inserted, the updated and the deleted rows.
+    pub fn count_writes(self: &Arc<Server>, session: u32, table: &TableDescriptor, changed: [u64; 3], writer: TxnId) {
+        self.usage.count_writes(session, table, changed);
+        let Some(entry) = self.statistics.entry_of(table) else { return };
+        entry.count_changes(changed.iter().sum(), writer);
+        if entry.note_use() {
+            self.schedule_statistics_refresh();
+        }
+    }
+
+    pub fn schedule_statistics_refresh(self: &Arc<Server>) {
+        if self.statistics.is_refreshing.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        let (server, delay) = (Arc::downgrade(self), self.config.env.sleep(REFRESH_DELAY));
+        self.config.env.spawn("statistics refresh", async move {
+            delay.await;
+            let Some(server) = server.upgrade() else { return };
+            if let Err(error) = server.refresh_statistics().await {
+                tracing::debug!(%error, "could not refresh table statistics");
+            }
+            server.statistics.is_refreshing.store(false, Ordering::SeqCst);
+            if server.statistics.entries().iter().any(|entry| entry.was_used()) {
+                server.schedule_statistics_refresh();
+            }
+        });
+    }
+
+    async fn refresh_statistics(&self) -> TxnResult<()> {
+        let (used, idle): (Vec<_>, Vec<_>) = self.statistics.entries().into_iter().partition(|entry| entry.take_use());
+        self.load(&used).await?;
+        let catalog = self.catalogs.latest(None).await?;
+        for entry in &used {
+            // The changes of an open transaction would not be seen yet.
+            let must_wait = |writer| self.config.txn.may_hold_locks(writer) || entry.is_too_early(self.now_micros());
+            if entry.stale_since().is_some_and(must_wait) {
+                entry.note_use();
+            } else if let Some(table) = table_of(&catalog, entry).filter(|_| entry.begin_analysis())
+                && let Err(error) = self.analyze_automatically(entry).await
+            {
+                tracing::warn!(table = %table.name, %error, "automatic ANALYZE failed");
+            }
+        }
+        for entry in idle.iter().filter(|entry| table_of(&catalog, entry).is_none()) {
+            self.forget_statistics(entry).await?;
+        }
+        Ok(())
+    }
+
+    async fn analyze_automatically(&self, entry: &StatisticsEntry) -> SqlResult<()> {
+        let txn = self.begin_reading().await?;
+        let catalog = self.catalogs.at(txn.timestamp(), None).await?;
+        let Some(table) = table_of(&catalog, entry) else { return Ok(()) };
+        let (memory, cancel) = (self.config.memory.child(ANALYSIS_BYTES), CancelToken::new());
+        let analysis = Analysis {
+            env: &self.config.env,
+            txn: &txn,
+            snapshot: txn.snapshot(),
+            catalog: &catalog,
+            memory: &memory,
+            cancel: &cancel,
+            pace: Pace::default(),
+            is_automatic: true,
+        };
+        let mut statistics = analysis.run(table, table.row_columns().collect()).await?;
+        statistics.analyzed_at = entry.current().and_then(|earlier| earlier.analyzed_at);
+        statistics.auto_analyzed_at = Some(self.now_micros());
+        if entry.is_worth_keeping(&statistics) {
+            self.publish_statistics(table, Arc::new(statistics)).await
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn forget_statistics(&self, entry: &StatisticsEntry) -> TxnResult<()> {
+        if let Some(statistics) = entry.current() {
+            let made_at = statistics.analyzed_at.max(statistics.auto_analyzed_at).unwrap_or(0);
+            if self.now_micros() - made_at < ORPHAN_MICROS {
+                return Ok(());
+            }
+            self.store(entry.storage, None).await?;
+        }
+        self.statistics.remove(entry.storage);
+        Ok(())
+    }
+
+    async fn load(&self, entries: &[Arc<StatisticsEntry>]) -> TxnResult<()> {
+        let txn = self.begin_reading().await?;
+        let keys: Vec<Key> = entries.iter().map(|entry| key_of(entry.storage)).collect();
+        for (entry, value) in entries.iter().zip(txn.get(txn.snapshot(), &keys, None).await?) {
+            entry.set_loaded(value.and_then(|value| TableStatistics::decode(&value)));
+        }
+        Ok(())
+    }
+
+    async fn load_all(&self) -> TxnResult<()> {
+        let txn = self.begin_reading().await?;
+        let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span()));
+        while let page @ [_, ..] = &scan.next_page().await?[..] {
+            let stored = page.iter().filter_map(|row| parse_key(&row.key).zip(TableStatistics::decode(&row.value)));
+            for (storage, statistics) in stored {
+                self.statistics.entry(statistics.table, storage).set_loaded(Some(statistics));
+            }
+        }
+        Ok(())
+    }
+
+    async fn store(&self, storage: TableId, value: Option<Vec<u8>>) -> TxnResult<()> {
+        let txn =
+            self.config.txn.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() }).await?;
+        txn.begin_statement().await?;
+        let key = key_of(storage);
+        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
+        txn.get_latest(txn.snapshot(), std::slice::from_ref(&key), Some(lock)).await?;
+        txn.put(key, value.map(Into::into), false)?;
+        txn.commit().await.map(drop)
+    }
+
+    async fn begin_reading(&self) -> TxnResult<Transaction> {
+        self.config.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await
+    }
+}
+
+/// The table of an entry, unless it has been dropped or rewritten.
+fn table_of<'c>(catalog: &'c Catalog, entry: &StatisticsEntry) -> Option<&'c Table> {
+    catalog.table(entry.table).filter(|table| table.storage() == Some(entry.storage))
+}

@@ -1,0 +1,28 @@
+//! What a node counts about its statements, tables and sessions, and the names under which it shows keys.
+//!
+//! The counts are in memory, and each node has only its own. A system view adds up those of all nodes when it is read.
+//! Counting an execution of a frequent statement takes no node-wide lock, allocates nothing and hashes no text.
+
+mod advice;
+mod events;
+mod keys;
+mod latency;
+mod period;
+pub mod plans;
+pub mod proto;
+pub mod statements;
+mod totals;
+mod usage;
+
+pub use self::events::EventLog;
+pub use self::keys::{KeyName, KeyNames};
+pub use self::latency::Latency;
+pub use self::period::SLOW_MICROS;
+pub use self::statements::StatementStatistics;
+pub use self::totals::{StatementKind, Totals};
+pub use self::usage::TableUsage;
+
+/// The longest prefix of `text` within `bytes_max`.
+pub fn truncated(text: &str, bytes_max: usize) -> &str {
+    &text[..text.floor_char_boundary(bytes_max)]
+}

@@ -1,0 +1,155 @@
+//! The schema `cairn`: the state of the cluster.
+
+use gateway::is_own_job;
+use monitor::KeyNames;
+use sqlstate::SqlResult;
+use system_views::row::{Equal, row};
+use types::datetime::from_unix_ms;
+use types::{Datum, Row};
+
+use crate::{ViewContext, branches, locks, sessions, stat, statements};
+
+pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
+    Ok(Some(match equal.relation.table.name.as_str() {
+        "nodes" => nodes(cx, equal).await?,
+        "branches" => branches::rows(cx, equal).await?,
+        "ranges" => ranges(cx, equal).await?,
+        "jobs" => jobs(cx, equal).await?,
+        "placement_log" => placement_log(cx, equal).await?,
+        "transactions" => locks::transactions(cx, equal).await?,
+        "locks" => locks::locks(cx, equal).await?,
+        "sessions" => sessions::sessions(cx, equal).await?,
+        "incremental_views" => crate::incremental::rows(cx, equal).await?,
+        "statements" => statements::statements(cx, equal).await,
+        "statement_plans" => statements::plans(cx, equal).await,
+        "resource_groups" => crate::resource_groups::rows(cx, equal).await,
+        "fast_paths" => stat::fast_paths(cx, equal),
+        "settings" => settings(cx, equal),
+        _ => return Ok(None),
+    }))
+}
+
+async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let (nodes, processes) = futures::join!(cluster.nodes(), cluster.processes());
+    let nodes = nodes?.into_iter().map(|node| {
+        let process = processes.iter().find(|process| process.node == node.node);
+        row! { equal.relation;
+            node_id: node.node as i64,
+            rpc_address: node.rpc_address,
+            sql_address: node.sql_address,
+            http_address: node.http_address,
+            live: node.live,
+            silent_ms: node.silent_ms as i64,
+            replicas: node.replicas as i64,
+            leaders: node.leaders as i64,
+            state: node.state,
+            remaining: node.remaining,
+            locality: node.locality,
+            disk: node.disk,
+            build: process.map(|process| &process.build),
+            started: process.map(|process| Datum::TimestampTz(process.started)),
+        }
+    });
+    Ok(nodes.collect())
+}
+
+async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let names = KeyNames::new(cx.catalog);
+    let ranges = cluster.ranges().await?.into_iter().map(|range| {
+        let start = names.name(&range.start);
+        let table = start.table;
+        row! { equal.relation;
+            range_id: range.range as i64,
+            start_key: range.start.to_string(),
+            end_key: range.end.to_string(),
+            table_id: table.map(|table| table.oid),
+            table_name: table.map(|table| &table.name),
+            leader: range.leader.map(|leader| leader as i64),
+            replicas: range.replicas.iter().map(|replica| *replica as i64).collect::<Vec<i64>>(),
+            voters: range.voters.iter().map(|voter| *voter as i64).collect::<Vec<i64>>(),
+            size_bytes: range.size_bytes as i64,
+            keys: range.keys as i64,
+            violation: range.violation,
+            missing: range.missing.iter().map(|node| *node as i64).collect::<Vec<i64>>(),
+            lacking_voters: range.lacking_voters.map(|voters| voters as i64),
+            index_name: start.index.map(|index| &index.name).filter(|name| !name.is_empty()),
+            start_name: start.to_string(),
+            end_name: names.name(&range.end).to_string(),
+        }
+    });
+    Ok(ranges.collect())
+}
+
+async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let names = KeyNames::new(cx.catalog);
+    let lines = cluster.placement_log().await?.into_iter().map(|line| {
+        let key_name = names.split_sentence(&line.action).map(|(_, key)| key.to_string());
+        row! { equal.relation;
+            decided: Datum::TimestampTz(line.decided),
+            decided_by: line.decided_by as i64,
+            range_id: line.range as i64,
+            action: line.action,
+            reason: line.reason,
+            failure: line.failure,
+            key_name: key_name,
+        }
+    });
+    Ok(lines.collect())
+}
+
+/// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own.
+async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
+    let mut listed = service.list().await?;
+    if !cx.catalog.is_superuser(cx.user) {
+        for (job, _) in &mut listed {
+            Box::pin(service.identify_creator(job)).await?;
+        }
+        listed.retain(|(job, _)| is_own_job(job, cx.catalog, cx.user));
+    }
+    let time = |unix_ms: u64| Datum::TimestampTz(from_unix_ms(unix_ms));
+    let jobs = listed.into_iter().map(|(job, protected_until)| {
+        let error = job.error.as_ref().map(jobs::JobError::to_text);
+        row! { equal.relation;
+            job_id: job.id as i64,
+            kind: &job.kind,
+            description: &job.description,
+            state: job.state_name(),
+            progress: job.progress,
+            node_id: job.node.map(|node| node as i64),
+            user_name: &job.user,
+            created: time(job.created_ms),
+            finished: job.finished_ms.map(time),
+            next_run: job.next_run_ms.map(time),
+            protected_until: protected_until.map(|until| time(until.unix_ms())),
+            result: job.result.as_ref(),
+            error: error,
+        }
+    });
+    Ok(jobs.collect())
+}
+
+fn settings(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let make = |setting: gateway::providers::SettingRow| {
+        row! { equal.relation;
+            name: setting.name,
+            setting: setting.setting,
+            unit: setting.unit,
+            category: setting.category,
+            description: setting.short_desc,
+        }
+    };
+    let version = cx.views.cluster.as_ref().and_then(|cluster| cluster.version()).map(|version| {
+        row! { equal.relation;
+            name: "cluster_version",
+            setting: version.to_string(),
+            unit: None::<String>,
+            category: "Cluster",
+            description: "The newest version that all nodes support. It rises when the last of them is upgraded.",
+        }
+    });
+    stat::setting_rows(cx.views, cx.session, &cx.reader()).into_iter().map(make).chain(version).collect()
+}

@@ -1,0 +1,212 @@
+//! `nextval`, `setval`, `currval` and `lastval`.
+
+mod expected;
+
+use std::sync::Arc;
+
+use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, StoredExpr};
+use catalog_store::rows::table_lock_key;
+use executor::Context;
+use gateway::Effect;
+use gateway::sequence::Blocks;
+use sqlstate::{SqlError, SqlResult};
+use txn::{Keep, LockMode, LockWait, SequenceState};
+use types::{FunctionId, Oid};
+
+use self::expected::ExpectedCalls;
+use crate::table::{Entry, Immediate, Waiting, immediate};
+use crate::{Functions, eval_error, waiting};
+
+pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
+    immediate!("currval_oid", |session; sequence: Oid| session.currval(sequence).map_err(eval_error)),
+    immediate!("lastval", |session| session.lastval().map_err(eval_error)),
+];
+
+pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[waiting!("pg_sequence_last_value", |call; sequence: Oid| {
+    let state = call.session.sequence_state(sequence).await?;
+    state.is_called.then_some(state.last_value)
+})];
+
+/// A read-only transaction may not call these.
+pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
+    // It has no `Effect`: a retry that repeats it only leaves a gap.
+    waiting!("nextval_oid", |call; sequence: Oid| {
+        if call.function.id != StoredExpr::IDENTITY_NEXTVAL {
+            call.session.authorize_nextval(sequence)?;
+        }
+        call.session.nextval(call.ctx, sequence).await
+    }),
+    waiting!("setval_oid" | "setval3_oid", |call; sequence: Oid, last_value: i64, is_called: Option<bool>| {
+        call.session.state.note_effect(Effect::Irreversible);
+        let state = SequenceState { last_value, is_called: is_called.unwrap_or(true) };
+        call.session.setval(call.ctx, sequence, state).await.map(|()| last_value)
+    }),
+];
+
+/// What one statement keeps of sequences.
+#[derive(Default)]
+pub(crate) struct StatementSequences {
+    /// Values of CACHE 1 sequences that were allocated together for a batch of rows. They must not outlive the statement:
+    /// later values have to be above those that other sessions have got meanwhile.
+    blocks: Blocks,
+    expected: ExpectedCalls,
+    /// The sequences for which the statement's right to call `nextval` has been checked.
+    authorized: Vec<Oid>,
+    /// The sequences that `nextval` has locked.
+    locked: Vec<Oid>,
+    /// One of them may have been altered since the statement's snapshot.
+    may_be_outdated: bool,
+}
+
+impl Functions {
+    async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
+        let (_, known) = find(&self.catalog, oid)?;
+        if !self.sequences.lock().locked.contains(&oid) {
+            if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
+                self.with_blocks(known, |blocks| blocks.discard(oid));
+            }
+            self.sequences.lock().locked.push(oid);
+        }
+        let wanted = self.sequences.lock().expected.take(oid);
+        let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
+            Some(value) => value,
+            None => {
+                let catalog = self.current_catalog(ctx, oid).await?;
+                let (name, sequence) = find(&catalog, oid)?;
+                let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
+                let mut values = self.server.allocate(sequence, count).await?;
+                let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
+                self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
+                first
+            }
+        };
+        self.state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Ok(value)
+    }
+
+    async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
+        self.find_local(oid)?;
+        self.require_on_sequence(oid, Privileges::UPDATE)?;
+        self.lock_sequence(ctx, oid).await?;
+        let catalog = self.current_catalog(ctx, oid).await?;
+        let (name, sequence) = find(&catalog, oid)?;
+        let (value, min, max) = (state.last_value, sequence.min, sequence.max);
+        if !(min..=max).contains(&value) {
+            let message = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
+        }
+        self.server.set_sequence(sequence, state).await?;
+        self.sequences.lock().blocks.discard(oid);
+        self.state.sequences(|sequences| sequences.note_setval(oid, state));
+        Ok(())
+    }
+
+    async fn sequence_state(&self, oid: Oid) -> SqlResult<SequenceState> {
+        let (_, sequence) = self.find_local(oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
+        self.server.sequence_state(sequence).await
+    }
+
+    fn currval(&self, oid: Oid) -> SqlResult<i64> {
+        let (name, _) = self.find_local(oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
+        self.state.sequences(|sequences| sequences.currval(oid)).ok_or_else(|| {
+            let message = format!("currval of sequence \"{name}\" is not yet defined in this session");
+            SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+        })
+    }
+
+    fn lastval(&self) -> SqlResult<i64> {
+        match self.state.sequences(|sequences| sequences.lastval()) {
+            Some((sequence, value)) if self.catalog.table(sequence).is_some() => {
+                self.require_on_sequence(sequence, Privileges::USAGE | Privileges::SELECT).map(|()| value)
+            }
+            _ => Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "lastval is not yet defined in this session",
+            )),
+        }
+    }
+
+    /// Like [`find`], for an OID that the user has supplied.
+    fn find_local(&self, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
+        find(&self.catalog, self.local(oid).ok_or_else(|| missing(oid))?)
+    }
+
+    fn require_on_sequence(&self, oid: Oid, one_of: Privileges) -> SqlResult<()> {
+        self.principal().require(&Securable::Relation(oid), one_of)
+    }
+
+    fn authorize_nextval(&self, oid: Oid) -> SqlResult<()> {
+        if self.sequences.lock().authorized.contains(&oid) {
+            return Ok(());
+        }
+        self.find_local(oid)?;
+        self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
+        self.sequences.lock().authorized.push(oid);
+        Ok(())
+    }
+
+    /// Takes ROW EXCLUSIVE on the sequence, so that a change of it and this transaction wait for each other. Returns true if
+    /// one may have been committed since the transaction began.
+    async fn lock_sequence(&self, ctx: &Context, oid: Oid) -> SqlResult<bool> {
+        let (locks, txn, mode) = (&self.server.locks.tables, ctx.txn(), LockMode::RowExclusive);
+        if let Some(used) = self.state.open().and_then(|open| open.used.upgrade()) {
+            used.record_mode(oid, mode);
+        }
+        let is_contested = locks.are_announced() && locks.is_against(oid, mode, txn.id());
+        if is_contested {
+            txn.hold(&table_lock_key(oid), mode, LockWait::Block { timeout: None }, Keep::ToTheEnd).await?;
+        }
+        let may_be_outdated = is_contested || locks.ends() != self.block.lock_ends;
+        self.sequences.lock().may_be_outdated |= may_be_outdated;
+        Ok(may_be_outdated)
+    }
+
+    fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {
+        if sequence.cache > 1 {
+            self.state.sequences(|sequences| action(&mut sequences.blocks))
+        } else {
+            action(&mut self.sequences.lock().blocks)
+        }
+    }
+
+    /// A catalog with the sequence as it is now, and with the transaction's own changes. The statement's catalog may be so old
+    /// that the sequence has been restarted since, and then its old values must not be continued.
+    async fn current_catalog(&self, ctx: &Context, oid: Oid) -> SqlResult<Arc<Catalog>> {
+        if ctx.txn().is_fresh(ctx.snapshot()) && !self.sequences.lock().may_be_outdated {
+            return Ok(self.catalog.clone());
+        }
+        let now = Box::pin(self.server.catalogs.latest(Some(&self.catalog))).await?;
+        // An old snapshot may still use a sequence that has been dropped.
+        Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })
+    }
+}
+
+/// The name and the descriptor of a sequence.
+fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
+    match catalog.table(oid) {
+        Some(table) => match &table.kind {
+            RelationKind::Sequence(sequence) => Ok((&table.name, sequence)),
+            _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", table.name))),
+        },
+        None => Err(missing(oid)),
+    }
+}
+
+fn missing(oid: Oid) -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))
+}
+
+fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {
+    let (which, bound) = if sequence.increment > 0 { ("maximum", sequence.max) } else { ("minimum", sequence.min) };
+    SqlError::new(
+        sqlstate::SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
+        format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"),
+    )
+}
+
+pub fn is_nextval(function: FunctionId) -> bool {
+    const NEXTVAL: FunctionId = FunctionId(1574);
+    function == NEXTVAL || function == StoredExpr::IDENTITY_NEXTVAL
+}

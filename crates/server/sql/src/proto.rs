@@ -1,0 +1,3 @@
+//! The messages generated from `proto/rewrite.proto`.
+
+include!(concat!(env!("OUT_DIR"), "/cairn.rewrite.v1.rs"));

@@ -1,0 +1,170 @@
+//! The statistics from which a plan was made, and its variants for parameters that change the estimates.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use catalog::{Catalog, Table};
+use env::sync::RwLock;
+use env::{FastPath, FastPaths};
+use executor::statistics::{StatisticsCache, StatisticsEntry};
+use planner::bind::Bound;
+use planner::optimise::{
+    Hints, ParameterClass, ParameterTests, Partitions, Planning, Pruning, Sensitivity, TestOutcomes, optimise_for,
+    unoptimised,
+};
+use planner::plan::{KeyRange, Node, Plan};
+use planner::statistics::TableStatistics;
+use sqlstate::SqlResult;
+use types::EvalContext;
+
+use crate::Planned;
+use crate::keyed_plans::KeyedPlans;
+use crate::partition_plans::PartitionPlans;
+
+/// The most variants of one plan. The oldest makes room for a new one.
+const VARIANTS_MAX: usize = 16;
+
+#[derive(Default)]
+pub struct PlanStatistics {
+    /// Each with the generation that the plan has seen.
+    entries: Vec<(Arc<StatisticsEntry>, u64)>,
+    has_join: bool,
+    /// The plan reads a system view that shows statistics.
+    pub shows_statistics: bool,
+    pub parameter_tests: ParameterTests,
+    pub plans_by_outcomes: KeyedPlans<TestOutcomes>,
+    pub partition_plans: PartitionPlans,
+    sensitivity: Sensitivity,
+    /// The class of the values for which the plan was made; `None` for a generic plan.
+    class: Option<ParameterClass>,
+    variants: RwLock<Vec<(ParameterClass, Arc<Planned>)>>,
+}
+
+/// What a statement is optimised with.
+pub struct Optimiser<'a> {
+    pub catalog: &'a Catalog,
+    pub statistics: &'a StatisticsCache,
+    /// The uncommitted statistics of the transaction, which take precedence.
+    pub own_statistics: &'a dyn Fn(&Table) -> Option<Arc<TableStatistics>>,
+    pub hints: Hints<'a>,
+    /// `hints` has the parameters of an execution, so the plan is not the generic one.
+    pub has_values: bool,
+    pub has_varying_parameters: bool,
+    /// `cairn.optimizer`
+    pub is_enabled: bool,
+    pub fast_paths: &'a FastPaths,
+    pub cancellation: &'a dyn Fn() -> SqlResult<()>,
+}
+
+impl Optimiser<'_> {
+    /// Makes the plan of `bound` ready to run, and adds the partitions that it reads to its tables.
+    pub fn run(&self, bound: &mut Bound) -> SqlResult<PlanStatistics> {
+        let entries = RefCell::new(Vec::new());
+        let mut statistics_of = |table: &Table| {
+            let entry = self.statistics.entry_of(table).filter(|_| self.is_enabled)?;
+            entries.borrow_mut().push((entry.clone(), entry.generation()));
+            let current = (self.own_statistics)(table).or_else(|| entry.current())?;
+            Some(current.without_dropped_groups(self.catalog, table).map_or(current, Arc::new))
+        };
+        let mut plan = std::mem::replace(&mut bound.plan, Plan::one_row());
+        plan.attach_statistics(&mut statistics_of);
+        let find = |table: &Table, ranges: &[KeyRange]| {
+            self.fast_paths.count(FastPath::EarlyPruning);
+            executor::wanted_partitions(self.catalog, table, ranges, &self.hints.eval)
+        };
+        let fixed_slots = if self.has_varying_parameters { 0 } else { bound.caller_slots };
+        let parameter_tests = match self.is_enabled {
+            true => ParameterTests::settle(&mut plan, fixed_slots, self.has_values.then_some(&self.hints.eval)),
+            false => ParameterTests::default(),
+        };
+        let is_known_slot = |slot: usize| slot < fixed_slots || bound.lifted.iter().any(|it| it.slot == slot);
+        let pruning = Pruning { find: &find, is_known_slot: &is_known_slot, has_values: self.has_values };
+        let partitions =
+            Partitions::new(self.catalog, &statistics_of, self.fast_paths.are_enabled().then_some(pruning));
+        let mut planning = Planning { slots: bound.slots, cancellation: self.cancellation, partitions: &partitions };
+        let (plan, sensitivity) = match self.is_enabled {
+            true => optimise_for(plan, &mut planning, self.hints)?,
+            false => (unoptimised(plan, &planning)?, Sensitivity::default()),
+        };
+        (bound.plan, bound.slots) = (plan, planning.slots);
+        let (read, dependent) = partitions.finish();
+        bound.tables.share(Arc::new(read));
+        let entries: Vec<(Arc<StatisticsEntry>, u64)> = entries.take();
+        if entries.iter().any(|(entry, _)| entry.current().is_some()) {
+            entries.iter().for_each(|(entry, _)| entry.want_statistics());
+        }
+        Ok(PlanStatistics {
+            has_join: entries.len() > 1,
+            entries,
+            shows_statistics: self.is_enabled && bound.plan.nodes().any(shows_statistics),
+            parameter_tests,
+            plans_by_outcomes: KeyedPlans::default(),
+            partition_plans: PartitionPlans::new(dependent),
+            class: self.has_values.then(|| sensitivity.classify(&self.hints.eval)),
+            sensitivity,
+            variants: RwLock::default(),
+        })
+    }
+}
+
+impl PlanStatistics {
+    pub fn is_current(&self) -> bool {
+        self.entries.iter().all(|(entry, generation)| entry.generation() == *generation)
+    }
+
+    /// Marks the tables as in use. Returns true if one of them was not marked yet.
+    pub fn note_use(&self) -> bool {
+        self.entries.iter().filter(|(entry, _)| entry.note_use()).count() > 0
+    }
+
+    /// The tables whose stored statistics are worth waiting for: those of a join, and those of a branch, which are large as
+    /// soon as they exist.
+    pub fn missing(&self) -> impl Iterator<Item = &Arc<StatisticsEntry>> {
+        let entries = self.entries.iter().map(|(entry, _)| entry);
+        entries.filter(|entry| (self.has_join || entry.storage.may_have_base()) && !entry.is_loaded())
+    }
+
+    /// Whether statistics have to be loaded, and the statement planned again, before it runs.
+    pub fn must_load(&self) -> bool {
+        self.shows_statistics || self.missing().next().is_some()
+    }
+
+    /// Whether some values of the parameters deserve a plan of their own.
+    pub fn depends_on_parameters(&self) -> bool {
+        !self.sensitivity.is_empty()
+    }
+
+    /// The plan for the parameters in `eval`, unless it is this one. `make` plans it if no similar values have been seen.
+    pub fn variant(
+        &self,
+        eval: &EvalContext<'_>,
+        make: impl FnOnce() -> SqlResult<Arc<Planned>>,
+    ) -> SqlResult<Option<Arc<Planned>>> {
+        let class = self.sensitivity.classify(eval);
+        if self.class.as_ref() == Some(&class) {
+            return Ok(None);
+        }
+        if let Some((_, planned)) = self.variants.read().iter().find(|(known, _)| *known == class) {
+            return Ok(Some(planned.clone()));
+        }
+        let planned = make()?;
+        let mut variants = self.variants.write();
+        if variants.len() >= VARIANTS_MAX {
+            variants.remove(0);
+        }
+        variants.push((class, planned.clone()));
+        Ok(Some(planned))
+    }
+}
+
+fn shows_statistics(node: &Node) -> bool {
+    let Node::VirtualScan { table, columns, .. } = node else { return false };
+    match table.name.as_str() {
+        "pg_stats" | "pg_stats_ext" | "pg_stats_ext_exprs" | "pg_stat_all_tables" | "pg_stat_user_tables" => true,
+        "pg_class" => {
+            let mut read = columns.iter().filter_map(|column| table.column(*column));
+            read.any(|column| matches!(column.name.as_str(), "reltuples" | "relpages"))
+        }
+        _ => false,
+    }
+}
