@@ -11,11 +11,9 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use env::BoxFuture;
 use gateway::Server;
-use peers::{ClusterView, NodeRow, RangeRow};
 use sql::session::{Session, Startup};
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlError;
 use tokio::sync::mpsc;
 use txn::{ScanSpec, TxnOptions, fake};
 
@@ -52,49 +50,6 @@ fn scripts() {
     for script in scripts {
         goldenscript::run(&mut Runner::new(), &script).unwrap_or_else(|error| panic!("{}: {error}", script.display()));
     }
-}
-
-/// A cluster in which some node still runs the previous release.
-struct Upgrading;
-
-impl ClusterView for Upgrading {
-    fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-
-    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-
-    fn version(&self) -> Option<u32> {
-        Some(3)
-    }
-}
-
-#[test]
-fn what_older_nodes_would_ignore_needs_version_4() {
-    support::block_on(async {
-        let server = support::server(Vec::new()).await;
-        server.register_cluster(Arc::new(Upgrading));
-        let mut session = support::connect(&server).await;
-        let compatible =
-            "CREATE TABLE t (a serial CHECK (a > 0), b jsonb); CREATE VIEW v AS TABLE t; ALTER TABLE t RENAME a TO n";
-        support::run(&mut session, compatible).await.unwrap();
-        for statement in [
-            "CREATE ROLE r PASSWORD 'secret'",
-            "CREATE TYPE e AS ENUM ()",
-            "CREATE FUNCTION f() RETURNS int RETURN 1",
-            "CREATE INDEX ON t (n) WHERE n > 1",
-            "CREATE INDEX ON t USING gin (b)",
-            "ALTER TABLE t ADD UNIQUE NULLS NOT DISTINCT (n)",
-            "ALTER TABLE t ADD g int GENERATED ALWAYS AS (n) STORED",
-            "CREATE MATERIALIZED VIEW m AS TABLE t",
-            "CREATE TABLE p (a int) PARTITION BY LIST (a)",
-        ] {
-            let error = support::run(&mut session, statement).await.err().expect(statement);
-            assert_eq!(error.0.detail.as_deref(), Some("It requires cluster version 4."), "{statement}");
-        }
-    });
 }
 
 #[test]

@@ -137,10 +137,9 @@ fn a_row_is_found_by_its_whole_key() {
     });
 }
 
-/// A cluster view with this many live nodes and this cluster version.
+/// A cluster view with this many live nodes.
 struct View {
     nodes: u64,
-    version: u32,
 }
 
 impl ClusterView for View {
@@ -165,10 +164,6 @@ impl ClusterView for View {
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
-
-    fn version(&self) -> Option<u32> {
-        Some(self.version)
-    }
 }
 
 async fn ranges(cluster: &Arc<Fake>) -> usize {
@@ -188,7 +183,7 @@ fn shards_are_ranges_where_several_nodes_can_serve_them() {
     for (nodes, shards, more) in [(1, 8, 0), (2, 4, 5), (2, 256, 9), (3, 8, 9)] {
         block_on(async {
             let (server, cluster) = cluster(Vec::new()).await;
-            server.register_cluster(Arc::new(View { nodes, version: 2 }));
+            server.register_cluster(Arc::new(View { nodes }));
             let mut session = connect(&server).await;
             let before = ranges(&cluster).await;
             let table = format!("CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = {shards}))");
@@ -201,25 +196,12 @@ fn shards_are_ranges_where_several_nodes_can_serve_them() {
     }
 }
 
-/// A node of an older version would look for the rows elsewhere.
-#[test]
-fn there_are_no_shards_before_all_nodes_know_them() {
-    block_on(async {
-        let (server, _) = cluster(Vec::new()).await;
-        server.register_cluster(Arc::new(View { nodes: 1, version: 1 }));
-        let mut session = connect(&server).await;
-        let table = "CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = 8))";
-        assert_eq!(run(&mut session, table).await.err().expect("it is too early").state(), "0A000");
-        run(&mut session, "CREATE TABLE t (a int PRIMARY KEY WITH (fillfactor = 70))").await.unwrap();
-    });
-}
-
 #[test]
 fn constraints_that_no_node_satisfies_give_one_warning() {
     block_on(async {
         let (server, _) = cluster(Vec::new()).await;
         // The node has no locality.
-        server.register_cluster(Arc::new(View { nodes: 1, version: 2 }));
+        server.register_cluster(Arc::new(View { nodes: 1 }));
         let mut session = connect(&server).await;
         for (statement, expected) in [
             ("CREATE TABLE t (a int) WITH (constraints = 'regoin=eu')", Some("constraints \"regoin=eu\"")),
