@@ -208,7 +208,7 @@ impl Input {
         }
         let may_wait = exprs.iter().any(executor::may_wait);
         if may_wait {
-            self.ctx.shared.host.expect_evaluations(&mut exprs.iter(), lines.len(), &self.ctx.eval());
+            self.ctx.expect_evaluations(&mut exprs.iter(), lines.len());
         }
         let mut out = Batch::with_capacity(lines.len(), exprs.len());
         for line in 0..lines.len() {

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use catalog::{Catalog, TableDescriptor};
 use env::{Budget, Env, FastPath, FastPaths, Reservation};
+use functions::Expr;
 use keyspace::Key;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::{RegisteredSnapshot, Snapshot, Transaction};
 use types::{Datum, Row};
 
@@ -15,6 +16,7 @@ use super::pace::Pace;
 use super::row_format::Formats;
 use super::write::DeferredChecks;
 use crate::batch::row_bytes;
+use crate::host::{Session, SettingsMark};
 use crate::spill::{SpillResources, SpillSpace};
 use crate::{CancelToken, Host};
 
@@ -77,7 +79,32 @@ impl Context {
 
     /// True under `session_replication_role = replica`.
     pub fn is_replica(&self) -> bool {
-        self.shared.host.is_replica()
+        self.shared.host.session().is_some_and(|session| session.is_replica())
+    }
+
+    /// Fails in the task of a shuffle, which is given no work that needs a session.
+    pub fn session(&self) -> SqlResult<&dyn Session> {
+        let no_session = || SqlError::new(sqlstate::INTERNAL_ERROR, "the task of a shuffle has no session");
+        self.shared.host.session().ok_or_else(no_session)
+    }
+
+    /// `None` without a session, where the settings cannot change.
+    pub(crate) fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
+        self.shared.host.session().map(|session| session.mark_settings())
+    }
+
+    /// See [`crate::host::Calls::expect_evaluations`]. Without a session there are no sequences to allocate from.
+    pub fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize) {
+        if let Some(session) = self.shared.host.session() {
+            session.expect_evaluations(exprs, times, &self.eval());
+        }
+    }
+
+    /// See [`crate::host::Statistics::count_reads`]. The session counts what the tasks of its shuffles read.
+    pub(crate) fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
+        if let Some(session) = self.shared.host.session() {
+            session.count_reads(scan, scans, rows);
+        }
     }
 
     /// The session's catalog, if nested statements may have changed it.
@@ -85,7 +112,7 @@ impl Context {
         if self.shared.is_schema_change || self.txn().snapshot().command == self.snapshot().command {
             return None;
         }
-        let catalog = self.shared.host.session_catalog()?;
+        let catalog = self.shared.host.session()?.session_catalog();
         (catalog.version().is_none() && !Arc::ptr_eq(&catalog, &self.shared.catalog)).then_some(catalog)
     }
 
@@ -117,7 +144,7 @@ impl Context {
 
     /// Moves to the session's catalog, which nested statements may have changed or advanced. Only for work that has no plan.
     pub(crate) fn follow_session_catalog(&mut self) {
-        let latest = self.shared.host.session_catalog();
+        let latest = self.shared.host.session().map(|session| session.session_catalog());
         if let Some(catalog) = latest.filter(|catalog| !Arc::ptr_eq(catalog, &self.shared.catalog)) {
             let mut context = self.with_catalog(catalog);
             let shared = Arc::get_mut(&mut context.shared).expect("the context is new");

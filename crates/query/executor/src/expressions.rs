@@ -220,7 +220,7 @@ impl Projection {
     /// large, it leaves the last rows out.
     pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
         if self.evaluator == Evaluator::Asynchronous && input.len() > 1 {
-            ctx.shared.host.expect_evaluations(&mut self.exprs.iter(), input.len(), &ctx.eval());
+            ctx.expect_evaluations(&mut self.exprs.iter(), input.len());
         }
         self.resume(ctx, input, output).await
     }

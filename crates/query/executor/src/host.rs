@@ -1,4 +1,6 @@
 //! What the executor needs from the layer above it.
+//!
+//! Every plan runs on a [`Host`]. A statement also has a [`Session`], but the task that a shuffle starts on another node has none.
 
 use std::sync::Arc;
 
@@ -27,30 +29,36 @@ pub trait SettingsMark: Send + Sync {
     fn postpone_changes(&self) -> Box<dyn FnOnce() + Send>;
 }
 
-/// The session and the node, as a running statement sees them.
+/// What every plan needs, wherever it runs.
 pub trait Host: Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
     fn environment(&self) -> &dyn Environment;
 
-    fn definitions(&self) -> &dyn types::Definitions {
-        self.environment().definitions()
-    }
-
     fn settings(&self) -> &types::Settings;
 
-    /// False once the statement has had an effect that a restart would repeat.
-    fn may_restart(&self) -> bool {
-        true
-    }
-
-    /// The session's catalog, which includes the schema changes of nested statements.
-    fn session_catalog(&self) -> Option<Arc<Catalog>> {
-        None
-    }
+    /// `None` if the node cannot write temporary files.
+    fn spill_space(&self) -> Option<SpillSpace>;
 
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;
 
+    /// True if every node supports this cluster version.
+    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;
+
+    /// `None` in the task of a shuffle.
+    fn session(&self) -> Option<&dyn Session>;
+}
+
+/// The session that runs a statement.
+pub trait Session:
+    Calls + Authority + SessionSettings + StatementState + SystemViews + Statistics + Send + Sync
+{
+    /// `None` if the statement must not shuffle.
+    fn shuffling(&self) -> Option<Shuffling>;
+}
+
+/// Calls the functions that need a session.
+pub trait Calls {
     /// Starts a call of a built-in function that may wait, such as `nextval`. `None` for any other function.
     fn call_blocking<'a>(
         &'a self,
@@ -59,16 +67,17 @@ pub trait Host: Send + Sync {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
 
+    /// The rows of a built-in set-returning function that needs the session.
+    fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;
+
     /// Starts a call of a built-in function that runs queries and returns a set of records of type `ty`, such as `crosstab`.
     fn call_table_function<'a>(
         &'a self,
-        _ctx: &'a Context,
-        _function: FunctionId,
-        _args: &'a [Datum],
-        _ty: SqlType,
-    ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
-        None
-    }
+        ctx: &'a Context,
+        function: FunctionId,
+        args: &'a [Datum],
+        ty: SqlType,
+    ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>>;
 
     /// Calls a user-defined function whose result has type `ty`. Fails with 42501 without EXECUTE on it.
     fn call_routine<'a>(
@@ -93,90 +102,76 @@ pub trait Host: Send + Sync {
     fn call_trigger<'a>(&'a self, ctx: &'a Context, call: &'a TriggerCall<'a>)
     -> BoxFuture<'a, SqlResult<Option<Row>>>;
 
-    /// Makes `role` the current role until the result is dropped. `None` if nothing has to be restored.
-    fn run_as(&self, _role: Oid) -> Option<Box<dyn Send>> {
-        None
-    }
-
-    /// Takes on the table's owner and the settings of its online rewrite until the result is dropped. They apply to the
-    /// contexts that [`Context::with_catalog`] makes meanwhile.
-    fn enter_rewrite(&self, _table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
-        Ok(None)
-    }
-
-    /// True if both the current role and the one outside SECURITY DEFINER routines may update and delete every row.
-    fn may_replace_rows(&self, _table: &TableDescriptor) -> bool {
-        false
-    }
-
-    /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
-    fn is_check_pending(&self, _constraint: Oid) -> bool {
-        false
-    }
-
-    /// Restores the session's present settings when the result is dropped.
-    fn preserve_settings(&self) -> Option<Box<dyn Send>> {
-        None
-    }
-
-    /// `None` without a session.
-    fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
-        None
-    }
-
-    /// True only if the server itself gives the setting no meaning and no limits.
-    fn is_custom_setting(&self, _name: &str) -> bool {
-        false
-    }
-
-    /// Makes the rest of the statement run under the session's present settings.
-    fn adopt_settings(&self) -> SqlResult<()> {
-        Ok(())
-    }
-
-    /// The rows of a built-in set-returning function that needs the session.
-    fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;
-
     /// Announces that each of `exprs` is about to be evaluated `times` times, so that sequence values can be
     /// allocated in one request.
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>);
+}
 
+/// The role under which the statement runs.
+pub trait Authority {
+    /// Makes `role` the current role until the result is dropped. `None` if nothing has to be restored.
+    fn run_as(&self, role: Oid) -> Option<Box<dyn Send>>;
+
+    /// Takes on the table's owner and the settings of its online rewrite until the result is dropped. They apply to the
+    /// contexts that [`Context::with_catalog`] makes meanwhile.
+    fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>>;
+
+    /// True if both the current role and the one outside SECURITY DEFINER routines may update and delete every row.
+    fn may_replace_rows(&self, table: &TableDescriptor) -> bool;
+}
+
+/// The session's settings, which the functions that a statement calls may change.
+pub trait SessionSettings {
+    /// Restores the session's present settings when the result is dropped.
+    fn preserve_settings(&self) -> Box<dyn Send>;
+
+    fn mark_settings(&self) -> Box<dyn SettingsMark>;
+
+    /// Makes the rest of the statement run under the session's present settings.
+    fn adopt_settings(&self) -> SqlResult<()>;
+
+    /// True only if the server itself gives the setting no meaning and no limits.
+    fn is_custom_setting(&self, name: &str) -> bool;
+
+    /// True under `session_replication_role = replica`.
+    fn is_replica(&self) -> bool;
+}
+
+/// What the statement and its transaction have done so far.
+pub trait StatementState {
+    /// False once the statement has had an effect that a restart would repeat.
+    fn may_restart(&self) -> bool;
+
+    /// The session's catalog, which includes the schema changes of nested statements.
+    fn session_catalog(&self) -> Arc<Catalog>;
+
+    /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
+    fn is_check_pending(&self, constraint: Oid) -> bool;
+}
+
+/// The rows of the system catalogs and views.
+pub trait SystemViews {
     /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
     /// The further rows of a system view that are stored outside the catalog, with all its columns.
-    fn stored_rows(&self, _ctx: &Context, _table: Oid, _equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>> {
-        Ok(None)
-    }
+    fn stored_rows(&self, ctx: &Context, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>>;
+}
 
+/// The planner's statistics, and the counters of the work that statements do.
+pub trait Statistics {
     /// The statistics of a table, if the node has them at hand.
-    fn statistics(&self, _table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
-        None
-    }
-
-    /// A build has added the entries of this many rows to an index.
-    fn count_indexed(&self, _table: &TableDescriptor, _index: &catalog::IndexDescriptor, _rows: u64) {}
-
-    /// The statement has written or read this many entries in the log of a vector index, which should be merged in time.
-    fn count_unmerged(&self, _ctx: &Context, _index: Oid, _entries: usize) {}
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>>;
 
     /// Counts started scans of an index and the entries that they have read, for `pg_stat_user_indexes`.
-    fn count_reads(&self, _scan: &planner::plan::Scan, _scans: u64, _rows: u64) {}
+    fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64);
 
     /// Counts changed rows, for `pg_stat_user_tables` and so that statistics are refreshed in time.
-    fn count_writes(&self, _ctx: &Context, _table: &TableDescriptor, _inserted: u64, _updated: u64, _deleted: u64) {}
+    fn count_writes(&self, ctx: &Context, table: &TableDescriptor, inserted: u64, updated: u64, deleted: u64);
 
-    /// `None` if the node cannot write temporary files.
-    fn spill_space(&self) -> Option<SpillSpace>;
+    /// A build has added the entries of this many rows to an index.
+    fn count_indexed(&self, table: &TableDescriptor, index: &catalog::IndexDescriptor, rows: u64);
 
-    /// `None` if the statement must not shuffle.
-    fn shuffling(&self) -> Option<Shuffling> {
-        None
-    }
-
-    /// True if every node supports this cluster version.
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;
-
-    /// True under `session_replication_role = replica`.
-    fn is_replica(&self) -> bool;
+    /// The statement has written or read this many entries in the log of a vector index, which should be merged in time.
+    fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize);
 }

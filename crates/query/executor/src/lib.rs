@@ -23,7 +23,7 @@ mod demand;
 mod eval;
 mod expressions;
 mod hash_key;
-mod host;
+pub mod host;
 pub mod incremental;
 mod kept_tables;
 pub mod large_objects;

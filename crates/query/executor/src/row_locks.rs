@@ -97,7 +97,7 @@ impl RowLocks {
             Err(error) => return Err(error),
         };
         // A function may have had an irreversible effect since the statement began.
-        let must_recheck = ctx.txn().isolation() == Isolation::ReadCommitted && !ctx.shared.host.may_restart();
+        let must_recheck = ctx.txn().isolation() == Isolation::ReadCommitted && !ctx.session()?.may_restart();
         if must_recheck && !self.will_restart() && can_recheck(&self.input) {
             self.on_newer = OnNewer::Recheck;
         }

@@ -165,7 +165,7 @@ impl Scan {
         if let Some(filter) = &self.node.filter
             && !ctx.passes_one_time_conditions(filter).await?
         {
-            ctx.shared.host.count_reads(&self.node, 1, 0);
+            ctx.count_reads(&self.node, 1, 0);
             return Ok(None);
         }
         // A policy is tested for each row, as in PostgreSQL.
@@ -185,7 +185,7 @@ impl Scan {
         {
             return Ok(State::Fragment(Box::new(scan)));
         }
-        ctx.shared.host.count_reads(&self.node, 1, 0);
+        ctx.count_reads(&self.node, 1, 0);
         self.start_reading(ctx, reader, targets).await
     }
 
@@ -303,7 +303,7 @@ impl Running {
         if page.entries.is_empty() {
             let request = Request { node, reader: &self.reader, lock, demand: demand.rows(), limit: self.limit };
             let Some(read) = self.source.next(ctx, &request).await? else { return Ok(None) };
-            ctx.shared.host.count_reads(node, 0, read.entries.len() as u64);
+            ctx.count_reads(node, 0, read.entries.len() as u64);
             page = read;
         }
         if lock.is_none() && !self.reader.is_covering() {
@@ -320,7 +320,7 @@ impl Running {
         while left > 0 {
             ctx.yield_if_due().await?;
             let Some(mut page) = self.source.next(ctx, &request).await? else { break };
-            ctx.shared.host.count_reads(node, 0, page.entries.len() as u64);
+            ctx.count_reads(node, 0, page.entries.len() as u64);
             self.unfetched = page.entries.split_off(left.min(page.entries.len()));
             left -= page.entries.len();
         }

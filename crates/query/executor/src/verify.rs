@@ -79,7 +79,7 @@ pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
     for table in ctx.shared.catalog.partition_tree(table).into_iter().filter(|table| table.stores_rows()) {
         let plan = WritePlan::of(ctx, table)?;
         // The functions of one table must not choose the settings under which the next is checked.
-        let _settings = ctx.shared.host.preserve_settings();
+        let _settings = ctx.session()?.preserve_settings();
         let checker = Checker { ctx, plan: &plan };
         checker.check().await?;
         // The transaction's own writes may build on copies that its snapshot does not show.
@@ -98,9 +98,11 @@ struct Checker<'a> {
 impl Checker<'_> {
     async fn check(&self) -> SqlResult<()> {
         let (ctx, table) = (self.ctx, &self.plan.table);
-        let keys = table.foreign_keys.iter().filter(|key| {
-            key.validated && !table.is_newer_constraint(key.oid) && !ctx.shared.host.is_check_pending(key.oid)
-        });
+        let session = ctx.session()?;
+        let keys = table
+            .foreign_keys
+            .iter()
+            .filter(|key| key.validated && !table.is_newer_constraint(key.oid) && !session.is_check_pending(key.oid));
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
         let (of_vectors, others): (Vec<&IndexPlan>, Vec<&IndexPlan>) =
@@ -261,8 +263,8 @@ impl Checker<'_> {
 
     async fn check_exclusion(&self, index: &IndexPlan, rows: &[Row]) -> SqlResult<()> {
         let descriptor = index.descriptor();
-        if index.has_exclusion() && !descriptor.constraint.is_some_and(|oid| self.ctx.shared.host.is_check_pending(oid))
-        {
+        let session = self.ctx.session()?;
+        if index.has_exclusion() && !descriptor.constraint.is_some_and(|oid| session.is_check_pending(oid)) {
             let kind = if descriptor.unique { "unique" } else { "exclusion" };
             let checked = check_exclusion(self.ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await;
             checked.map_err(|error| self.violation(kind, &descriptor.name, error))?;

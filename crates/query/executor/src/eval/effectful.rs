@@ -82,11 +82,13 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                     return Ok(Datum::Null);
                 }
                 let types: Vec<SqlType> = args.iter().map(Expr::argument_type).collect();
-                ctx.shared.host.call_routine(ctx, routine, values, &types, *ty).await
+                ctx.session()?.call_routine(ctx, routine, values, &types, *ty).await
             }
             Expr::Call { function, args, ty } => {
                 let values = operands(ctx, args, row).await?;
-                if let Some(call) = ctx.shared.host.call_blocking(ctx, *function, &values) {
+                if let Some(call) =
+                    ctx.shared.host.session().and_then(|session| session.call_blocking(ctx, *function, &values))
+                {
                     return call.await;
                 }
                 let column = |(index, arg): (usize, &Expr)| arg.with_its_domain(Expr::Column { index, ty: arg.ty() });

@@ -97,7 +97,7 @@ impl<T: HasExprs> Specialised<T> {
         }
         let planned = std::mem::replace(&mut self.parts, PlanRef::new(parts).map(Vec::as_slice));
         if may_read_settings {
-            self.fallback = ctx.shared.host.mark_settings().map(|mark| Fallback { mark, planned });
+            self.fallback = ctx.mark_settings().map(|mark| Fallback { mark, planned });
         }
     }
 }

@@ -50,7 +50,8 @@ impl ViewPlan {
 impl Cursor {
     pub fn open(ctx: &Context, query: Query) -> SqlResult<Cursor> {
         let shared = &ctx.shared;
-        let statistics_of = |table: &Table| shared.host.statistics(table);
+        let session = ctx.session()?;
+        let statistics_of = |table: &Table| session.statistics(table);
         let (plan, slots) = query.optimise(&shared.catalog, &statistics_of, &|| shared.cancel.check())?;
         let root = crate::operators::open(&PlanRef::new(plan), &Scope::default())?;
         Ok(Cursor { ctx: Context { shared: shared.clone(), params: vec![Datum::Null; slots], check_depth: 0 }, root })

@@ -44,7 +44,7 @@ impl Rebatch {
                     return outcome;
                 }
                 self.state = State::Postponed { change: mark.postpone_changes(), outcome };
-                return ctx.shared.host.adopt_settings().map(|()| Some(rows));
+                return ctx.session()?.adopt_settings().map(|()| Some(rows));
             }
             let batch = match outcome {
                 Ok(Some(batch)) => batch,
@@ -67,11 +67,11 @@ impl Operator for Rebatch {
         NextBatch::new(async move {
             self.error.raise()?;
             let mark = match std::mem::replace(&mut self.state, State::Passing) {
-                State::NotStarted => ctx.shared.host.mark_settings(),
+                State::NotStarted => ctx.mark_settings(),
                 State::Combining(mark) => Some(mark),
                 State::Postponed { change, outcome } => {
                     change();
-                    return ctx.shared.host.adopt_settings().and(outcome);
+                    return ctx.session()?.adopt_settings().and(outcome);
                 }
                 State::Passing => None,
             };

@@ -74,9 +74,9 @@ impl Running {
 
 async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_returning::Rows> {
     let result = call.result();
-    let host = &ctx.shared.host;
+    let session = ctx.session()?;
     if let Callee::Builtin(function) = &call.function
-        && let Some(running) = host.call_table_function(ctx, *function, &args, result)
+        && let Some(running) = session.call_table_function(ctx, *function, &args, result)
     {
         return Ok(Box::new(running.await?.map(|value| value.map(|value| vec![value]))));
     }
@@ -84,7 +84,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
         Callee::Routine(routine) => {
             let types: Vec<SqlType> = call.args.iter().map(Expr::argument_type).collect();
-            let values = host.call_routine_set(ctx, routine, args, &types, result).await?;
+            let values = session.call_routine_set(ctx, routine, args, &types, result).await?;
             return Ok(Box::new(values.map(|value| value.map(|value| vec![value]))));
         }
         Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {
@@ -95,9 +95,9 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
             let call = || set_returning::call(*function, &Call::with_arguments(&ctx.eval(), &call.args, result), &args);
             return if PostponedChecks::arise_in(*function, result) { ctx.with_checks(call).await } else { call() };
         }
-        Callee::Builtin(function) => match host.call_blocking(ctx, *function, &args) {
+        Callee::Builtin(function) => match session.call_blocking(ctx, *function, &args) {
             Some(running) => rows_of_array(running.await?),
-            None => host.call_set(*function, &args.iter().collect::<Vec<_>>())?,
+            None => session.call_set(*function, &args.iter().collect::<Vec<_>>())?,
         },
     };
     Ok(Box::new(rows.into_iter().map(Ok)))

@@ -32,7 +32,7 @@ impl Operator for Values {
             let rows = &self.rows[self.position..end];
             self.position += rows.len();
             if self.evaluator == Evaluator::Asynchronous && rows.len() > 1 {
-                ctx.shared.host.expect_evaluations(&mut rows.iter().flatten(), 1, &ctx.eval());
+                ctx.expect_evaluations(&mut rows.iter().flatten(), 1);
             }
             let mut batch = Batch::default();
             for exprs in rows {

@@ -50,7 +50,7 @@ impl VirtualScan {
             values.push((*column, ctx.value(value, &[]).await?));
         }
         let sources = columns.iter().map(|column| source(ctx, table, *column)).collect::<SqlResult<Vec<_>>>()?;
-        let stored = ctx.shared.host.stored_rows(ctx, table.oid, &values)?;
+        let stored = ctx.session()?.stored_rows(ctx, table.oid, &values)?;
         let hinted = self.hint.as_ref().and_then(|hint| match sources[hint.column] {
             Source::Position(position) if values.iter().all(|(column, _)| *column != columns[hint.column]) => {
                 Some((position, hint.oids()?))
@@ -66,7 +66,7 @@ impl VirtualScan {
                         listed_values(ctx, condition).filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint));
                     values.extend(list.map(|(index, list)| (columns[index], list)));
                 }
-                ctx.shared.host.virtual_rows(table.oid, &values).await?
+                ctx.session()?.virtual_rows(table.oid, &values).await?
             }
         };
         let batch = project(rows, &sources);
@@ -123,11 +123,11 @@ async fn rows_with_oids(
     let mut rows = Vec::new();
     for oid in oids {
         equal.push((table.columns[position].id, Datum::Oid(*oid)));
-        let generated = ctx.shared.host.virtual_rows(table.oid, &equal).await?;
+        let generated = ctx.session()?.virtual_rows(table.oid, &equal).await?;
         equal.pop();
         if generated.iter().any(|row| !matches!(row[position], Datum::Oid(own) if own == *oid)) {
             // The view cannot look rows up by this column.
-            return ctx.shared.host.virtual_rows(table.oid, &equal).await;
+            return ctx.session()?.virtual_rows(table.oid, &equal).await;
         }
         rows.extend(generated);
     }

@@ -172,7 +172,7 @@ impl FragmentScan {
                 (None, None) => return Ok(None),
             };
             let rows = page.as_ref().map_or(0, |page| page.rows_passed);
-            ctx.shared.host.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
+            ctx.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
             self.rows_passed += rows;
             match page {
                 Some(page) => (self.batches, self.inline_pages) = (page.batches, self.inline_pages.saturating_sub(1)),

@@ -51,7 +51,7 @@ impl SkipLockedScan {
         };
         let mut spans = in_order(spans, node.reverse);
         spans.retain(|span| !span.is_empty());
-        ctx.shared.host.count_reads(&node, 1, 0);
+        ctx.count_reads(&node, 1, 0);
         Ok(Some(SkipLockedScan { node, reader, spans, program, mode, demand: demand.clone() }))
     }
 
@@ -94,7 +94,7 @@ impl Operator for SkipLockedScan {
                 if rows.is_empty() {
                     continue;
                 }
-                ctx.shared.host.count_reads(&self.node, 0, rows.len() as u64);
+                ctx.count_reads(&self.node, 0, rows.len() as u64);
                 let entries: Vec<_> = rows.into_iter().map(|row| (row.key, row.value)).collect();
                 if let Some(batch) = self.reader.batch(&entries, self.program.is_some())? {
                     return Ok(Some(batch));

@@ -70,7 +70,7 @@ impl WatchedScan {
             State::Running(Running { source: Source::Spans { scans, .. }, .. }) => scans.spec().program.is_some(),
             State::Running(_) | State::NotStarted | State::Done => false,
         };
-        if is_pushed && let Some(mark) = ctx.shared.host.mark_settings() {
+        if is_pushed && let Some(mark) = ctx.mark_settings() {
             let terms: Vec<Expr> = self.scan.node.filter.iter().flat_map(row_terms).cloned().collect();
             let (folded, settings) = (folded_filter(&terms, ctx), ctx.shared.host.settings().clone());
             self.pushed = Some(Box::new(Pushed { terms, folded, settings, mark, targets, returned: 0 }));
@@ -127,7 +127,7 @@ impl Pushed {
         if self.mark.is_current() {
             return true;
         }
-        let Some(mark) = ctx.shared.host.mark_settings() else { return false };
+        let Some(mark) = ctx.mark_settings() else { return false };
         self.mark = mark;
         self.folded.as_ref().zip(folded_filter(&self.terms, ctx)).is_some_and(|(before, now)| {
             before.same_as(&now) && (self.settings == *ctx.shared.host.settings() || !reads_settings(before))

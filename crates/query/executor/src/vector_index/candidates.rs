@@ -158,7 +158,7 @@ impl Candidates {
         let format = &rows.format;
         let mut pages = rows.scan(ctx, format.span(Section::Log));
         while let Some(page) = pages.next(ctx).await? {
-            ctx.shared.host.count_unmerged(ctx, format.oid, page.len());
+            ctx.session()?.count_unmerged(ctx, format.oid, page.len());
             let mut leaf = format.empty_leaf();
             for entry in &page {
                 let entry = format.read_log_entry(entry)?;

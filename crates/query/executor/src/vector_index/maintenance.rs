@@ -50,11 +50,11 @@ pub fn build<'a>(ctx: &'a Context, table: &'a Table, index: IndexId) -> BoxFutur
         let rows = IndexedRows::new(ctx, table, index, ctx.txn().snapshot().with_own_writes())?;
         ctx.txn().pin(rows.format.rows_span());
         let (mut tree, batch_max) = (Tree::new(ctx, &rows, Counters::default()), rows.points_max(ctx));
-        ctx.shared.host.count_indexed(table, descriptor, 0);
+        ctx.session()?.count_indexed(table, descriptor, 0);
         train(ctx, &rows, &mut tree, true).await?;
         let (mut pages, mut batch) = (rows.scan(ctx, rows.format.rows_span()), Points::new(ctx));
         while let Some(values) = rows.next_values(ctx, &mut pages).await? {
-            ctx.shared.host.count_indexed(table, descriptor, values.len() as u64);
+            ctx.session()?.count_indexed(table, descriptor, values.len() as u64);
             for (key, value) in values {
                 batch.add(&rows.format, &key, &value)?;
                 if batch.placed.len() + batch.unplaced.len() >= batch_max {

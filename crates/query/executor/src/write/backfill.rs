@@ -94,7 +94,7 @@ pub(super) async fn add_to_index(
         check_exclusion(ctx, index, &Vec::from_iter(rows), ExclusionRead::Snapshot).await?;
     }
     if let Some(descriptor) = plan.table.index(id) {
-        ctx.shared.host.count_indexed(&plan.table, descriptor, rows.len() as u64);
+        ctx.session()?.count_indexed(&plan.table, descriptor, rows.len() as u64);
     }
     Ok(())
 }

@@ -100,7 +100,7 @@ pub(super) fn postpone<'w>(
             let key = Key::from(key);
             // The error for a key expression would evaluate it under the role of the outer statement.
             if !plan.indexes[index].is_plain()
-                || !ctx.shared.host.may_replace_rows(&plan.table)
+                || !ctx.session()?.may_replace_rows(&plan.table)
                 || ctx.txn().first_writer(&key)?.is_some()
             {
                 return Ok(false);

@@ -115,7 +115,7 @@ impl WritePlan {
             // A nested statement may have added the label.
             let is_valid = is_known_in(&ctx.shared.catalog)
                 || old.is_some_and(|old| old[position].is_identical(&new[position]))
-                || ctx.shared.host.session_catalog().is_some_and(|catalog| is_known_in(&catalog));
+                || is_known_in(&ctx.session()?.session_catalog());
             if !is_valid {
                 let column = &self.column(position).name;
                 let message = format!("value for column \"{column}\" has an enum label that was rolled back");

@@ -53,12 +53,12 @@ pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, row
         Operation::Insert(_) | Operation::Load => return try_insert(ctx, writer, rows).await,
         Operation::Delete if !writer.has_nested_commands(ctx) && !ctx.has_met_large_values() => {
             plan.indexes.iter().try_for_each(|index| delete_entries(ctx, index, &rows))?;
-            ctx.shared.host.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
+            ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
         }
         Operation::BuildIndex(id) => {
             let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
             add_entries(ctx, index, &rows)?;
-            ctx.shared.host.count_indexed(&plan.table, index.descriptor(), rows.len() as u64);
+            ctx.session()?.count_indexed(&plan.table, index.descriptor(), rows.len() as u64);
         }
         Operation::Delete | Operation::Update(_) | Operation::Merge(_) => return Ok(Some(rows)),
     }
@@ -95,7 +95,7 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
         (key, PackedWrite { must_be_absent: entry.is_unique, ..write })
     });
     txn.put_batch(writer.snapshot, writes)?;
-    if !writer.is_load && !claims.is_empty() && !ctx.shared.host.may_replace_rows(&plan.table) {
+    if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
         let unique: Vec<usize> = (0..entries.len()).filter(|at| entries[*at].is_unique).collect();
         let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&entries[*at].key).into()).collect();
         if let Some(position) = latest::first_hidden(ctx, keys).await? {
@@ -106,7 +106,7 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
     if plan.stages.has_any(Stage::Published) {
         txn.reserve_positions(count);
     }
-    ctx.shared.host.count_writes(ctx, &plan.table, count as u64, 0, 0);
+    ctx.session()?.count_writes(ctx, &plan.table, count as u64, 0, 0);
     Ok(None)
 }
 

@@ -107,7 +107,7 @@ impl IndexPlan {
     }
 
     fn log_entry(&self, ctx: &Context, vector: &VectorFormat, index_row: &[Datum]) -> SqlResult<Entry> {
-        ctx.shared.host.count_unmerged(ctx, self.descriptor().oid, 1);
+        ctx.session()?.count_unmerged(ctx, self.descriptor().oid, 1);
         let row_key = self.table.primary().key_of(index_row)?;
         let (key, value) = vector.log_entry(ctx.txn().id(), &row_key, &index_row[self.format().parts[0].0]);
         Ok(Entry { key, value, is_unique: false })

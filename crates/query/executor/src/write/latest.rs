@@ -30,7 +30,7 @@ pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> 
 /// row in one index, while the snapshot still has its entries in the others.
 pub(super) async fn check_reused(ctx: &Context, mut keys: Vec<Key>) -> SqlResult<()> {
     keys.retain(|key| ctx.txn().is_locked_above_snapshot(key));
-    if keys.is_empty() || !ctx.shared.host.may_restart() && ctx.txn().try_advance().await? {
+    if keys.is_empty() || !ctx.session()?.may_restart() && ctx.txn().try_advance().await? {
         return Ok(());
     }
     keys.sort_unstable();

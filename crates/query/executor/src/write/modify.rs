@@ -81,7 +81,7 @@ fn may_batch_counter(ctx: &Context, node: &plan::Modify, root: &WritePlan) -> bo
     // The general path raises the error of a value that is no integer.
     let Ok(Datum::Int4(start)) = counter.count().eval(&[], &ctx.eval()) else { return false };
     (counter.start_min()..=START_MAX).contains(&start)
-        && ctx.shared.host.is_custom_setting(counter.name())
+        && ctx.session().is_ok_and(|session| session.is_custom_setting(counter.name()))
         && !root.is_row_at_a_time()
         && !uses_setting(&ctx.shared.catalog, &root.table, counter.name())
 }
@@ -289,12 +289,13 @@ impl Modification {
                 returned.append(self.process(ctx, vec![row]).await?);
                 continue;
             }
-            let as_role = self.node.input_role.and_then(|role| ctx.shared.host.run_as(role));
+            let session = ctx.session()?;
+            let as_role = self.node.input_role.and_then(|role| session.run_as(role));
             let batch = if gathers_input { Box::pin(input.next_full(ctx)).await? } else { input.next(ctx).await? };
             let Some(mut batch) = batch else { return Ok(true) };
             drop(as_role);
             // The table's functions must not choose the search path under which `input_role` computes the next rows.
-            let _settings = self.node.input_role.and_then(|_| ctx.shared.host.preserve_settings());
+            let _settings = self.node.input_role.map(|_| session.preserve_settings());
             if input.is_final() && !self.is_last_write {
                 let Some(declined) = self.write_directly(ctx, batch).await? else { continue };
                 batch = declined;

@@ -282,10 +282,10 @@ impl RewritePlan {
                 continue;
             }
             if session.is_none() {
-                session = ctx.shared.host.enter_rewrite(&self.source.table)?;
+                session = ctx.session()?.enter_rewrite(&self.source.table)?;
             }
             let ctx = ctx.with_catalog(ctx.shared.catalog.clone());
-            ctx.shared.host.expect_evaluations(&mut std::iter::once(value), pending.len(), &ctx.eval());
+            ctx.expect_evaluations(&mut std::iter::once(value), pending.len());
             for (row, result) in pending {
                 *result = ctx.value(value, row).await?;
             }

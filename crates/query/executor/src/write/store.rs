@@ -164,7 +164,7 @@ async fn duplicate(ctx: &Context, changes: &[Change], claim: &Write) -> SqlError
 /// Whether the session could replace every row of the changed tables.
 fn may_replace_rows(ctx: &Context, changes: &[Change]) -> bool {
     let mut by_table = changes.chunk_by(|a, b| a.plan.table.oid == b.plan.table.oid);
-    by_table.all(|changes| ctx.shared.host.may_replace_rows(&changes[0].plan.table))
+    ctx.session().is_ok_and(|session| by_table.all(|changes| session.may_replace_rows(&changes[0].plan.table)))
 }
 
 /// Whether a nested statement has run since the command that has `snapshot` began.
@@ -420,7 +420,7 @@ impl<'t> Writes<'t> {
         keys.dedup();
         let found = if keys.is_empty() {
             Vec::new()
-        } else if !self.upgrades.is_empty() && ctx.shared.host.may_restart() {
+        } else if !self.upgrades.is_empty() && ctx.session()?.may_restart() {
             ctx.txn().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?
         } else {
             latest::get(ctx, &keys, Some(CLAIM)).await?

@@ -246,7 +246,7 @@ impl Writer {
                 let count = |event| changes.iter().filter(|change| change.event() == event).count() as u64;
                 let [inserted, updated, deleted] =
                     [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete].map(count);
-                ctx.shared.host.count_writes(ctx, table, inserted, updated, deleted);
+                ctx.session()?.count_writes(ctx, table, inserted, updated, deleted);
             }
             if changes.iter().any(|change| change.old.is_some())
                 && let Some(catalog) = ctx.changed_catalog()
@@ -282,7 +282,10 @@ impl Writer {
         let read = if self.is_load { ExclusionRead::Snapshot } else { ExclusionRead::Locked };
         for (number, index) in plan.indexes.iter().enumerate().filter(|(_, index)| index.exclusion.is_some()) {
             // A pending check covers all rows of a table that has been rewritten.
-            if self.is_load && index.descriptor().constraint.is_some_and(|oid| ctx.shared.host.is_check_pending(oid)) {
+            if self.is_load
+                && let Some(oid) = index.descriptor().constraint
+                && ctx.session()?.is_check_pending(oid)
+            {
                 continue;
             }
             let is_affected =

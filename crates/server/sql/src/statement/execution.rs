@@ -72,7 +72,7 @@ impl Running {
             return Ok(());
         }
         self.unchanged_for.set(wanted.min(self.unchanged_max));
-        self.ctx.shared.host.adopt_settings()
+        self.ctx.session()?.adopt_settings()
     }
 }
 

@@ -7,6 +7,7 @@ use catalog::{
     Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor, TriggerEvent,
 };
 use env::{BoxFuture, Budget};
+use executor::host::{Authority, Calls, Session, SessionSettings, StatementState, Statistics, SystemViews};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
@@ -168,18 +169,35 @@ impl Host for SessionHost {
         self.functions.settings.eval()
     }
 
-    fn may_restart(&self) -> bool {
-        self.cx.state().may_retry_statement()
-    }
-
-    fn session_catalog(&self) -> Option<Arc<Catalog>> {
-        Some(self.cx.catalog())
+    fn spill_space(&self) -> Option<SpillSpace> {
+        let server = &self.functions.server;
+        let of_session = self.cx.session_cache::<SpillQuota>();
+        let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
+        quota.set_limit(self.functions.settings.at_start().temp_file_limit);
+        Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
         Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
     }
 
+    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
+        Box::pin(self.functions.server.is_version_active(version))
+    }
+
+    fn session(&self) -> Option<&dyn Session> {
+        Some(self)
+    }
+}
+
+impl Session for SessionHost {
+    fn shuffling(&self) -> Option<Shuffling> {
+        let active = self.functions.settings.at_start();
+        Some(self.functions.server.shuffling(active.shuffle_rows?, active.resource_group.clone()))
+    }
+}
+
+impl Calls for SessionHost {
     fn call_blocking<'a>(
         &'a self,
         ctx: &'a Context,
@@ -200,6 +218,15 @@ impl Host for SessionHost {
         Some(call)
     }
 
+    fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
+        const PG_LISTENING_CHANNELS: FunctionId = FunctionId(3035);
+        if function == PG_LISTENING_CHANNELS {
+            self.cx.state().require_client()?;
+            return Ok(self.cx.session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
+        }
+        self.functions.call_set(function, args)
+    }
+
     fn call_table_function<'a>(
         &'a self,
         ctx: &'a Context,
@@ -208,15 +235,6 @@ impl Host for SessionHost {
         ty: SqlType,
     ) -> Option<BoxFuture<'a, SqlResult<RoutineResult>>> {
         super::table_functions::call(|| self.caller(ctx, None), ctx, function, args, ty)
-    }
-
-    fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
-        const PG_LISTENING_CHANNELS: FunctionId = FunctionId(3035);
-        if function == PG_LISTENING_CHANNELS {
-            self.cx.state().require_client()?;
-            return Ok(self.cx.session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
-        }
-        self.functions.call_set(function, args)
     }
 
     fn call_routine<'a>(
@@ -270,6 +288,12 @@ impl Host for SessionHost {
         })
     }
 
+    fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
+        self.functions.expect_evaluations(exprs, times, ctx);
+    }
+}
+
+impl Authority for SessionHost {
     fn run_as(&self, role: Oid) -> Option<Box<dyn Send>> {
         if role == self.cx.state().role().oid {
             return None;
@@ -302,31 +326,45 @@ impl Host for SessionHost {
             })
         })
     }
+}
 
-    fn is_check_pending(&self, constraint: Oid) -> bool {
-        self.cx.session.block_is(|block| block.deferred.has_pending(constraint))
+impl SessionSettings for SessionHost {
+    fn preserve_settings(&self) -> Box<dyn Send> {
+        Box::new((self.cx.preserve_settings(), self.functions.settings.preserve()))
     }
 
-    fn preserve_settings(&self) -> Option<Box<dyn Send>> {
-        Some(Box::new((self.cx.preserve_settings(), self.functions.settings.preserve())))
-    }
-
-    fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
-        Some(Box::new(MarkedSettings::new(self.functions.state.clone())))
-    }
-
-    fn is_custom_setting(&self, name: &str) -> bool {
-        settings::find(name).is_none()
+    fn mark_settings(&self) -> Box<dyn SettingsMark> {
+        Box::new(MarkedSettings::new(self.functions.state.clone()))
     }
 
     fn adopt_settings(&self) -> SqlResult<()> {
         self.functions.settings.adopt(self.cx.state())
     }
 
-    fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
-        self.functions.expect_evaluations(exprs, times, ctx);
+    fn is_custom_setting(&self, name: &str) -> bool {
+        settings::find(name).is_none()
     }
 
+    fn is_replica(&self) -> bool {
+        self.functions.settings.is_replica()
+    }
+}
+
+impl StatementState for SessionHost {
+    fn may_restart(&self) -> bool {
+        self.cx.state().may_retry_statement()
+    }
+
+    fn session_catalog(&self) -> Arc<Catalog> {
+        self.cx.catalog()
+    }
+
+    fn is_check_pending(&self, constraint: Oid) -> bool {
+        self.cx.session.block_is(|block| block.deferred.has_pending(constraint))
+    }
+}
+
+impl SystemViews for SessionHost {
     fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
@@ -344,10 +382,12 @@ impl Host for SessionHost {
     fn stored_rows(&self, ctx: &Context, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>> {
         super::large_objects::stored_rows(ctx, self.functions.state.database.oid, table, equal)
     }
+}
 
-    fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize) {
-        let server = &self.functions.server;
-        server.vector_backlogs.add(&server.config.txn, index, entries, &ctx.shared.txn);
+impl Statistics for SessionHost {
+    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
+        let own = self.functions.own_statistics.as_ref().and_then(|own| own.get(table));
+        own.or_else(|| self.functions.server.statistics.get(table).map(|(statistics, _)| statistics))
     }
 
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
@@ -359,11 +399,6 @@ impl Host for SessionHost {
         server.count_writes(state.id, table, [inserted, updated, deleted], ctx.txn().id());
     }
 
-    fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
-        let own = self.functions.own_statistics.as_ref().and_then(|own| own.get(table));
-        own.or_else(|| self.functions.server.statistics.get(table).map(|(statistics, _)| statistics))
-    }
-
     fn count_indexed(&self, table: &TableDescriptor, index: &IndexDescriptor, rows: u64) {
         let command = if index.state == IndexState::WriteOnly { "CREATE INDEX CONCURRENTLY" } else { "CREATE INDEX" };
         self.functions.state.progress(|progress| {
@@ -373,25 +408,9 @@ impl Host for SessionHost {
         });
     }
 
-    fn spill_space(&self) -> Option<SpillSpace> {
+    fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize) {
         let server = &self.functions.server;
-        let of_session = self.cx.session_cache::<SpillQuota>();
-        let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
-        quota.set_limit(self.functions.settings.at_start().temp_file_limit);
-        Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
-    }
-
-    fn shuffling(&self) -> Option<Shuffling> {
-        let active = self.functions.settings.at_start();
-        Some(self.functions.server.shuffling(active.shuffle_rows?, active.resource_group.clone()))
-    }
-
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(self.functions.server.is_version_active(version))
-    }
-
-    fn is_replica(&self) -> bool {
-        self.functions.settings.is_replica()
+        server.vector_backlogs.add(&server.config.txn, index, entries, &ctx.shared.txn);
     }
 }
 

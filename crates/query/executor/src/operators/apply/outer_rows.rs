@@ -122,7 +122,7 @@ impl OuterRows {
         if self.settings.as_mut().is_some_and(|mark| mark.is_current()) {
             return false;
         }
-        std::mem::replace(&mut self.settings, ctx.shared.host.mark_settings()).is_some()
+        std::mem::replace(&mut self.settings, ctx.mark_settings()).is_some()
     }
 
     fn back_off(&mut self) {

@@ -140,7 +140,7 @@ impl Lookups {
             }
         }
         let rows = if points.is_empty() { 0 } else { self.read_points(ctx, points).await? };
-        ctx.shared.host.count_reads(&self.scan, self.pending.len() as u64, rows);
+        ctx.count_reads(&self.scan, self.pending.len() as u64, rows);
         Ok(())
     }
 
@@ -167,7 +167,7 @@ impl Lookups {
         }
         let (entries, owners) = self.take_entries();
         let rows = self.fetch(ctx, entries, owners).await?;
-        ctx.shared.host.count_reads(&self.scan, 0, rows);
+        ctx.count_reads(&self.scan, 0, rows);
         Ok(())
     }
 

@@ -84,7 +84,7 @@ impl Gather {
             let rows_of = |result: &Collected| result.rows.get(number).copied().unwrap_or(result.rows_passed);
             let rows = self.results.iter().map(rows_of).sum();
             if let Node::Scan(scan) = &plan.node {
-                ctx.shared.host.count_reads(scan, 1, rows);
+                ctx.count_reads(scan, 1, rows);
             }
             if number < top || matches!(plan.node, Node::Filter { .. }) {
                 self.scope.record_shuffled(plan, nodes.len(), rows, time);

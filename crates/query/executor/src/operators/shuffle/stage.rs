@@ -57,7 +57,13 @@ impl Stage {
     /// An operator that returns the tuples of `reduction` over the stage's rows. `None` if the stage is too small, or if
     /// other nodes cannot run it.
     pub async fn open(&self, ctx: &Context, reduction: Reduction, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
-        let Some(shuffling) = ctx.shared.host.shuffling().filter(|it| self.rows_held() >= it.rows_min as f64) else {
+        let Some(shuffling) = ctx
+            .shared
+            .host
+            .session()
+            .and_then(|session| session.shuffling())
+            .filter(|it| self.rows_held() >= it.rows_min as f64)
+        else {
             return Ok(None);
         };
         let nodes = gather::choose_nodes(&ctx.shared.env, &shuffling);

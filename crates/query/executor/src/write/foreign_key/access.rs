@@ -66,7 +66,7 @@ impl<'k> ChildAccess<'k> {
 
     fn distinct_values(&self, ctx: &Context) -> f64 {
         let table = self.key.child.table();
-        let statistics = ctx.shared.host.statistics(table);
+        let statistics = ctx.shared.host.session().and_then(|session| session.statistics(table));
         let known = |at: usize| {
             let column = statistics.as_ref()?.column(table.column(self.key.descriptor.columns[at])?)?;
             Some(column.distinct).filter(|distinct| *distinct > 0.0)

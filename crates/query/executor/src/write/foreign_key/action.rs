@@ -75,7 +75,7 @@ impl<'a> Cascade<'a> {
 
     async fn run(&self, ctx: &Context, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
         // The table's defaults, checks and BEFORE triggers run as its owner. AFTER triggers are only queued here.
-        let _as_owner = ctx.shared.host.run_as(ctx.shared.catalog.owner_of_code(&self.plan.table)?);
+        let _as_owner = ctx.session()?.run_as(ctx.shared.catalog.owner_of_code(&self.plan.table)?);
         let mut writer = Writer::new(self.plan.clone(), ctx.snapshot(), &self.columns);
         if !self.plan.triggers.is_empty() {
             queue.begin(ctx, &writer.root, &writer.assigned, &[self.event()]).await?;

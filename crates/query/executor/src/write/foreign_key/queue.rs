@@ -65,7 +65,7 @@ impl ReferentialQueue {
     /// Queues the events of the changes that `command` has stored, which are all of one table.
     pub async fn record(&mut self, ctx: &Context, command: CommandId, changes: &[Change]) -> SqlResult<()> {
         let plan = &changes[0].plan;
-        if ctx.shared.host.is_replica() {
+        if ctx.is_replica() {
             return Ok(());
         }
         if changes.iter().any(|change| change.old.is_some()) {

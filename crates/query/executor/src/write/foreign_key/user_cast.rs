@@ -61,7 +61,7 @@ impl UserCast {
 /// Applies one direction of a [`UserCast`] as the owner of the referencing table, who has chosen it.
 pub(super) async fn convert(ctx: &Context, child: &Table, cast: &SqlResult<Expr>, value: &Datum) -> SqlResult<Datum> {
     let cast = cast.as_ref().map_err(SqlError::clone)?;
-    let _as_owner = ctx.shared.host.run_as(ctx.shared.catalog.owner_of_code(child)?);
+    let _as_owner = ctx.session()?.run_as(ctx.shared.catalog.owner_of_code(child)?);
     let writes = ctx.txn().write_count();
     let converted = ctx.value(cast, std::slice::from_ref(value)).await?;
     // A write could outdate the rows that the caller has read.

@@ -18,7 +18,7 @@ pub(super) async fn call_function(ctx: &Context, call: &TriggerCall<'_>) -> SqlR
     match call.function {
         SUPPRESS_REDUNDANT_UPDATES => suppress_redundant_update(call),
         TSVECTOR_UPDATE | TSVECTOR_UPDATE_COLUMN => Box::pin(update_tsvector(ctx, call)).await.map(Some),
-        _ => ctx.shared.host.call_trigger(ctx, call).await,
+        _ => ctx.session()?.call_trigger(ctx, call).await,
     }
 }
 

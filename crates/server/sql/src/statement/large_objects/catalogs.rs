@@ -11,7 +11,7 @@ const PG_DESCRIPTION: Oid = Oid(2609);
 const PG_LARGEOBJECT: Oid = Oid(2613);
 const PG_LARGEOBJECT_METADATA: Oid = Oid(2995);
 
-/// See [`executor::Host::stored_rows`].
+/// See [`executor::host::SystemViews::stored_rows`].
 pub fn stored_rows(
     ctx: &Context,
     database: Oid,
