@@ -179,7 +179,7 @@ impl RowParser {
             };
             match value.and_then(|value| eval.check_domain(value, column.declared)) {
                 Err(error)
-                    if types::io::is_invalid_input(&error)
+                    if error.kind().is_invalid_input()
                         && !matches!(
                             error.state(),
                             sqlstate::BAD_COPY_FILE_FORMAT | sqlstate::CHARACTER_NOT_IN_REPERTOIRE

@@ -24,7 +24,7 @@ impl Functions {
         let read =
             || ctx.check_domain(Datum::parse(text, ctx.erase_domain(declared).unwrap_or(declared), ctx)?, declared);
         match interrupt::process(text.len(), &|| ctx.environment.check_cancelled(), read) {
-            Err(error) if !types::io::is_invalid_input(&error) => Err(error),
+            Err(error) if !error.kind().is_invalid_input() => Err(error),
             outcome => Ok(outcome.err()),
         }
     }

@@ -16,7 +16,7 @@ use crate::statement::{Command, Execution, StatementContext, history, snapshot, 
 
 const DETACH_TAG: &str = "CALL cairn.detach_branch";
 
-/// See [`ddl::DdlHost::copy_database`].
+/// See [`ddl::services::Cluster::copy_database`].
 pub async fn copy_database(
     cx: &StatementContext,
     txn: &Transaction,

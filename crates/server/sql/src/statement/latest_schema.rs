@@ -76,9 +76,7 @@ pub(super) fn note_outdated_write(cx: &StatementContext) {
 /// Replaces the refusal of a row with 40001 if the statement has written under an outdated definition. The current schema may
 /// accept the row, for example because it has a new partition or lacks a constraint.
 pub(super) fn conflict_if_outdated(cx: &StatementContext, error: SqlError) -> SqlError {
-    // Data exceptions, constraint violations, check options and the exceptions of triggers.
-    let refuses_row = ["22", "23", "44", "P0"].iter().any(|class| error.state().starts_with(class));
-    if !refuses_row
+    if !error.kind().refuses_row()
         || !matches!(error.0.retry, Retry::No)
         || cx.is_nested()
         || !cx.session.block_is(|block| block.outdated.has_written)
