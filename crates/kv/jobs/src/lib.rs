@@ -45,9 +45,6 @@ pub use store::{Control, HISTORY_MAX, JobUpdate, Jobs};
 /// The kind of the jobs that make one backup.
 pub const BACKUP: &str = "backup";
 
-/// The cluster version from which on jobs may be created.
-pub const CLUSTER_VERSION: u32 = 5;
-
 /// The kind of the jobs that keep materialized views current. The subject is the OID of a view.
 pub const INCREMENTAL_VIEW: &str = "incremental view";
 

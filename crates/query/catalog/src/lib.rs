@@ -13,7 +13,6 @@
 
 mod body_text;
 pub mod builtin;
-pub mod cluster_version;
 mod deparse;
 mod descriptor;
 mod format;

@@ -28,15 +28,7 @@ pub fn request(sequence: &SequenceDescriptor, count: u64) -> SequenceRequest {
     SequenceRequest { key: value_key(sequence.storage), options: options(sequence), count }
 }
 
-/// The state at this moment. `leaders_count`: cluster version 3 is active; before that the stored state is exact.
-pub async fn current_state(
-    sequence: &SequenceDescriptor,
-    client: &TxnClient,
-    leaders_count: bool,
-) -> TxnResult<SequenceState> {
-    if leaders_count {
-        return Ok(client.allocate(request(sequence, 0)).await?.state);
-    }
-    let stored = client.read_one(client.timestamp().await?.at, &value_key(sequence.storage)).await?;
-    Ok(SequenceState::load(stored.as_deref(), &options(sequence))?)
+/// The state at this moment. It comes from the range's leader, because the stored state is ahead of it.
+pub async fn current_state(sequence: &SequenceDescriptor, client: &TxnClient) -> TxnResult<SequenceState> {
+    Ok(client.allocate(request(sequence, 0)).await?.state)
 }

@@ -102,7 +102,7 @@ fn may_repeat_values(old: &SequenceDescriptor, new: &SequenceDescriptor) -> bool
 }
 
 async fn state_of(editor: &Editor<'_>, sequence: &SequenceDescriptor) -> SqlResult<SequenceState> {
-    Ok(current_state(sequence, editor.cx.used.cache().client(), true).await?)
+    Ok(current_state(sequence, editor.cx.used.cache().client()).await?)
 }
 
 /// Makes `at` the next value, under a new storage id.

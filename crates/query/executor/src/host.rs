@@ -42,9 +42,6 @@ pub trait Host: Send + Sync {
     /// The same host over another catalog snapshot.
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host>;
 
-    /// True if every node supports this cluster version.
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool>;
-
     /// `None` in the task of a shuffle.
     fn session(&self) -> Option<&dyn Session>;
 }

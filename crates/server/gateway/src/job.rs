@@ -8,7 +8,7 @@ use env::BoxFuture;
 use external::ExternalDir;
 use jobs::{Jobs, ProtectedTimestamps};
 use keyspace::NodeId;
-use keyspace::cluster_version::V8;
+use keyspace::cluster_version::FLOOR;
 use peers::ClusterView;
 use sqlstate::{SqlError, SqlResult};
 
@@ -109,7 +109,7 @@ struct OtherNodes {
 
 impl Peers for OtherNodes {
     fn cluster_version(&self) -> u32 {
-        self.cluster.as_ref().and_then(|cluster| cluster.version()).unwrap_or(V8)
+        self.cluster.as_ref().and_then(|cluster| cluster.version()).unwrap_or(FLOOR)
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>> {

@@ -6,7 +6,6 @@
 mod activity;
 mod broadcast;
 mod cluster_settings;
-mod cluster_version;
 pub mod ddl_scope;
 pub mod extensions;
 mod job;

@@ -112,7 +112,7 @@ async fn copy_storage(
             && !reader.is_historic()
         {
             // The stored state may be ahead of the values that were allocated.
-            let state = current_state(sequence, client, true).await?;
+            let state = current_state(sequence, client).await?;
             txn.put(value_key(new), Some(state.encode()), false)?;
             continue;
         }

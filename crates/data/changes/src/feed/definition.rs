@@ -107,14 +107,6 @@ impl std::fmt::Debug for Destination {
 }
 
 impl Feed {
-    /// True if the feed has an option that the nodes of earlier cluster versions would ignore.
-    pub fn needs_version_8(&self) -> bool {
-        let Destination { sasl_token_url, sasl_scope, cert_file, key_file, compression, crl_file, .. } =
-            &self.destination;
-        self.skips_bad_rows
-            || [sasl_token_url, sasl_scope, cert_file, key_file, compression, crl_file].into_iter().any(Option::is_some)
-    }
-
     /// Fails if the table is gone, or the creator of the feed may not send its rows.
     pub(super) fn permitted<'c>(&self, followed: &FeedTable, catalog: &'c Catalog) -> SqlResult<&'c Table> {
         let table = followed.readable(catalog, Oid(self.owner))?;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catalog::cluster_version::V8;
 use catalog::{
     ColumnDescriptor, ColumnId, Descriptor, DescriptorId, DescriptorKind, ExtensionDescriptor, IndexDescriptor,
     ObjectId, PublicationDescriptor, Securable, Table, TableDescriptor, TypeDefinition, TypeDescriptor, builtin,
 };
 use keyspace::IndexId;
+use keyspace::cluster_version::V8;
 use sqlstate::SqlResult;
 use types::Oid;
 

@@ -181,10 +181,6 @@ impl Host for SessionHost {
         Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
     }
 
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(self.functions.server.is_version_active(version))
-    }
-
     fn session(&self) -> Option<&dyn Session> {
         Some(self)
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use catalog::Catalog;
-use env::BoxFuture;
 use types::{Environment, PushedDown, Settings};
 
 use crate::SpillSpace;
@@ -30,10 +29,6 @@ impl Host for TaskHost {
 
     fn spill_space(&self) -> Option<SpillSpace> {
         self.spill_space.clone()
-    }
-
-    fn is_version_active(&self, version: u32) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(version <= keyspace::cluster_version::FLOOR))
     }
 
     fn session(&self) -> Option<&dyn Session> {
