@@ -2,6 +2,10 @@
 //!
 //! The node that commits a change tells all others to read the settings again. Each node also reads them every few
 //! seconds, in case it has missed such a message.
+//!
+//! A node that is cut off keeps the old value, and a restarted one uses its flags until it reaches a quorum. So a
+//! cluster setting must tolerate a brief disagreement. Unlike in PostgreSQL it overrides a flag, because one forgotten
+//! flag would silently exempt a node.
 
 pub(crate) mod copy;
 

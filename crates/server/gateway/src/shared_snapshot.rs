@@ -1,4 +1,8 @@
 //! Finds an exported snapshot on the node of the session that exported it.
+//!
+//! The timestamp itself would stay valid as an id until garbage collection, so a mistake in a script would dump another
+//! point in time. Neither transaction commits at the shared timestamp, or its writes would appear in the other's
+//! snapshot.
 
 use keyspace::NodeId;
 use peers::{PeerRequest, PeerResponse, SharedSnapshot, SnapshotId};

@@ -1,4 +1,8 @@
 //! Decides whether an index is worth suggesting for a statement.
+//!
+//! An index is suggested if a statement reads at least 1,000 rows of an analysed table, and would read at most a tenth
+//! of them with it. Expressions, `OR`, `LIKE`, `min`, `max`, statements within routines and the cost to writes are not
+//! considered.
 
 use planner::optimise::IndexCandidate;
 use planner::statistics::TableStatistics;

@@ -2,6 +2,10 @@
 //!
 //! The counts are in memory, and each node has only its own. A system view adds up those of all nodes when it is read.
 //! Counting an execution of a frequent statement takes no node-wide lock, allocates nothing and hashes no text.
+//!
+//! Nothing is written, so the views work without a quorum and an idle cluster stays idle, but a restart loses a node's
+//! share. A statement's id is a hash of its tokens without constants. A hash of the bound query would change with the
+//! planner, and a statement that fails to bind would have none.
 
 mod advice;
 mod events;

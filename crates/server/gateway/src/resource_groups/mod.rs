@@ -1,6 +1,10 @@
-//! The resource groups of a node (docs/internals/decisions/0150-resource-groups.md).
+//! The resource groups of a node.
 //!
 //! Their definitions are stored and distributed with the cluster settings. Each node enforces the limits by itself.
+//!
+//! There are two priorities and no shares, and the kernel enforces them: in one runtime a point read would still wait
+//! for the running task. Linux compares priorities only within a control group or an autogroup, so low-priority work
+//! can still delay other programs. A relayed read loses its priority.
 
 mod limits;
 mod slots;

@@ -2,6 +2,8 @@
 //!
 //! Every node checks the whole cluster, so any node can be asked or scraped. The health sentence, the exit code of
 //! `cairn status`, `cairn_health_problems` and the event log all come from the one list of [`Checks::problems`].
+//!
+//! The alerts test only `cairn_health_problems`, so they cannot disagree with `cairn status`.
 
 pub mod machines;
 mod transitions;

@@ -3,6 +3,8 @@
 //!
 //! `placement` knows no tables and the catalog knows no nodes, so the rules are passed as spans of keys. Ranges are
 //! split where a table with rules begins and ends, so that each range has the rules of one table.
+//!
+//! Each table with rules thus takes up to two more ranges, which are not merged until it is dropped.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
 //! REFRESH and CHECK TABLE for an incremental materialized view.
+//!
+//! REFRESH normally waits for the job. It runs the whole query itself in a function, in a transaction that has written
+//! or locked something, and in one whose snapshot cannot move. Only then does it fire event triggers, and only then can
+//! it be rolled back.
 
 use catalog::{Catalog, Table};
 use ddl::Locking;

@@ -1,4 +1,9 @@
 //! Cursors: portals that SQL can fetch from, also backwards.
+//!
+//! A cursor computes its remaining rows before a later write of its transaction, before DDL on its table, and at READ
+//! COMMITTED before any later query. One that locks rows or calls a volatile user function also does so before a
+//! SAVEPOINT. A data error waits for the FETCH that reaches its row, unless the cursor locks rows, calls such a
+//! function or is WITH HOLD.
 
 mod current_of;
 pub mod state;

@@ -3,6 +3,10 @@
 //! A statement that is alone in its transaction is sent to that node, where a [`proxy`](super::proxy) runs it. The proxy either
 //! succeeds promptly or declines, and the statement then runs here. So errors, long lock waits and cancellations all take the
 //! general path. In a transaction block, the first lock request also fetches the timestamp.
+//!
+//! A statement is forwarded if it is an UPDATE or DELETE by the primary key of a table without partitions, has no join,
+//! subquery, trigger, user function or sequence, and returns at most plain columns of an UPDATE. Its session must never
+//! have created a temporary object, and must have neither an advisory lock nor a low priority.
 
 use std::sync::atomic::Ordering;
 
