@@ -2,10 +2,6 @@
 //!
 //! `placement::version` lists what each version adds, and raises the active one.
 
-pub const V3: u32 = 3;
-pub const V5: u32 = 5;
-pub const V6: u32 = 6;
-pub const V7: u32 = 7;
 pub const V8: u32 = 8;
 
 /// The version of the previous release, and the lowest at which this build runs. Older data is converted to it.

@@ -223,11 +223,6 @@ pub(crate) fn is_text_like(ty: SqlType) -> bool {
     matches!(ty.oid.0, 194 | 1790)
 }
 
-/// Whether an input function or a domain has refused a value. Cancellation, limits and missing features are other errors.
-pub fn is_invalid_input(error: &sqlstate::SqlError) -> bool {
-    error.kind().is_invalid_input()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
