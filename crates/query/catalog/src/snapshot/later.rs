@@ -4,19 +4,18 @@ use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use types::Oid;
 
-use super::Catalog;
 use crate::descriptor::{Descriptor, Table};
 
-/// It is empty in a committed catalog, and [`Catalog::rebase`] empties it.
+/// It is empty in a committed catalog, and `Catalog::rebase` empties it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Later {
     /// The objects whose definitions come from a later version.
     pub definitions: OrdSet<Oid>,
-    /// The catalog is a later one that [`Catalog::shown_at`] has set back to its version.
+    /// The catalog is a later one that `Catalog::shown_at` has set back to its version.
     pub is_shown_earlier: bool,
-    /// The last version that was given to [`Catalog::with_sequence_names_of`].
+    /// The last version that was given to `Catalog::with_sequence_names_of`.
     pub sequence_names_version: Option<Timestamp>,
-    /// The version whose privileges [`Catalog::with_privileges_of`] has applied.
+    /// The version whose privileges `Catalog::with_privileges_of` has applied.
     pub privileges_version: Option<Timestamp>,
     /// They were applied for a read AS OF SYSTEM TIME.
     pub is_historic: bool,
@@ -28,36 +27,4 @@ pub(super) struct Later {
     pub redefined: OrdSet<Oid>,
     /// The tables and routines whose code runs as another role than at the snapshot.
     pub reassigned: OrdSet<Oid>,
-}
-
-impl Catalog {
-    /// True if any part comes from a later version than this catalog's.
-    pub fn mixes_versions(&self) -> bool {
-        let later = &self.later;
-        !later.definitions.is_empty()
-            || later.is_shown_earlier
-            || later.sequence_names_version.is_some()
-            || later.privileges_version.is_some()
-            || !later.reassigned.is_empty()
-    }
-
-    /// Panics if mixing versions has damaged the layers. It takes time in proportion to the transaction's changes.
-    pub fn check_invariants(&self) {
-        let (later, descriptors) = (&self.later, &self.objects.descriptors);
-        for (id, own) in &self.own {
-            assert_eq!(descriptors.contains_key(id), own.is_some(), "the transaction's change of {id:?} is in effect");
-        }
-        for id in self.temporary.keys() {
-            assert!(descriptors.contains_key(id), "the temporary object {id:?} exists");
-        }
-        if later.is_historic {
-            assert!(self.own.is_empty(), "a read of the past changes nothing");
-            assert!(later.definitions.is_empty(), "a read of the past has the definitions of its time");
-        }
-        if later.privileges_version.is_none() {
-            assert!(later.earlier_policies.is_empty(), "earlier policies restrict later privileges");
-            assert!(later.redefined.is_empty(), "a later body comes with its privileges");
-            assert!(later.moved.is_empty(), "a later schema comes with its privileges");
-        }
-    }
 }

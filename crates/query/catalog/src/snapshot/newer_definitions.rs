@@ -16,6 +16,36 @@ use crate::descriptor::{
 };
 
 impl Catalog {
+    /// True if any part comes from a later version than this catalog's.
+    pub fn mixes_versions(&self) -> bool {
+        let later = &self.later;
+        !later.definitions.is_empty()
+            || later.is_shown_earlier
+            || later.sequence_names_version.is_some()
+            || later.privileges_version.is_some()
+            || !later.reassigned.is_empty()
+    }
+
+    /// Panics if mixing versions has damaged the layers. It takes time in proportion to the transaction's changes.
+    pub fn check_invariants(&self) {
+        let (later, descriptors) = (&self.later, &self.objects.descriptors);
+        for (id, own) in &self.own {
+            assert_eq!(descriptors.contains_key(id), own.is_some(), "the transaction's change of {id:?} is in effect");
+        }
+        for id in self.temporary.keys() {
+            assert!(descriptors.contains_key(id), "the temporary object {id:?} exists");
+        }
+        if later.is_historic {
+            assert!(self.own.is_empty(), "a read of the past changes nothing");
+            assert!(later.definitions.is_empty(), "a read of the past has the definitions of its time");
+        }
+        if later.privileges_version.is_none() {
+            assert!(later.earlier_policies.is_empty(), "earlier policies restrict later privileges");
+            assert!(later.redefined.is_empty(), "a later body comes with its privileges");
+            assert!(later.moved.is_empty(), "a later schema comes with its privileges");
+        }
+    }
+
     /// The catalog for queries that read at the older version `then`, in a transaction that has changed the current one.
     /// Relations are as they were then, unless the transaction has changed them. Those that others have created since are
     /// visible and empty.
