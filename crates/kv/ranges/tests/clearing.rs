@@ -21,6 +21,11 @@ async fn versions(client: &Client, key: &str) -> u64 {
     }
 }
 
+async fn split(client: &Client, at: &str, right: u64) {
+    let right_replicas = (1..=3).map(|node| ReplicaId(right * 100 + node)).collect();
+    client.admin(at, AdminRequest::Split { at: at.into(), right: RangeId(right), right_replicas }).await.unwrap();
+}
+
 async fn fill(client: &Client, rows: usize) {
     let keys: Vec<String> = (0..rows).map(|row| format!("t{row:05}")).collect();
     for keys in keys.chunks(500) {
@@ -38,6 +43,9 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
         fill(&client, 9_000).await;
         client.put("s", "before").await.unwrap();
         client.put("u", "after").await.unwrap();
+        for (at, right) in [("t01000", 5), ("t02000", 6), ("t03000", 7)] {
+            split(&client, at, right).await;
+        }
         let threshold = client.0.now();
 
         let (mut from, mut steps, mut gone) = (Key::from("t"), 0, 0);
@@ -45,13 +53,9 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
             let (versions, until) = clear_some(&client, &from, "u", threshold).await.unwrap();
             (from, steps, gone) = (until, steps + 1, gone + versions);
             match steps {
-                1 => {
-                    let right_replicas = (1..=3).map(|node| ReplicaId(500 + node)).collect();
-                    let at = Key::from("t05000");
-                    client.admin("t", AdminRequest::Split { at, right: RangeId(5), right_replicas }).await.unwrap();
-                }
+                1 => split(&client, "t05000", 8).await,
                 2 => {
-                    let leader = cluster.leader("t").await;
+                    let leader = cluster.leader("t02000").await;
                     cluster.restart(leader).await;
                 }
                 3 => {
@@ -66,15 +70,15 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
                 _ => {}
             }
         }
-        assert!(steps >= 5, "in pieces, and not beyond a range: {steps}");
+        assert_eq!(steps, 5, "one request for each range");
         assert_eq!(gone, 9_000, "seed {seed}");
-        assert_eq!((versions(&client, "t").await, versions(&client, "t05000").await), (1, 1));
         assert_eq!(client.get("s").await.unwrap().as_deref(), Some("before"));
         assert_eq!(client.get("u").await.unwrap().as_deref(), Some("after"));
-        for key in ["t", "t05000"] {
+        for (key, left) in [("t", 1), ("t01000", 0), ("t02000", 0), ("t03000", 0), ("t05000", 1)] {
+            assert_eq!(versions(&client, key).await, left, "{key}");
             cluster.check_replicas_agree(key).await;
         }
-        assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((0, "t05000".into())));
+        assert_eq!(clear_some(&client, &"t".into(), "u", threshold).await, Ok((0, "t01000".into())));
     }
 }
 
