@@ -30,13 +30,17 @@ pub async fn plan(
     }
 }
 
-/// Plans the statement again if, and only if, the schema has changed since the snapshot. Otherwise `error` stands.
+/// Plans the statement again if the schema has changed since the snapshot. Otherwise `error` stands. So does a refusal for
+/// lack of privileges, which the catalog has from the latest version already.
 async fn plan_with_newer(
     cx: &StatementContext,
     request: Request<'_>,
     snapshot: &mut StatementSnapshot,
     error: SqlError,
 ) -> SqlResult<Invocation> {
+    if error.state() == sqlstate::INSUFFICIENT_PRIVILEGE {
+        return Err(error);
+    }
     let latest = cx.latest_catalog().await?;
     if latest.base() == snapshot.catalog.base() {
         return Err(error);
