@@ -41,7 +41,8 @@ fn a_copy_has_the_content_of_its_template_and_is_independent() {
         cluster.run(CONTENT).await;
         cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
         cluster.run("COMMENT ON LANGUAGE sql IS 'queries'").await;
-        for create in ["first", "second TEMPLATE first", "empty TEMPLATE template0"] {
+        // The fake cluster has no branches, so the strategy asks for copies.
+        for create in ["first", "second TEMPLATE first STRATEGY wal_log", "empty TEMPLATE template0"] {
             cluster.run(&format!("CREATE DATABASE {create}")).await;
         }
         for database in ["template1", "first", "second"] {
@@ -60,7 +61,7 @@ fn a_copy_has_the_content_of_its_template_and_is_independent() {
         cluster.connect("root", "empty").await;
         cluster.run("ALTER DATABASE first IS_TEMPLATE true").await;
         cluster.connect("clerk", "empty").await;
-        cluster.run("CREATE DATABASE third TEMPLATE first").await;
+        cluster.run("CREATE DATABASE third TEMPLATE first STRATEGY wal_log").await;
         cluster.connect("clerk", "third").await;
         cluster.run("CREATE TABLE own (n int)").await;
         assert!(cluster.fails("TABLE items").await.starts_with("42501"));
