@@ -149,18 +149,18 @@ async fn leader_of_system_range(cluster: &Cluster, among: &[usize]) -> usize {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_oracle_issues_nothing_and_is_replaced() {
-    let cluster = limited("starting", Cluster::start(options(3))).await.unwrap();
+    let cluster = start_in_virtual_time(options(3)).await;
+    // The descriptors show three voters while the ranges are still in joint configurations, which need the first node.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     let old = leader_of_system_range(&cluster, &[0, 1, 2]).await;
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
     let before = cluster.node(old).placement().timestamps().fresh().await.unwrap().first;
     cluster.network().isolate(&[cluster.address(old)]);
 
-    let begin = std::time::Instant::now();
     let after = limited("taking over", cluster.node(others[0]).placement().timestamps().fresh()).await.unwrap().first;
     assert!(after > before);
-    println!("a number after {:?}", begin.elapsed());
     limited("writing", write(&cluster, others[1], "a", "after")).await;
     // The isolated node must not issue a timestamp, since it could be stale.
     let isolated = cluster.node(old).placement().timestamps();
