@@ -487,8 +487,8 @@ async fn a_new_version_is_active_when_the_last_node_is_upgraded() {
     until("telling all", || versions(&cluster) == [now; 3]).await;
     cluster.set_versions(build(next, next + 1));
     let refused = limited("asking to join", cluster.grow()).await.unwrap_err().to_string();
-    let too_new = format!("this build is too new: it knows versions {next} to {}", next + 1);
-    assert!(refused.contains(&too_new), "{refused}");
+    assert!(refused.starts_with("node1 runs an older release or cluster version"), "{refused}");
+    assert!(refused.ends_with("first, or stop all nodes and start them with this one"), "{refused}");
 
     cluster.set_versions(build(now, next));
     for index in 0..3 {

@@ -629,14 +629,14 @@ fn oids_that_cannot_be_replaced_are_restored_if_they_keep_their_meaning() {
 }
 
 #[test]
-fn an_older_client_restores_only_oids_that_keep_their_meaning() {
+fn the_command_of_cluster_version_7_cannot_restore() {
     support::block_on(async {
         let files = ExternalDir::in_memory();
         let (mut source, mut other) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
         source.run("CREATE ROLE alice; CREATE TABLE t (r regrole); INSERT INTO t VALUES ('alice')").await;
         source.run("BACKUP TO 'file:a'").await;
         other.run("CREATE ROLE eve; CREATE ROLE alice").await;
-        for (cluster, expected) in [(&source, None), (&other, Some("0A000"))] {
+        for cluster in [&source, &other] {
             let store = Store::of_url("file:a", Some(&files), false).unwrap();
             let archive = Archive::open(&cluster.env, store, None).await.unwrap();
             let point = archive.restore_point(None, SourceCluster::Named(1)).await.unwrap();
@@ -644,7 +644,7 @@ fn an_older_client_restores_only_oids_that_keep_their_meaning() {
                 (OlderClient(cluster.server.clone()), Scope::database("cairn", Some("copy")).unwrap());
             let lease = driver::start(&client, true, String::new()).await.unwrap().job.lease();
             let restored = Driver::new(&cluster.env, &client, &archive, lease).restore(&point, &scope).await;
-            assert_eq!(restored.as_ref().err().map(SqlError::state), expected);
+            assert_eq!(restored.as_ref().err().map(SqlError::state), Some("0A000"));
         }
     });
 }
