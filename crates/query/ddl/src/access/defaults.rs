@@ -26,10 +26,8 @@ pub async fn alter(
     if class == AclClass::Schema && !schemas.is_empty() {
         return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS");
     }
-    if class == AclClass::LargeObject {
-        if !schemas.is_empty() {
-            return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON LARGE OBJECTS");
-        }
+    if class == AclClass::LargeObject && !schemas.is_empty() {
+        return invalid("cannot use IN SCHEMA clause when using GRANT/REVOKE ON LARGE OBJECTS");
     }
     let change = Change::resolve(editor, written, class)?;
     let mut scopes = schemas

@@ -27,7 +27,7 @@ impl<'e> Lookup<'e> {
     }
 
     /// The schema name that qualifies `name`. That schema must exist, and the role must have USAGE on it.
-    pub fn qualifier<'n>(self, name: &'n ObjectName) -> SqlResult<Option<&'n str>> {
+    pub fn qualifier(self, name: &ObjectName) -> SqlResult<Option<&str>> {
         self.check_database(name)?;
         let schema = schema_of(name);
         schema.map(|schema| self.schema_named(schema)).transpose()?;

@@ -284,10 +284,8 @@ pub async fn install<'t>(
         "indexes"
     };
     generated::check_stored(table, &index.used_columns(), kind)?;
-    if index.shards.is_some() {
-        if index.deferrable || !index.exclusion.is_empty() {
-            return Err(SqlError::not_supported("hash_shards on a deferrable or exclusion constraint"));
-        }
+    if index.shards.is_some() && (index.deferrable || !index.exclusion.is_empty()) {
+        return Err(SqlError::not_supported("hash_shards on a deferrable or exclusion constraint"));
     }
     index.name = match name {
         Some(name) => check_name(editor, table, &index, name.as_str()).map(|()| name.text.clone())?,
