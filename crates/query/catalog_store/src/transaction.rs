@@ -105,7 +105,7 @@ impl TransactionCatalog {
         self.update(|versions| versions.before = Some(versions.current.clone()));
     }
 
-    /// Records that the transaction has a new snapshot, which follows the first `ended` announcements. That number is unknown for
+    /// Records that the transaction has a new snapshot, which follows the first `ended` announcements. That count is unknown for
     /// an imported snapshot.
     pub fn note_snapshot(&self, ended: Option<u64>) {
         self.update(|versions| (versions.latest, versions.known_through) = (None, ended));

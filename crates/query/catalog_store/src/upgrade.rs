@@ -13,7 +13,7 @@ use crate::{CatalogCache, record_changes};
 /// The longest time for which an open transaction with DDL can delay the start of a node.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Rewrites the descriptors of older releases in one transaction, and returns their number.
+/// Rewrites the descriptors of older releases in one transaction, and returns their count.
 ///
 /// Nodes may call it concurrently, and then all but one may fail. A failure does no harm, because a descriptor is converted
 /// whenever it is loaded in an older form.
