@@ -6,7 +6,7 @@
 //!
 //! A node holds the version by [offering](offer) fewer versions than its build supports.
 
-use keyspace::cluster_version::{FLOOR, V8};
+use keyspace::cluster_version::{FLOOR, V9};
 use rpc::cluster::Versions;
 
 /// The cluster versions that this build supports. A format change adds a version, and is used only once that is active:
@@ -14,7 +14,8 @@ use rpc::cluster::Versions;
 /// | version | adds |
 /// | --- | --- |
 /// | 8 | all that release 0173976 writes and sends |
-pub const VERSIONS: Versions = Versions { min: FLOOR, max: V8 };
+/// | 9 | all that the next release adds |
+pub const VERSIONS: Versions = Versions { min: FLOOR, max: V9 };
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";

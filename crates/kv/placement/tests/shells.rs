@@ -441,7 +441,7 @@ async fn the_first_leader_converts_an_old_cluster_and_keeps_its_protections() {
     let (at, expires) = (Timestamp(5), Timestamp::MAX);
     let protections = vec![Protection { owner: "slot".into(), at, expires }];
     for version in [2, 7, 8_u64] {
-        let cluster = Cluster::start(3);
+        let cluster = Cluster::of_builds(&[Versions { max: 8, ..VERSIONS }; 3]);
         cluster.group.metadata_entries.lock().extend([
             ("version".to_owned(), version.to_be_bytes().to_vec().into()),
             ("protections".to_owned(), rpc::codec::encode_record(&protections, 0)),

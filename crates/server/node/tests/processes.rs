@@ -187,7 +187,10 @@ fn a_store_of_an_old_cluster_version_works_at_version_8_and_then_records_it() {
     };
     crate::on_disk::run(async |folder| {
         for _start in 0..2 {
-            let process = start(listeners().await, folder, Formation::Alone).await.unwrap();
+            let mut config = NodeConfig { formation: Formation::Alone, ..NodeConfig::default() };
+            // The version would otherwise rise further.
+            config.versions.max = 8;
+            let process = listeners().await.start(folder, config, env()).await.unwrap();
             assert_eq!((process.node().cluster_version(), process.node().txn().cluster_version()), (8, 8));
             assert!(limited("becoming ready", process.node().until_ready()).await);
             write(&process, "one").await;

@@ -4,13 +4,13 @@
 //! records the cluster version that its features need, and a build that does not know that version refuses to use it.
 //! The rest of the catalog stays usable.
 
-use keyspace::cluster_version::V8;
+use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 
 use super::{Descriptor, TableDescriptor};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
-pub(crate) const SUPPORTED: u32 = V8;
+pub(crate) const SUPPORTED: u32 = V9;
 
 /// The cluster version that adds a feature, and the test of whether a relation uses it.
 type Feature = (u32, fn(&TableDescriptor) -> bool);
