@@ -52,6 +52,7 @@ fast_paths! {
     SortedList: "sorted list", 9;
     // Estimated outer rows. With fewer, no values are expected to repeat.
     SubqueryMemo: "subquery memo", 20;
+    CallMemo: "call memo", 1;
     SubqueryBatch: "subquery batch", 1;
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;

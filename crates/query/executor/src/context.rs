@@ -16,6 +16,7 @@ use super::pace::Pace;
 use super::row_format::Formats;
 use super::write::DeferredChecks;
 use crate::batch::row_bytes;
+use crate::eval::CallMemo;
 use crate::host::{Session, SettingsMark};
 use crate::spill::{SpillResources, SpillSpace};
 use crate::{CancelToken, Host};
@@ -55,6 +56,7 @@ pub struct Shared {
     pub formats: Arc<Formats>,
     pub write_plans: Arc<crate::write::WritePlans>,
     pub ctids: Arc<Ctids>,
+    pub calls: CallMemo,
     pub pace: Arc<Pace>,
 }
 
@@ -137,6 +139,7 @@ impl Context {
             formats: Arc::default(),
             write_plans: Arc::default(),
             ctids: shared.ctids.clone(),
+            calls: CallMemo::default(),
             pace: shared.pace.clone(),
         };
         Context { shared: Arc::new(shared), params: self.params.clone(), check_depth: self.check_depth }

@@ -3,6 +3,7 @@
 //! `functions` evaluates synchronously. An expression that may have to wait, because it calls a routine or a function such as
 //! `nextval`, goes through the [`effectful`] walker instead. Either way each part is evaluated once, in order.
 
+mod call_memo;
 mod effectful;
 
 use functions::{Domain, Expr, PostponedChecks};
@@ -10,6 +11,8 @@ use planner::plan::expression::{is_row_free, is_volatile};
 use sqlstate::SqlResult;
 use types::{Datum, EvalContext, FunctionId, Row};
 
+pub use self::call_memo::CallMemo;
+pub(crate) use self::call_memo::RoutineCall;
 pub use self::effectful::{immediate_value, may_wait, may_wait_without_checks};
 use super::Context;
 

@@ -99,6 +99,10 @@ pub trait Calls {
     fn call_trigger<'a>(&'a self, ctx: &'a Context, call: &'a TriggerCall<'a>)
     -> BoxFuture<'a, SqlResult<Option<Row>>>;
 
+    /// A number that changes whenever the session does something whose repetition can be observed, such as a write or a call of
+    /// a volatile built-in function. `None` if equal calls of a routine may differ anyway, because they run as different roles.
+    fn effect_count(&self, ctx: &Context) -> Option<u64>;
+
     /// Announces that each of `exprs` is about to be evaluated `times` times, so that sequence values can be
     /// allocated in one request.
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>);

@@ -64,6 +64,7 @@ pub use context::{Context, HeldRows, Shared};
 pub use ctid::Ctids;
 pub use deferred_error::is_caused_by_row;
 pub use demand::Demand;
+pub use eval::CallMemo;
 pub use eval::{may_wait, may_wait_without_checks};
 pub use host::{Host, SettingsMark, StoredRows};
 pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect};

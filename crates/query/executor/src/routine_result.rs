@@ -30,6 +30,14 @@ impl RoutineResult {
     pub fn into_value(mut self) -> SqlResult<Datum> {
         self.next().unwrap_or(Ok(Datum::Null))
     }
+
+    /// Whether no row is in a file, and a set has at most this size.
+    pub(crate) fn is_in_memory_within(&self, bytes_max: usize) -> bool {
+        match self {
+            RoutineResult::Value(_) => true,
+            RoutineResult::Set(rows) => rows.values.bytes_in_memory().is_some_and(|bytes| bytes <= bytes_max),
+        }
+    }
 }
 
 impl Iterator for RoutineResult {

@@ -42,6 +42,8 @@ pub struct SessionState {
     txn: AtomicU64,
     /// See [`SessionState::note_transactional_change`].
     transactional_changes: AtomicU64,
+    /// See [`SessionState::note_volatile_operation`].
+    volatile_operations: AtomicU64,
     /// Only a proxy session has it. It is set when a statement has needed the client's own session.
     misses_client: Option<AtomicBool>,
     pub advisory: Arc<AdvisoryLocks>,
@@ -145,6 +147,7 @@ impl SessionState {
             pinned_names: Mutex::default(),
             txn: AtomicU64::new(0),
             transactional_changes: AtomicU64::new(0),
+            volatile_operations: AtomicU64::new(0),
             misses_client: None,
             advisory: Arc::default(),
             cancel: CancelToken::new(),
@@ -241,6 +244,15 @@ impl SessionState {
 
     pub fn transactional_changes(&self) -> u64 {
         self.transactional_changes.load(Ordering::Relaxed)
+    }
+
+    /// Counts an operation that may have another result if it is repeated: a call of a volatile function, or the use of a cursor.
+    pub fn note_volatile_operation(&self) {
+        self.volatile_operations.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn volatile_operations(&self) -> u64 {
+        self.volatile_operations.load(Ordering::Relaxed)
     }
 
     pub fn note_effect(&self, effect: Effect) {

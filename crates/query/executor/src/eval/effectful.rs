@@ -8,6 +8,7 @@ use planner::plan::deeper;
 use sqlstate::SqlResult;
 use types::{ArrayValue, Datum, FunctionId, SqlType};
 
+use super::RoutineCall;
 use crate::{Context, row_bytes};
 
 /// True if the expression may call a routine, or calls a built-in function that may wait.
@@ -82,7 +83,7 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                     return Ok(Datum::Null);
                 }
                 let types: Vec<SqlType> = args.iter().map(Expr::argument_type).collect();
-                ctx.session()?.call_routine(ctx, routine, values, &types, *ty).await
+                RoutineCall { routine, arg_types: &types, ty: *ty }.value(ctx, values).await
             }
             Expr::Call { function, args, ty } => {
                 let values = operands(ctx, args, row).await?;

@@ -3,12 +3,12 @@
 use std::iter::once;
 use std::ops::Deref;
 
-use functions::{Aggregate, Expr, SortKey};
+use functions::{Aggregate, Expr, SortKey, Volatility};
 use planner::plan::expression::may_run_statements;
 use planner::plan::write::Assignment;
 use planner::plan::{WindowCall, WindowFunction};
 
-use super::folding::{fold_parameters, is_foldable};
+use super::folding::{fold_invariants, invariance};
 use super::sorted_lists::{list_reads_settings, may_be_long, sort_lists};
 use crate::{Context, PlanRef, SettingsMark};
 
@@ -47,8 +47,8 @@ impl<T: HasExprs> Specialised<T> {
         }
     }
 
-    /// Also sorts the lists that read settings, and uses them until a setting changes. The caller must run nothing but the parts
-    /// for the rows of one [`Specialised::prepare`].
+    /// Also computes and sorts what reads settings, and uses it until a setting changes. The caller must run nothing but the
+    /// parts for the rows of one [`Specialised::prepare`].
     pub fn watching_settings(self) -> Specialised<T> {
         Specialised { watches_settings: true, ..self }
     }
@@ -79,17 +79,22 @@ impl<T: HasExprs> Specialised<T> {
 
     fn specialise(&mut self, ctx: &Context) {
         let exprs = || self.parts.iter().flat_map(T::exprs);
-        let may_gain = |expr: &Expr| expr.any(&mut |node| is_foldable(node) || may_be_long(node, ctx));
-        if !ctx.fast_paths().are_enabled() || !exprs().any(may_gain) {
+        let has_node = |test: &dyn Fn(&Expr) -> bool| exprs().any(|expr| expr.any(&mut |node| test(node)));
+        if !ctx.fast_paths().are_enabled() {
             return;
         }
         let may_read_settings = self.watches_settings
-            && exprs().any(|expr| expr.any(&mut list_reads_settings))
+            && has_node(&|node| invariance(node) == Some(Volatility::Stable) || list_reads_settings(node))
             && !exprs().any(may_run_statements);
+        if !may_read_settings
+            && !has_node(&|node| invariance(node) == Some(Volatility::Immutable) || may_be_long(node, ctx))
+        {
+            return;
+        }
         let mut parts = self.parts.to_vec();
         for expr in parts.iter_mut().flat_map(T::exprs_mut) {
             let was_constant = matches!(expr, Expr::Const { .. });
-            fold_parameters(expr, ctx);
+            fold_invariants(expr, may_read_settings, ctx);
             if !was_constant && let Expr::Const { value, .. } = &*expr {
                 self.folded_bytes += value.heap_bytes();
             }

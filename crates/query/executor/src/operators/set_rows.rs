@@ -8,6 +8,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, FunctionId, Row, SqlType};
 
 use crate::Context;
+use crate::eval::RoutineCall;
 use crate::expressions::Evaluator;
 
 /// The running calls for one set of arguments.
@@ -84,7 +85,7 @@ async fn rows_of(ctx: &Context, call: &SetCall, args: Row) -> SqlResult<set_retu
         Callee::Routine(routine) if routine.strict && args.iter().any(Datum::is_null) => Vec::new(),
         Callee::Routine(routine) => {
             let types: Vec<SqlType> = call.args.iter().map(Expr::argument_type).collect();
-            let values = session.call_routine_set(ctx, routine, args, &types, result).await?;
+            let values = RoutineCall { routine, arg_types: &types, ty: result }.set(ctx, args).await?;
             return Ok(Box::new(values.map(|value| value.map(|value| vec![value]))));
         }
         Callee::Builtin(function) if !functions::by_id(*function).is_some_and(|entry| entry.returns_set) => {

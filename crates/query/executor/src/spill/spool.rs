@@ -79,6 +79,11 @@ impl Spool {
         self.rows_written() + self.tail.len()
     }
 
+    /// The size of the rows, unless some are in a file.
+    pub fn bytes_in_memory(&self) -> Option<usize> {
+        self.written.is_none().then_some(self.bytes)
+    }
+
     fn rows_written(&self) -> usize {
         self.written.as_ref().map_or(0, RunWriter::rows_written)
     }

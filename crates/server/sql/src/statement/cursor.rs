@@ -25,6 +25,7 @@ use super::{Execution, Request, StatementContext, history, runner, transaction};
 const STEP: usize = 1024;
 
 pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, options: CursorOptions) -> SqlResult<()> {
+    cx.state().note_volatile_operation();
     let portals = &cx.session.portals;
     portals.check_unused(name)?;
     let execution = match &request.prepared.statement {
@@ -66,6 +67,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
 }
 
 pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection) -> SqlResult<(Vec<Field>, Vec<Row>)> {
+    cx.state().note_volatile_operation();
     transaction::resume_statement(&cx.session);
     let mut borrowed = cx.session.portals.borrow(name).ok_or_else(|| no_such_cursor(name))?;
     let portal = &mut *borrowed;

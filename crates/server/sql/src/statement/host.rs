@@ -10,8 +10,8 @@ use env::{BoxFuture, Budget};
 use executor::host::{Authority, Calls, Session, SessionSettings, StatementState, Statistics, SystemViews};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
-use executor::{Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
-use functions::{Expr, Routine};
+use executor::{CallMemo, Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
+use functions::{Expr, Routine, Volatility};
 use monitor::proto::Progress;
 use server_views::ServerViews;
 use session_functions::Functions;
@@ -80,6 +80,7 @@ pub fn executor_context(
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
         ctids: open.ctids.clone(),
+        calls: CallMemo::default(),
         pace: cx.pace.clone().unwrap_or_default(),
     };
     Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 }
@@ -102,6 +103,12 @@ impl SessionHost {
         let state = self.cx.state();
         let role = routine.aggregate_owner.unwrap_or_else(|| state.role().oid);
         catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
+    }
+
+    fn note_volatility(&self, of_call: Volatility) {
+        if of_call == Volatility::Volatile {
+            self.cx.state().note_volatile_operation();
+        }
     }
 
     fn restrict_call(&self) -> Option<Restriction> {
@@ -203,6 +210,7 @@ impl Calls for SessionHost {
         if let Err(error) = self.cx.state().require_client() {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
+        self.note_volatility(functions::by_id(function).map_or(Volatility::Volatile, |entry| entry.volatility));
         let is_read_only = || self.cx.session.block(|block| block.modes.read_only);
         let call = session_functions::blocking::call(&self.functions, ctx, function, args, is_read_only)
             .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
@@ -244,6 +252,7 @@ impl Calls for SessionHost {
         Box::pin(async move {
             let call = self.begin_call(ctx, || self.functions.owner_of_call());
             self.authorize_call(routine)?;
+            self.note_volatility(routine.volatility);
             let cx = self.caller(ctx, None);
             let result = cx.session.dispatch.call(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
             let mut value = self.end_call(ctx, call, routine.oid, result)?;
@@ -263,6 +272,7 @@ impl Calls for SessionHost {
         Box::pin(async move {
             let call = self.begin_call(ctx, || self.functions.owner_of_call());
             self.authorize_call(routine)?;
+            self.note_volatility(routine.volatility);
             let cx = self.caller(ctx, None);
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
@@ -282,6 +292,10 @@ impl Calls for SessionHost {
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
             self.end_call(ctx, running, call.function, result)
         })
+    }
+
+    fn effect_count(&self, ctx: &Context) -> Option<u64> {
+        (!self.cx.calls_as_owner()).then(|| self.change_count(ctx) + self.cx.state().volatile_operations())
     }
 
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {

@@ -110,6 +110,7 @@ async fn context(
         formats: Arc::default(),
         write_plans: Arc::default(),
         ctids: Arc::default(),
+        calls: crate::CallMemo::default(),
         pace: Arc::default(),
     };
     Ok(Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 })
