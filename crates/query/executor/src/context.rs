@@ -189,9 +189,9 @@ impl Context {
     pub(crate) fn ctids_of<'k>(
         &self,
         table: &TableDescriptor,
-        keys: impl Iterator<Item = &'k Key> + Clone,
+        keys: impl Iterator<Item = &'k Key>,
     ) -> SqlResult<Vec<Datum>> {
-        self.shared.ctids.assign(table.oid, keys, &self.shared.env, &self.shared.memory)
+        self.shared.ctids.assign(self, table.oid, keys)
     }
 
     /// Fills a parameter slot.

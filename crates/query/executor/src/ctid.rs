@@ -5,16 +5,18 @@
 //!
 //! A hash of the key would outlast the transaction, but a collision would delete the wrong row.
 
+mod numbering;
+
 use catalog::Catalog;
 use env::sync::Mutex;
-use env::{Budget, Env, Reservation};
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
 use keyspace::{Key, table_span};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid};
 
-/// The lowest block. Clients that divide a scan into ranges of blocks thus find all rows in their last, open range.
+use self::numbering::Numbering;
+use crate::Context;
+
+/// The lowest block. It lies beyond the blocks that a client computes from the size of a table.
 const BLOCK_MIN: i64 = 1 << 30;
 
 /// The number of possible first blocks. It keeps all blocks below 2^31, because some drivers read them as signed.
@@ -23,90 +25,121 @@ const FIRST_BLOCKS: u64 = 1 << 29;
 /// Offsets start at 1, as in PostgreSQL, and also stay positive as signed numbers.
 const ROWS_PER_BLOCK: i64 = i16::MAX as i64;
 
-/// The size of a row's two entries without the bytes of its key.
-const ENTRY_BYTES: usize = 2 * size_of::<(Key, usize)>();
+/// `(0,1)`, where a table begins in PostgreSQL.
+const FIRST_ROW: i64 = 1;
+
+/// A `tid` beyond all rows.
+const END: i64 = (i32::MAX as i64) << 16;
 
 /// The `ctid`s that one transaction has assigned.
 #[derive(Default)]
-pub struct Ctids(Mutex<Numbering>);
+pub struct Ctids(Mutex<Assigned>);
 
 #[derive(Default)]
-struct Numbering {
+struct Assigned {
     first_block: i64,
-    /// The primary key and the table of each row, by number.
-    rows: Vec<(Key, Oid)>,
-    numbers: HashMap<Key, usize, FixedState>,
-    /// Each statement is charged for the rows that it has added.
-    held: Vec<Reservation>,
+    numbering: Numbering,
+    /// See [`Ctids::export`].
+    is_exporting: bool,
 }
+
+/// See [`Ctids::export`].
+pub struct Export<'c>(&'c Ctids);
 
 impl Ctids {
     /// The `ctid`s of the rows with these keys in the primary index of `table`.
     pub(crate) fn assign<'k>(
         &self,
+        ctx: &Context,
         table: Oid,
-        keys: impl Iterator<Item = &'k Key> + Clone,
-        env: &Env,
-        memory: &Budget,
+        keys: impl Iterator<Item = &'k Key>,
     ) -> SqlResult<Vec<Datum>> {
-        let mut numbering = self.0.lock();
-        if numbering.rows.is_empty() {
-            numbering.first_block = BLOCK_MIN + (env.random_u64() % FIRST_BLOCKS) as i64;
+        let mut assigned = self.0.lock();
+        if assigned.numbering.is_empty() {
+            assigned.first_block = BLOCK_MIN + (ctx.shared.env.random_u64() % FIRST_BLOCKS) as i64;
         }
-        let new = keys.clone().filter(|key| !numbering.numbers.contains_key(*key));
-        let new_bytes: usize = new.map(|key| ENTRY_BYTES + key.len()).sum();
-        if new_bytes > 0 {
-            let mut held = memory.reservation();
-            held.grow(new_bytes)?;
-            numbering.held.push(held);
-        }
-        Ok(keys.map(|key| Datum::Int8(numbering.assign(table, key))).collect())
+        let numbers = assigned.numbering.numbers(ctx, table, keys)?;
+        Ok(numbers.into_iter().map(|number| Datum::Int8(assigned.tid(number as i64))).collect())
     }
 
     /// The primary keys that a `tid`, or an array of them, stands for. NULL and the invalid offset 0 stand for none.
     ///
     /// Fails with 55000 for a value that this transaction has not assigned, or whose table has new storage since.
     pub fn resolve(&self, value: &Datum, catalog: &Catalog) -> SqlResult<Vec<Key>> {
-        let values = match value {
-            Datum::Array(array) => &array.elements[..],
-            single => std::slice::from_ref(single),
-        };
-        let (numbering, mut keys) = (self.0.lock(), Vec::with_capacity(values.len()));
-        for value in values {
-            let Datum::Int8(tid) = *value else { continue };
-            if tid & 0xffff == 0 {
-                continue;
-            }
-            let (key, table) = numbering.row(tid).ok_or_else(|| stale(tid, "This transaction has not read it."))?;
-            let storage = catalog.table(*table).and_then(|table| table.storage());
-            if !storage.is_some_and(|storage| table_span(storage).contains(key)) {
+        let (mut assigned, mut keys) = (self.0.lock(), Vec::new());
+        for tid in tids(value).filter(|tid| tid & 0xffff != 0) {
+            let (key, table) = assigned.row(tid)?;
+            let storage = catalog.table(table).and_then(|table| table.storage());
+            if !storage.is_some_and(|storage| table_span(storage).contains(&key)) {
                 return Err(stale(tid, "Its table has been rewritten, truncated or dropped."));
             }
-            keys.push(key.clone());
+            keys.push(key);
         }
         Ok(keys)
     }
+
+    /// The value with which to compare `ctid` in place of a bound, or of an array of them.
+    ///
+    /// Rows lie in no blocks, so a bound that a client has computed from the size of a table cannot select a part of it. As a
+    /// lower bound it admits all rows. As an upper bound it would lose them, and fails with 0A000. A bound that another transaction
+    /// has read fails with 55000.
+    pub fn bound(&self, value: &Datum, is_upper: bool) -> SqlResult<Datum> {
+        let mut assigned = self.0.lock();
+        if assigned.is_exporting
+            && let Datum::Int8(tid) = *value
+            && tid >> 16 < BLOCK_MIN
+        {
+            return Ok(Datum::Int8(if tid <= FIRST_ROW { 0 } else { END }));
+        }
+        for tid in tids(value).filter(|tid| (1..END).contains(tid)) {
+            if tid >> 16 >= BLOCK_MIN {
+                assigned.row(tid)?;
+            } else if is_upper {
+                return Err(SqlError::not_supported("reading a range of blocks by ctid")
+                    .with_detail("Rows are stored in the order of their primary key, and lie in no blocks.")
+                    .with_hint("Divide the table into ranges of its primary key, or read it in one piece."));
+            }
+        }
+        Ok(value.clone())
+    }
+
+    /// Until the result is dropped, bounds behave as if all rows lay at the start of block 0. Clients such as DuckDB export a table with one
+    /// COPY for each range of blocks, and then get every row from the first.
+    pub fn export(&self) -> Export<'_> {
+        self.0.lock().is_exporting = true;
+        Export(self)
+    }
 }
 
-impl Numbering {
-    fn assign(&mut self, table: Oid, key: &Key) -> i64 {
-        let number = self.numbers.get(key).copied().unwrap_or(self.rows.len());
-        if number == self.rows.len() {
-            // A key may share the buffer of a whole page, which must not stay in memory.
-            let key = Key::from(&key[..]);
-            self.numbers.insert(key.clone(), number);
-            self.rows.push((key, table));
-        }
-        let (block, offset) = (self.first_block + number as i64 / ROWS_PER_BLOCK, number as i64 % ROWS_PER_BLOCK + 1);
-        let tid = block << 16 | offset;
-        debug_assert_eq!(self.row(tid).map(|(key, _)| key), Some(key));
-        tid
+impl Drop for Export<'_> {
+    fn drop(&mut self) {
+        self.0.0.lock().is_exporting = false;
+    }
+}
+
+impl Assigned {
+    fn tid(&self, number: i64) -> i64 {
+        (self.first_block + number / ROWS_PER_BLOCK) << 16 | (number % ROWS_PER_BLOCK + 1)
     }
 
-    fn row(&self, tid: i64) -> Option<&(Key, Oid)> {
-        let offset = Some(tid & 0xffff).filter(|offset| (1..=ROWS_PER_BLOCK).contains(offset))?;
-        self.rows.get(usize::try_from(((tid >> 16) - self.first_block) * ROWS_PER_BLOCK + offset - 1).ok()?)
+    /// The primary key and the table of a row.
+    fn row(&mut self, tid: i64) -> SqlResult<(Key, Oid)> {
+        let offset = tid & 0xffff;
+        let row = match usize::try_from(((tid >> 16) - self.first_block) * ROWS_PER_BLOCK + offset - 1) {
+            Ok(number) if (1..=ROWS_PER_BLOCK).contains(&offset) => self.numbering.row(number)?,
+            _ => None,
+        };
+        row.ok_or_else(|| stale(tid, "This transaction has not read it."))
     }
+}
+
+/// The value, or the elements of an array, without NULLs.
+fn tids(value: &Datum) -> impl Iterator<Item = i64> {
+    let values = match value {
+        Datum::Array(array) => &array.elements[..],
+        single => std::slice::from_ref(single),
+    };
+    values.iter().filter_map(|value| if let Datum::Int8(tid) = value { Some(*tid) } else { None })
 }
 
 fn stale(tid: i64, detail: &str) -> SqlError {

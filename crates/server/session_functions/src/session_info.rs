@@ -53,6 +53,9 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
         session.ctids.clone().unwrap_or_default().resolve(ctid, &session.catalog)?;
         ctid.clone()
     }),
+    immediate!("checked_ctid_bound", |session; bound: &Datum, is_upper: bool| {
+        session.ctids.clone().unwrap_or_default().bound(bound, is_upper)?
+    }),
     immediate!("require_execute", |session; routine: Oid| {
         session.principal().require(&Securable::Routine(routine), Privileges::EXECUTE).map(|()| true)
     }),

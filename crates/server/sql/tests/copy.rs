@@ -163,3 +163,19 @@ fn a_line_is_read_under_the_settings_that_the_trigger_of_the_last_has_left() {
         assert_eq!(error.state(), sqlstate::UNIQUE_VIOLATION);
     });
 }
+
+#[test]
+fn an_export_by_ranges_of_blocks_gets_each_row_once() {
+    block_on(async {
+        let mut session = connect(&server(Vec::new()).await).await;
+        run(&mut session, "CREATE TABLE t AS SELECT generate_series(1, 3) a").await.unwrap();
+        for blocks in [[0, 1000, 2000, u32::MAX], [0, 10, 20, 30]] {
+            let mut answer = Answer::default();
+            for range in blocks.windows(2) {
+                let query = format!("SELECT a FROM t WHERE ctid BETWEEN '({},0)' AND '({},0)'", range[0], range[1]);
+                session.simple(&format!("COPY ({query}) TO STDOUT"), &mut answer).await.unwrap();
+            }
+            assert_eq!(answer.copied, b"1\n2\n3\n");
+        }
+    });
+}

@@ -8,7 +8,7 @@ use functions::{Expr, ExprDefinitions};
 use types::casts::CastContext;
 use types::{Collation, Datum, SqlType};
 
-use super::ctid::unchecked;
+use super::ctid::{Comparand, unchecked};
 use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
@@ -472,7 +472,7 @@ impl Binder<'_> {
             if is_short {
                 self.lift_beside(&mut item, written, &left);
             }
-            list.push(self.checked_ctid(item, "="));
+            list.push(self.checked_ctid(item, Some(Comparand::Equal)));
         }
         self.align_collations(&mut Vec::from_iter([&mut left].into_iter().chain(&mut list)), "=", at)?;
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })

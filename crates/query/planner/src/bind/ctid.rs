@@ -1,39 +1,128 @@
-//! Makes a stale `ctid` an error.
+//! Refuses comparisons of `ctid` and `xmin` that would silently select other rows than in PostgreSQL.
 //!
 //! A `ctid` is valid only in the transaction that has read it. Any other value would equal no row, so a write would silently
-//! do nothing, or with `NOT IN` change everything. Once a statement has named `ctid`, it therefore checks each `tid` that it
-//! tests for equality. Orderings are not checked, because clients use arbitrary values as bounds.
+//! do nothing, or with `NOT IN` change everything. As a bound it would make a loader skip rows. Once a statement has named
+//! `ctid`, it therefore checks each `tid` that it compares.
+//!
+//! `xmin` is a hash, so it can only be tested for equality.
 
-use catalog::SystemColumn;
+use catalog::{RelationKind, SystemColumn};
 use functions::Expr;
-use types::{FunctionId, Oid, SqlType};
+use sqlstate::SqlResult;
+use syntax::ast;
+use types::{Datum, FunctionId, Oid, SqlType};
 
 use super::Binder;
+use super::stage::any_column;
 use crate::plan::Plan;
+use crate::plan::expression::boolean;
 
 /// `checked_ctid(anyelement)`, which returns its argument or fails.
 const CHECKED_CTID: FunctionId = FunctionId(9930);
 
+/// `checked_ctid_bound(anyelement, is_upper boolean)`, which returns the value to compare with, or fails.
+const CHECKED_CTID_BOUND: FunctionId = FunctionId(9933);
+
+/// `age(xid)`, which is 0 for the current transaction and 1 for any other.
+const XID_AGE: FunctionId = FunctionId(1181);
+
+/// The place of an operand in a comparison.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Comparand {
+    Equal,
+    /// The lesser operand of an ordering.
+    LowerBound,
+    UpperBound,
+}
+
+impl Comparand {
+    /// The places of the left and the right operand, if the operator `symbol` compares them.
+    pub fn of(symbol: &str) -> [Option<Comparand>; 2] {
+        match symbol {
+            "=" | "<>" | "<@" | "@>" | "&&" => [Some(Comparand::Equal); 2],
+            "<" | "<=" => [Some(Comparand::LowerBound), Some(Comparand::UpperBound)],
+            ">" | ">=" => [Some(Comparand::UpperBound), Some(Comparand::LowerBound)],
+            _ => [None; 2],
+        }
+    }
+}
+
 impl Binder<'_> {
-    /// Adds the check to an operand of the operator `symbol`, if it needs one. Its columns are those of the current level.
-    pub(super) fn checked_ctid(&self, operand: Expr, symbol: &str) -> Expr {
+    /// Adds the checks to the operands of the operator `symbol`, or refuses them. Their columns are those of the current level.
+    pub(super) fn checked_operands(
+        &self,
+        left: Expr,
+        symbol: &str,
+        right: Expr,
+        at: ast::At,
+    ) -> SqlResult<(Expr, Expr)> {
+        let [left_place, right_place] = Comparand::of(symbol);
+        if left_place.is_some_and(|place| place != Comparand::Equal)
+            && (self.orders_xmin(&left, &right) || self.orders_xmin(&right, &left))
+        {
+            return Err(self
+                .error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "ordered comparisons of xmin are not supported")
+                .with_detail("xmin identifies the transaction that wrote a row, but says nothing about when it ran.")
+                .with_hint("Find changed rows by a timestamp column, or with logical replication or a change feed."));
+        }
+        Ok((self.checked_ctid(left, left_place), self.checked_ctid(right, right_place)))
+    }
+
+    /// Whether an expression reads the `xmin` of stored rows. Clients also compare that of the system catalogs, but only to
+    /// decide what they read again.
+    fn reads_xmin(&self, expr: &Expr) -> bool {
+        let is_stored =
+            |oid| self.catalog().table(oid).is_some_and(|table| !matches!(table.kind, RelationKind::Virtual));
+        self.findings.names_xmin
+            && any_column(expr, &mut |index| {
+                self.table_column(index)
+                    .is_some_and(|(oid, attnum)| attnum == SystemColumn::Xmin.attnum() && is_stored(oid))
+            })
+    }
+
+    /// Whether the expression is `age(xmin)`. The literal beside it decides whether the comparison is allowed.
+    pub(super) fn is_age_of_xmin(&self, expr: &Expr) -> bool {
+        matches!(expr, Expr::Call { function: XID_AGE, .. }) && self.reads_xmin(expr)
+    }
+
+    /// `age(xmin) > 0` has PostgreSQL's meaning: another transaction wrote the row.
+    fn orders_xmin(&self, operand: &Expr, other: &Expr) -> bool {
+        let is_zero = matches!(other, Expr::Const { value: Datum::Int4(0), .. });
+        self.reads_xmin(operand) && !(is_zero && self.is_age_of_xmin(operand))
+    }
+
+    fn table_column(&self, column: usize) -> Option<(Oid, i16)> {
+        self.scopes.levels.last()?.scope.column_by_id(column)?.origin
+    }
+
+    /// Adds the check to an operand, if it needs one. Its columns are those of the current level.
+    pub(super) fn checked_ctid(&self, operand: Expr, place: Option<Comparand>) -> Expr {
         let origin = match &operand {
-            Expr::Column { index, ty: SqlType::TID } => {
-                self.scopes.levels.last().and_then(|level| level.scope.column_by_id(*index)?.origin)
-            }
+            Expr::Column { index, ty: SqlType::TID } => self.table_column(*index),
             _ => None,
         };
-        self.checked_ctid_from(origin, operand, symbol)
+        self.checked_ctid_from(origin, operand, place)
     }
 
     /// The same for an operand that is the table column `origin`, or none.
-    pub(super) fn checked_ctid_from(&self, origin: Option<(Oid, i16)>, operand: Expr, symbol: &str) -> Expr {
+    pub(super) fn checked_ctid_from(
+        &self,
+        origin: Option<(Oid, i16)>,
+        operand: Expr,
+        place: Option<Comparand>,
+    ) -> Expr {
         let ty = operand.ty();
         let needs_check = self.findings.names_ctid
-            && matches!(symbol, "=" | "<>" | "<@" | "@>" | "&&")
             && ty.element().unwrap_or(ty).base() == SqlType::TID
             && origin.is_none_or(|(_, attnum)| attnum != SystemColumn::Ctid.attnum());
-        if needs_check { Expr::Call { function: CHECKED_CTID, args: vec![operand], ty } } else { operand }
+        match place.filter(|_| needs_check) {
+            None => operand,
+            Some(Comparand::Equal) => Expr::Call { function: CHECKED_CTID, args: vec![operand], ty },
+            Some(bound) => {
+                let args = vec![operand, boolean(bound == Comparand::UpperBound)];
+                Expr::Call { function: CHECKED_CTID_BOUND, args, ty }
+            }
+        }
     }
 
     /// Adds the check to the columns of an operand of INTERSECT or EXCEPT.
@@ -42,8 +131,9 @@ impl Binder<'_> {
             return operand;
         }
         let columns = operand.row_exprs().into_iter().zip(operand.result_fields());
-        let exprs: Vec<Expr> =
-            columns.map(|(column, field)| self.checked_ctid_from(field.origin, column, "=")).collect();
+        let exprs: Vec<Expr> = columns
+            .map(|(column, field)| self.checked_ctid_from(field.origin, column, Some(Comparand::Equal)))
+            .collect();
         if exprs.iter().all(|expr| matches!(expr, Expr::Column { .. })) {
             return operand;
         }

@@ -59,7 +59,8 @@ impl Binder<'_> {
         if found.result == SqlType::BOOL.oid {
             self.align_collations(&mut [&mut left, &mut right], name.name, at)?;
         }
-        Ok((self.checked_ctid(left, name.name), self.checked_ctid(right, name.name), found))
+        let (left, right) = self.checked_operands(left, name.name, right, at)?;
+        Ok((left, right, found))
     }
 
     /// Chooses the operator for operands that have the types `erased` in the plan, and were `declared` with domains or without.
@@ -175,9 +176,10 @@ impl Binder<'_> {
         if functions::by_id(found.operator.function).is_none() && self.level().clause.without_subqueries().is_none() {
             return self.compare_elements(name, left, array, all, at);
         }
+        let (left, array) = self.checked_operands(left, name.name, array, at)?;
         Ok(Expr::AnyAll {
-            left: Box::new(self.checked_ctid(left, name.name)),
-            array: Box::new(self.checked_ctid(array, name.name)),
+            left: Box::new(left),
+            array: Box::new(array),
             operator: self.builtin_operator(&found, "ANY or ALL", at)?,
             quantifier: if all { Quantifier::All } else { Quantifier::Any },
         })

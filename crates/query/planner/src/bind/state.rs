@@ -76,5 +76,6 @@ pub(super) struct Findings {
     /// The terms of a recursive query have differed in a domain. The columns of recursive queries then have their base types.
     pub has_differing_domains: bool,
     pub names_ctid: bool,
+    pub names_xmin: bool,
     pub equal_values: EqualValues,
 }

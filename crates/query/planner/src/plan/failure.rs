@@ -281,6 +281,7 @@ fn is_total(function: FunctionId) -> bool {
     functions::by_id(function).is_some_and(|entry| {
         entry.volatility != Volatility::Volatile
             && (entry.leakproof
-                || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "jsonb_typeof" | "checked_ctid"))
+                || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "jsonb_typeof")
+                || entry.name.starts_with("checked_ctid"))
     })
 }
