@@ -1,12 +1,13 @@
 //! Binds one SELECT, stage by stage.
 
 mod locking;
+mod postponed;
 mod shared_values;
 
 use functions::{Expr, SortKey};
-use types::Datum;
 
 pub(super) use self::locking::Locked;
+use self::postponed::Postponed;
 use self::shared_values::{share_aggregate_inputs, share_window_keys, window_sequence};
 use super::Binder;
 use super::collation::under_collation;
@@ -171,8 +172,8 @@ impl Binder<'_> {
         if (select.from.is_empty() || has_effects) && upper.order_by.is_empty() && upper.distinct_on.is_empty() {
             plan = effects_before_subqueries(plan, &mut upper.targets, &pending.subqueries, &mut applied);
         }
-        plan = apply_subqueries(plan, upper.exprs(), &pending.subqueries, &mut applied);
-        let whole = self.output(plan, select, around, upper, locks, cursor_keys)?;
+        let (plan, postponed) = Postponed::choose(plan, &mut upper, is_distinct, &pending.subqueries, applied);
+        let whole = self.output(plan, select, around, upper, postponed, locks, cursor_keys)?;
         Ok(deciding_rows.unwrap_or(whole))
     }
 
@@ -346,13 +347,14 @@ impl Binder<'_> {
         select: &ast::Select,
         around: &Around<'_>,
         upper: Upper,
+        mut postponed: Postponed<'_>,
         locks: Vec<LockTarget>,
         cursor_keys: Vec<TableKey>,
     ) -> SqlResult<Plan> {
         let width = upper.targets.len();
         let mut exprs: Vec<Expr> = upper.targets.iter().map(|target| target.expr.clone()).collect();
         let distinct = matches!(select.distinct, Distinctness::Distinct);
-        // Until the projection has its ids, `keys`, `on` and `late` refer to positions in it.
+        // Until the projection has its ids, `keys` and `on` refer to positions in it.
         let mut keys = Vec::with_capacity(upper.order_by.len());
         for ((key, position), item) in upper.order_by.into_iter().zip(around.order_by) {
             let ty = key.expr.ty();
@@ -391,14 +393,9 @@ impl Binder<'_> {
                 None => Field { name: "?column?".to_owned(), ty: expr.ty(), origin: None },
             })
             .collect();
-        let sorted_by: Vec<&Expr> = keys.iter().map(|key| &key.expr).chain(&on).collect();
-        let mut late = if distinct || sorted_by.is_empty() {
-            None
-        } else {
-            postponed(&plan, &mut exprs, &mut fields, width, &sorted_by)
-        };
+        postponed.take_entries(&plan, &mut exprs, &mut fields);
         let mut plan = self.ids.project_as(plan, exprs, fields);
-        for expr in keys.iter_mut().map(|key| &mut key.expr).chain(&mut on).chain(late.iter_mut().flatten()) {
+        for expr in keys.iter_mut().map(|key| &mut key.expr).chain(&mut on) {
             map_columns(expr, &mut |position| plan.ids[position]);
         }
         if distinct {
@@ -408,10 +405,7 @@ impl Binder<'_> {
         } else {
             plan = self.first_of_each(plan, on, keys.clone())?;
         }
-        if let Some(exprs) = late {
-            let fields = plan.result_fields()[..exprs.len()].to_vec();
-            plan = self.ids.project_as(plan, exprs, fields);
-        }
+        plan = postponed.compute(plan);
         if !locks.is_empty() {
             plan = Plan::passing(Node::LockRows { input: Box::new(plan), targets: locks, limit: None });
         }
@@ -462,42 +456,6 @@ fn effects_before_subqueries(
 fn place(exprs: &mut Vec<Expr>, expr: Expr, known: Option<usize>) -> usize {
     known.or_else(|| exprs.iter().position(|other| other.same_as(&expr))).unwrap_or_else(|| {
         exprs.push(expr);
-        exprs.len() - 1
-    })
-}
-
-/// Moves volatile select list entries above the sort, so that they run in output order and only for rows that are
-/// fetched. Returns the upper projection, if one is needed.
-fn postponed(
-    input: &Plan,
-    exprs: &mut Vec<Expr>,
-    fields: &mut Vec<Field>,
-    width: usize,
-    sorted_by: &[&Expr],
-) -> Option<Vec<Expr>> {
-    let is_key = |at: usize| sorted_by.iter().any(|key| matches!(key, Expr::Column { index, .. } if *index == at));
-    let late: Vec<usize> = (0..width).filter(|at| is_volatile(&exprs[*at]) && !is_key(*at)).collect();
-    if late.is_empty() {
-        return None;
-    }
-    let columns = exprs.iter().enumerate().map(|(index, expr)| Expr::Column { index, ty: expr.ty() });
-    let mut above: Vec<Expr> = columns.collect();
-    for at in late {
-        let nothing = Expr::Const { value: Datum::Null, ty: exprs[at].ty() };
-        let mut expr = std::mem::replace(&mut exprs[at], nothing);
-        map_columns(&mut expr, &mut |column| pass_on(column, input, exprs, fields));
-        above[at] = expr;
-    }
-    Some(above)
-}
-
-/// The position of an input column in a projection. Appends the column if it is missing.
-fn pass_on(column: usize, input: &Plan, exprs: &mut Vec<Expr>, fields: &mut Vec<Field>) -> usize {
-    let known = exprs.iter().position(|expr| matches!(expr, Expr::Column { index, .. } if *index == column));
-    known.unwrap_or_else(|| {
-        let field = input.fields_by_id()[&column].clone();
-        exprs.push(Expr::Column { index: column, ty: field.ty });
-        fields.push(field);
         exprs.len() - 1
     })
 }

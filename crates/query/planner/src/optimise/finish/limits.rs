@@ -7,7 +7,7 @@ use types::{Datum, SqlType, operators};
 use crate::optimise::analysis::estimate::number;
 use crate::optimise::logical::PassContext;
 use crate::plan::expression::is_volatile;
-use crate::plan::{JoinKind, Node, Plan};
+use crate::plan::{ApplyKind, JoinKind, Node, Plan};
 
 pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Some((input, rows_max)) = limited_input(plan) {
@@ -69,6 +69,7 @@ fn push(plan: &mut Plan, rows_max: &Expr) {
         },
         // Each outer row yields at least one row.
         Node::LookupJoin { input, kind: JoinKind::Left, .. } => push(input, rows_max),
+        Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => push(&mut apply.outer, rows_max),
         _ => {}
     }
 }
