@@ -1,11 +1,12 @@
-//! Runs an uncorrelated subquery first if its value can be an index key, guards a condition that can fail, or decides by itself
-//! whether any row passes.
+//! Runs the uncorrelated subqueries of conditions first.
 //!
 //! `WHERE id = (SELECT …)` and `WHERE id = ANY (ARRAY(SELECT …))` become conditions on a parameter slot, which an
-//! `InitPlan` fills before the scan starts. So does the operand in `ORDER BY place <-> (SELECT …)`, and the first key of
-//! `ORDER BY (SELECT NULL), id`. Other subqueries stay as they are, and run only if a row needs them.
+//! `InitPlan` fills before the scan starts. They then move down like any other. So does the operand in
+//! `ORDER BY place <-> (SELECT …)`, and the first key of `ORDER BY (SELECT NULL), id`. Other subqueries stay as they are, and run
+//! only if a row needs them.
 //!
-//! Nothing can undo a subquery that is volatile or locks rows, or hide its error. It runs first only if an index needs its value.
+//! Where [running first has a price](Context::allows_freely), a subquery does so only if an index needs its value, or if its
+//! condition then spares rows a volatile call or a lock.
 
 use catalog::SystemColumn;
 use functions::Expr;
@@ -18,17 +19,47 @@ use super::push_filters::push_filters;
 use crate::optimise::analysis::indexes::{Candidate, TableScan, is_indexed};
 use crate::optimise::analysis::inverted::search_for;
 use crate::optimise::analysis::sargs::{Sarg, conditions_of, is_scan_constant};
-use crate::optimise::analysis::slots::has_slot;
+use crate::optimise::analysis::slots::{has_slot, refers_to_slots};
 use crate::optimise::analysis::uniqueness::is_unique_on;
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, refers_to};
 use crate::plan::expression::conjunction;
 use crate::plan::failure::{can_fail, can_fail_by_row};
 use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, deeper};
 
-pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+/// What the statement around a subquery does.
+#[derive(Clone, Copy)]
+struct Context {
+    may_change_settings: bool,
+    has_volatile_cte: bool,
+    /// The subquery is part of a plan that runs for each outer row or iteration.
+    is_repeated: bool,
+}
+
+impl Context {
+    /// Whether a subquery may run first at no price. Nothing can undo one that is volatile or locks rows, or hide its error. In a
+    /// repeated plan, an init plan rules out the uncorrelated form and the reuse of hash tables.
+    fn allows_freely(self, subquery: &Plan) -> bool {
+        let depends_on_timing = |node: &Node| {
+            self.may_change_settings && node.reads_settings()
+                || self.has_volatile_cte && matches!(node, Node::CteScan { .. })
+        };
+        !self.is_repeated && subquery.is_repeatable() && !subquery.nodes().any(depends_on_timing)
+    }
+}
+
+pub fn hoist_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    if !plan.nodes().any(|node| matches!(node, Node::Apply(_))) {
+        return Ok(());
+    }
+    let defines_volatile_cte =
+        |node: &Node| matches!(node, Node::With { ctes, .. } if ctes.iter().any(|cte| !cte.plan.is_repeatable()));
+    let has_volatile_cte = plan.nodes().any(defines_volatile_cte);
+    visit(plan, Context { may_change_settings: plan.may_run_statements(), has_volatile_cte, is_repeated: false }, cx)
+}
+
+fn visit(plan: &mut Plan, context: Context, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Node::Filter { input, condition } = &mut plan.node
-        && limits_reads(input, condition)
-        && may_run_early(input, condition, cx)?
+        && runs_first(input, condition, context, cx)?
     {
         let (slot, value) = hoist(input, cx);
         push_filters(plan, cx)?;
@@ -46,7 +77,15 @@ pub fn hoist_key_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlRes
         let (slot, value) = hoist(subquery, cx);
         *plan = Plan::passing(Node::InitPlan { slot, value: Box::new(value), body: Box::new(plan.take()) });
     }
-    cx.each_input(plan, hoist_key_subqueries)
+    let repeats = match &plan.node {
+        Node::Apply(apply) => !apply.bindings.is_empty(),
+        node => matches!(node, Node::Recursive { .. }),
+    };
+    for (index, input) in plan.node.inputs_mut().into_iter().enumerate() {
+        let is_repeated = context.is_repeated || repeats && index == 1;
+        cx.step(|cx| visit(input, Context { is_repeated, ..context }, cx))?;
+    }
+    Ok(())
 }
 
 /// Replaces a subquery by a parameter. Returns its slot, and the plan of its value.
@@ -111,36 +150,25 @@ fn sort_operand<'p>(plan: &'p mut Plan, key: &Expr) -> Option<&'p mut Plan> {
     sort_operand(input, &key)
 }
 
-/// Whether `input` is an uncorrelated subquery whose value `condition` tests alone, or needs in a scan.
-fn limits_reads(input: &Plan, condition: &Expr) -> bool {
-    let Node::Apply(apply) = &input.node else { return false };
-    let is_exists = matches!(apply.kind, ApplyKind::Exists);
-    let limits = |term: &Expr| match refers_to(term, |id| id != input.ids[0]) {
-        // A Boolean is no key by itself, but it may choose one: `id = CASE WHEN EXISTS (…) …`.
-        true if is_exists => matches!(term, Expr::Call { .. }) && refers_to(term, |id| is_indexed(&apply.outer, id)),
-        true => refers_to(term, |id| is_indexed(&apply.outer, id)) || may_be_guard(term, apply),
-        false => apply.outer.nodes().any(|node| node.scan().is_some()),
-    };
-    apply.bindings.is_empty()
-        && apply
-            .guard
-            .as_ref()
-            .is_none_or(|guard| is_scan_constant(guard) && !can_fail(guard) || only_saves_work(guard, apply))
-        && (is_exists || matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array))
-        && conditions_of(condition).iter().any(|term| refers_to(term, |id| id == input.ids[0]) && limits(term))
-}
-
-/// Whether running the subquery `input` before any row does not show, or is what PostgreSQL does with the same indexes.
-fn may_run_early(input: &Plan, condition: &Expr, cx: &mut PassContext<'_>) -> SqlResult<bool> {
-    let Node::Apply(apply) = &input.node else { return Ok(false) };
+/// Whether `input` is an uncorrelated subquery that `condition` reads, and that becomes an init plan.
+fn runs_first(input: &Plan, condition: &Expr, context: Context, cx: &mut PassContext<'_>) -> SqlResult<bool> {
+    let Some(apply) = uncorrelated_value(input) else { return Ok(false) };
     let (slot, id) = (cx.slots, input.ids[0]);
     let terms = conditions_of(condition).iter().filter(|term| refers_to(term, |read| read == id));
-    if apply.inner.is_repeatable() || terms.clone().any(|term| !refers_to(term, |read| read != id)) {
-        return Ok(true);
-    }
-    if is_unique_on(&apply.outer, &ColumnSet::default()) && apply.outer.nodes().filter_map(Node::scan).count() == 1 {
+    let may_pass = |guard: &Expr| is_scan_constant(guard) && !can_fail(guard) || only_saves_work(guard, apply);
+    if terms.clone().next().is_none() || !apply.guard.as_ref().is_none_or(may_pass) {
         return Ok(false);
     }
+    let is_worthwhile = |term: &Expr| match refers_to(term, |read| read != id) {
+        true => context.allows_freely(&apply.inner) || may_be_guard(term, apply),
+        // PostgreSQL, too, tests such a term before it reads a row.
+        false => apply.outer.nodes().any(|node| node.scan().is_some()),
+    };
+    if terms.clone().any(is_worthwhile) {
+        return Ok(true);
+    }
+    let is_one_row =
+        is_unique_on(&apply.outer, &ColumnSet::default()) && apply.outer.nodes().filter_map(Node::scan).count() == 1;
     // The subqueries below become parameters next, as in `id = (SELECT …) + (SELECT …)`.
     let (mut rows, mut values) = (input, Vec::new());
     while let Some(subquery) = uncorrelated_value(rows) {
@@ -159,7 +187,16 @@ fn may_run_early(input: &Plan, condition: &Expr, cx: &mut PassContext<'_>) -> Sq
     };
     let mut trial = Plan::clone(rows).filtered(terms.cloned().map(with_parameters));
     push_filters(&mut trial, cx)?;
-    Ok(is_searched_by(&trial, slot))
+    Ok(!is_one_row && is_searched_by(&trial, slot) || trial.nodes().any(|node| is_spared_by(node, slot)))
+}
+
+/// Whether a node has an effect for each row, and a condition on the slot selects these rows.
+fn is_spared_by(node: &Node, slot: usize) -> bool {
+    let has_effect = match node {
+        Node::Apply(apply) => !apply.bindings.is_empty() && !apply.inner.is_repeatable(),
+        _ => matches!(node, Node::LockRows { .. }),
+    };
+    (has_effect || node.is_volatile()) && node.input_list().first().is_some_and(|input| refers_to_slots(input, &[slot]))
 }
 
 /// Whether a scan can find its rows by the value of the slot, or a join may look them up by it.
@@ -203,7 +240,7 @@ fn may_be_guard(term: &Expr, apply: &Apply) -> bool {
 }
 
 /// Whether a guard merely skips a subquery for the rows that another operand of AND or OR has decided. One that can fail runs
-/// early only if indexes may serve all these operands, as in `sender = (SELECT …) OR recipient = (SELECT …)`.
+/// early only if its rows have effects, or if indexes may serve all operands, as in `sender = (SELECT …) OR recipient = (SELECT …)`.
 fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
     let is_undecided = |term: &Expr| matches!(term, Expr::IsBool { negated: true, .. }) && !is_scan_constant(term);
     let is_harmless = || has_valid_result(apply) && !apply.inner.can_fail();
@@ -213,7 +250,9 @@ fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
             && !is_unique_on(&apply.outer, &ColumnSet::default())
             && !apply.inner.nodes().any(|node| matches!(node, Node::Recursive { .. } | Node::CteScan { .. }))
     };
-    conditions_of(guard).iter().all(is_undecided) && apply.inner.is_repeatable() && (is_harmless() || may_be_key())
+    conditions_of(guard).iter().all(is_undecided)
+        && apply.inner.is_repeatable()
+        && (is_harmless() || may_be_key() || !apply.outer.is_repeatable())
 }
 
 /// Whether the rows of a subquery always make a value.

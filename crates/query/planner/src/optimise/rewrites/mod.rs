@@ -54,7 +54,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("pull up", pull_up::pull_up),
     ("duplicates", duplicates::remove_needless_distinct),
     ("decorrelate", decorrelate::decorrelate),
-    ("init plans", init_plans::hoist_key_subqueries),
+    ("init plans", init_plans::hoist_subqueries),
     ("pull up", pull_up::pull_up),
     ("outer joins", outer_joins::reduce_outer_joins),
     ("push filters", push_filters),
