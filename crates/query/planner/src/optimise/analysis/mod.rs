@@ -7,6 +7,7 @@ pub mod fit;
 pub mod implication;
 pub mod indexes;
 pub mod inverted;
+pub mod lateral;
 pub mod nulls;
 pub mod order;
 pub mod partition_keys;

@@ -11,6 +11,10 @@ impl ColumnSet {
         self.0.get(id / 64).is_some_and(|word| word >> (id % 64) & 1 == 1)
     }
 
+    pub fn overlaps(&self, other: &ColumnSet) -> bool {
+        self.0.iter().zip(&other.0).any(|(word, other)| word & other != 0)
+    }
+
     /// Returns whether the id is new.
     pub fn insert(&mut self, id: usize) -> bool {
         let is_new = !self.contains(id);

@@ -7,9 +7,8 @@
 //!          └ Scan b
 //! ```
 //!
-//! The same holds for a lateral item, as in `FROM a, b, unnest(a.ids) id WHERE b.id = id`. Above a join that has a condition
-//! of its own, the subquery stays, and runs only for the rows that the join keeps. One that can fail, or that gives only a
-//! bound, stays above any condition that may spare it some of its rows.
+//! Above a join that has a condition of its own, the subquery stays, and runs only for the rows that the join keeps. One that can
+//! fail, or that gives only a bound, stays above any condition that may spare it some of its rows.
 //!
 //! A semi join that links both sides, as in `(a.id, b.id) IN (SELECT …)`, becomes an inner join with the distinct rows of its
 //! subquery. The search can then join these before the second side.
@@ -38,10 +37,6 @@ pub fn join_by_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResul
         join.kind = JoinKind::Inner;
     }
     let Some(route) = destination(plan).filter(|_| plan.is_repeatable()) else { return Ok(()) };
-    if let Node::Apply(Apply { kind: ApplyKind::Lateral { condition, .. }, .. }) = &mut plan.node {
-        let condition = condition.take();
-        *plan = plan.take().filtered(condition);
-    }
     let mut rows = input_of(plan, 0);
     let subquery = take_top(rows);
     for index in route {
@@ -70,29 +65,19 @@ fn linking_keys(join: &Join) -> Option<ColumnSet> {
 
 /// For a subquery with a condition on its result: the inputs that lead from its outer rows to where it belongs.
 fn destination(plan: &Plan) -> Option<Vec<usize>> {
-    let (apply, results, condition): (&Apply, ColumnSet, &Expr) = match &plan.node {
-        Node::Filter { input, condition } => match &input.node {
-            Node::Apply(apply) if matches!(apply.kind, ApplyKind::Scalar | ApplyKind::Array) => {
-                (apply, input.ids.iter().copied().collect(), condition)
-            }
-            _ => return None,
-        },
-        Node::Apply(apply) => match &apply.kind {
-            ApplyKind::Lateral { left_join: false, condition: Some(condition) } => {
-                (apply, apply.inner.output_set(), condition)
-            }
-            _ => return None,
-        },
-        _ => return None,
+    let Node::Filter { input, condition } = &plan.node else { return None };
+    let Node::Apply(apply @ Apply { kind: ApplyKind::Scalar | ApplyKind::Array, .. }) = &input.node else {
+        return None;
     };
+    let result = input.ids[0];
     let operands =
         conditions_of(condition).iter().filter_map(compared).flat_map(|(a, name, b)| [(a, name, b), (b, name, a)]);
-    operands.filter(|(key, ..)| refers_to(key, |id| results.contains(id))).find_map(|(key, operator, other)| {
+    operands.filter(|(key, ..)| refers_to(key, |id| id == result)).find_map(|(key, operator, other)| {
         let (mut needed, mut joined) = (Vec::new(), Vec::new());
         for expr in apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard).chain([key]) {
             columns(expr, &mut |id| needed.push(id));
         }
-        needed.retain(|id| !results.contains(*id));
+        needed.retain(|id| *id != result);
         columns(other, &mut |id| joined.push(id));
         let route = route_to_side(&apply.outer, &needed, &joined)?;
         (keeps_all_rows(&apply.outer, &route) || operator == "=" && !(may_fail(apply) || can_fail(key)))
@@ -101,9 +86,8 @@ fn destination(plan: &Plan) -> Option<Vec<usize>> {
 }
 
 fn may_fail(apply: &Apply) -> bool {
-    let is_total = matches!(apply.kind, ApplyKind::Lateral { .. }) || has_valid_result(apply);
     let mut operands = apply.bindings.iter().map(|(_, value)| value).chain(&apply.guard);
-    !is_total || apply.inner.can_fail() || operands.any(can_fail)
+    !has_valid_result(apply) || apply.inner.can_fail() || operands.any(can_fail)
 }
 
 /// Whether the joins on a route keep all rows of its end, unless one of their other sides is empty. A condition without
@@ -123,7 +107,7 @@ fn keeps_all_rows(mut plan: &Plan, route: &[usize]) -> bool {
     true
 }
 
-fn has_one_time_condition(node: &Node) -> bool {
+pub fn has_one_time_condition(node: &Node) -> bool {
     match node {
         Node::Scan(Scan { filter: Some(condition), .. })
         | Node::VirtualScan { filter: Some(condition), .. }

@@ -4,6 +4,7 @@
 //!
 //! * Views, derived tables and the subqueries of conditions are part of one tree of joins, which has no right joins.
 //! * Each condition is as close to the scans as it can be, and each computed column as far from them.
+//! * A lateral item that can fail or is volatile follows all joins and conditions that do not read it.
 //! * A join, column or DISTINCT that cannot affect the result is gone.
 //!
 //! A volatile expression never moves past a node that changes the number of rows. [`crate::plan::failure`] tells which
@@ -18,6 +19,7 @@ mod init_plans;
 mod inline_ctes;
 mod invariant_subqueries;
 mod late_columns;
+mod lateral_items;
 mod one_time_conditions;
 mod order_filters;
 mod outer_joins;
@@ -31,6 +33,7 @@ mod window_limits;
 
 use sqlstate::SqlResult;
 
+pub use self::cross_products::has_one_time_condition;
 pub use self::decorrelate::{Link, uncorrelated_form};
 pub use self::invariant_subqueries::{share_invariant_subqueries, share_volatile_subqueries};
 pub use self::one_time_conditions::place_one_time_conditions;
@@ -58,6 +61,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("pull up", pull_up::pull_up),
     ("outer joins", outer_joins::reduce_outer_joins),
     ("push filters", push_filters),
+    ("lateral items", lateral_items::postpone_lateral_items),
     ("cross products", cross_products::join_by_subqueries),
     ("implied conditions", implied_conditions::add_implied_conditions),
     ("security barriers", barriers::remove_scan_barriers),

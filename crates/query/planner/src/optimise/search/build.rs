@@ -124,13 +124,24 @@ impl Builder<'_, '_> {
         right: RelationSet,
         method: JoinMethod,
     ) -> Plan {
-        let link = graph.link(left, right).expect("the search makes only legal joins");
+        let mut link = graph.link(left, right).expect("the search makes only legal joins");
+        // An inner join has filters only if it is that of a lateral item, which tests them itself.
+        if link.kind == JoinKind::Inner {
+            link.terms.append(&mut link.filters);
+        }
         let (kind, outer, inner) = (executed_kind(&link, left), self.plan(&path.inputs[0]), &path.inputs[1]);
         let condition = |term: &Term| graph.condition(*term, left, right);
         let bindings = || graph.parameterised(&link.terms, left, right.single().expect("one relation is searched")).1;
         let plan = match method {
             JoinMethod::Lookup => self.lookup_join(kind, outer, inner, &bindings()),
             JoinMethod::Apply => self.apply(kind, outer, path, bindings()),
+            JoinMethod::Lateral => {
+                let bindings = graph.dependency(right).expect("a lateral item is dependent").bindings.clone();
+                let condition = conjunction(link.terms.iter().map(condition));
+                let kind = ApplyKind::Lateral { left_join: kind == JoinKind::Left, condition };
+                let (outer, inner) = (Box::new(outer), Box::new(self.plan(inner)));
+                Plan::passing(Node::Apply(Apply { outer, inner, bindings, kind, guard: None }))
+            }
             JoinMethod::Hash | JoinMethod::Merge(_) => {
                 let inner = self.plan(inner);
                 let (columns, mut equal, mut rest) = (inner.output_set(), Vec::new(), Vec::new());

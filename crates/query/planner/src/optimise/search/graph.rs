@@ -8,6 +8,11 @@
 //! to any set that has the relations which its condition reads. Where reassociating into the right side would help, a path
 //! with parameters does the same work.
 //!
+//! # Lateral items
+//!
+//! A lateral item is a dependent relation too, which also needs the relations that its arguments read. The conditions of an
+//! inner one are ordinary predicates, so its result can be the key by which another relation is searched.
+//!
 //! # Classes
 //!
 //! Equalities of inner joins form classes of equal columns. Any join of two sets with members of a class tests one
@@ -34,8 +39,8 @@ pub struct JoinGraph {
     pub classes: Vec<Class>,
     /// For two relations that share several classes: how many more pairs match than if these were independent. Descending.
     pub correlations: Vec<(RelationSet, f64)>,
-    /// The order of the first relation is observable, and all others are dependent.
-    pub keeps_order: bool,
+    /// The relations whose order is observable: lateral items, and the first relation if all others are dependent.
+    pub ordered: RelationSet,
 }
 
 pub struct Relation {
@@ -47,12 +52,14 @@ pub struct Relation {
     pub neighbours: RelationSet,
 }
 
-/// How the right side of an outer, semi or anti join is joined.
+/// How a lateral item, or the right side of an outer, semi or anti join, is joined.
 pub struct Dependency {
     pub kind: JoinKind,
     /// The relations that must be on the left side.
     pub needs: RelationSet,
     pub terms: Terms,
+    /// Only a lateral item has any: its parameter slots, with their values over the left row.
+    pub bindings: Vec<(usize, Expr)>,
     /// For each left row: the right rows that match it, and the rows that the join returns.
     pub matches: f64,
     pub growth: f64,

@@ -53,18 +53,19 @@ impl GraphBuilder {
         self.graph.predicates.push(predicate);
     }
 
-    /// Makes the last relation the right side of an outer, semi or anti join with `left`.
+    /// Makes the last relation the right side of an outer, semi or anti join with `left`, or with `bindings` a lateral item.
     pub fn add_dependency(
         &mut self,
         kind: JoinKind,
         left: RelationSet,
         conditions: Vec<Expr>,
+        bindings: Vec<(usize, Expr)>,
         equalities: Equalities<'_>,
     ) {
         let (relation, first) = (self.graph.relations.len() - 1, self.graph.predicates.len());
         let (right, rows) = (RelationSet::of(relation), self.graph.relations[relation].rows);
         let is_fixed = kind == JoinKind::Full || conditions.iter().any(is_volatile);
-        let mut read = RelationSet::default();
+        let mut read = self.relations_of_all(bindings.iter().map(|(_, value)| value));
         for condition in conditions {
             let predicate = self.predicate(condition);
             read = read | (predicate.needs - right);
@@ -85,7 +86,23 @@ impl GraphBuilder {
             JoinKind::Inner | JoinKind::Left | JoinKind::Right | JoinKind::Full => matches.max(1.0),
         };
         let (needs, terms): (_, Terms) = (if is_fixed { left } else { read }, numbers.map(Term::Predicate).collect());
-        self.graph.relations[relation].dependency = Some(Dependency { kind, needs, terms, matches, growth });
+        self.graph.relations[relation].dependency = Some(Dependency { kind, needs, terms, bindings, matches, growth });
+    }
+
+    /// Keeps the last relation, a lateral item, behind all of `left`. A part of `left` that only the item's `conditions` join to
+    /// the rest is exempt, since waiting for it would take a cross product, unless it has one of the `guards`.
+    pub fn pin_lateral_item(&mut self, left: RelationSet, conditions: &[Expr], guards: RelationSet) {
+        let (item, joined) = (self.graph.relations.len() - 1, self.relations_of_all(conditions.iter()));
+        let components = self.components(left);
+        let dependency = self.graph.relations[item].dependency.as_mut().expect("a lateral item is dependent");
+        let (read, mut linked) = (dependency.needs, dependency.needs);
+        for component in components.into_iter().filter(|it| it.overlaps(read | guards) || !it.overlaps(joined)) {
+            dependency.needs = dependency.needs | component;
+            if !component.overlaps(read) {
+                linked = linked | component.iter().take(1).collect::<RelationSet>();
+            }
+        }
+        self.connect(linked);
     }
 
     /// `classes` counts the classes of the statement.
@@ -128,6 +145,10 @@ impl GraphBuilder {
             read = read | RelationSet::of(relation.expect("a join condition reads the inputs of its join"));
         });
         read
+    }
+
+    fn relations_of_all<'e>(&self, exprs: impl Iterator<Item = &'e Expr>) -> RelationSet {
+        exprs.fold(RelationSet::default(), |read, expr| read | self.relations_of(expr))
     }
 
     fn predicate(&self, condition: Expr) -> Predicate {
@@ -232,20 +253,29 @@ impl GraphBuilder {
         }
     }
 
-    /// Allows the cross products that cannot be avoided, between the smallest relations of unconnected parts.
-    fn connect_components(&mut self) {
-        let (mut remaining, mut smallest) = (self.graph.all(), RelationSet::default());
+    /// The connected parts of a set.
+    fn components(&self, mut remaining: RelationSet) -> Vec<RelationSet> {
+        let mut components = Vec::new();
         while let Some(start) = remaining.first() {
             let (mut component, mut pending) = (RelationSet::default(), RelationSet::of(start));
             while let Some(next) = pending.first() {
                 component = component | RelationSet::of(next);
-                pending = (pending | self.graph.relations[next].neighbours) - component;
+                pending = (pending | (self.graph.relations[next].neighbours & remaining)) - component;
             }
-            let independent = component.iter().filter(|relation| self.graph.relations[*relation].dependency.is_none());
-            let relation = independent.min_by(|a, b| self.rows(*a).total_cmp(&self.rows(*b))).unwrap_or(start);
-            (remaining, smallest) = (remaining - component, smallest | RelationSet::of(relation));
+            remaining = remaining - component;
+            components.push(component);
         }
-        self.connect(smallest);
+        components
+    }
+
+    /// Allows the cross products that cannot be avoided, between the smallest relations of unconnected parts.
+    fn connect_components(&mut self) {
+        let smallest = |component: RelationSet| {
+            let independent = component.iter().filter(|relation| self.graph.relations[*relation].dependency.is_none());
+            independent.min_by(|a, b| self.rows(*a).total_cmp(&self.rows(*b))).or(component.first())
+        };
+        let linked = self.components(self.graph.all()).into_iter().filter_map(smallest).collect();
+        self.connect(linked);
     }
 }
 

@@ -1,7 +1,7 @@
 //! The ways to join two sets of relations, and their costs.
 //!
 //! Every method streams its outer input and keeps its order. The inner input is hashed, merged, or searched for each outer
-//! row with the join's conditions as parameters.
+//! row with the join's conditions as parameters. A lateral item runs for each outer row in any case.
 
 use std::rc::Rc;
 
@@ -47,7 +47,7 @@ const WIDE_RANGE_FRACTION: f64 = 1.0 / 9.0;
 /// long list is a sign of a large one.
 const LIST_ROWS_MAX: f64 = 100.0;
 
-/// A set of relations with its paths for the goal of the graph. A lateral relation has no path until it is joined.
+/// A set of relations with its paths for the goal of the graph. A dependent relation has no path until it is joined.
 pub struct Joined<'m> {
     pub set: RelationSet,
     pub rows: f64,
@@ -138,9 +138,13 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let (rows, paths) = (result.rows, &mut result.paths);
         let matches = self.graph.dependency(right.set).map_or(rows, |it| left.rows * it.matches);
         let forward = Sides { link, outer: left, inner: right, rows, matches };
+        if self.graph.dependency(right.set).is_some_and(|it| !it.bindings.is_empty()) {
+            self.offer_lateral(&forward, paths);
+            return result;
+        }
         let backward = Sides { outer: right, inner: left, ..forward };
         self.offer_all(&forward, paths);
-        let may_turn = !self.graph.keeps_order && !self.goal.is_ordered();
+        let may_turn = !left.set.overlaps(self.graph.ordered) && !self.goal.is_ordered();
         match link.kind {
             JoinKind::Inner => self.offer_all(&backward, paths),
             JoinKind::Left | JoinKind::Full if may_turn && self.exceeds(right.rows, SMALL_BUILD_ROWS) => {
@@ -196,6 +200,14 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
         let step = Step::Join { group: self.group, left: sides.outer.set, right: sides.inner.set, method };
         let sorted = if self.goal.is_ordered() { inputs[0].sorted } else { 0 };
         paths.offer_with(cost, sorted, || Path::new(step, inputs.map(Rc::clone), sides.rows, cost));
+    }
+
+    fn offer_lateral(&self, sides: &Sides<'_, 'm>, paths: &mut Paths<'m>) {
+        let item = self.whole(sides.inner).expect("a single relation has a path");
+        for outer in sides.outer.paths.iter() {
+            let cost = outer.cost.repeating(item.cost.upfront(SUBPLAN), outer.rows);
+            self.offer(sides, JoinMethod::Lateral, [outer, item], cost, paths);
+        }
     }
 
     fn offer_hash(&self, sides: &Sides<'_, 'm>, outer: &Rc<Path>, paths: &mut Paths<'m>) {
@@ -267,7 +279,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
     }
 
     fn ascending_by(&mut self, relation: usize, key: &Expr, may_stop: bool) -> Option<Paths<'m>> {
-        if self.graph.keeps_order && relation == 0 {
+        if self.graph.ordered.contains(relation) {
             return None;
         }
         let input = &self.inputs[relation];

@@ -84,6 +84,8 @@ pub enum JoinMethod {
     Lookup,
     /// The right input is any plan with parameters, and runs for each left row.
     Apply,
+    /// The right input is a lateral item, which runs for each left row.
+    Lateral,
 }
 
 impl Path {

@@ -20,13 +20,14 @@ use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::relation_set::RelationSet;
 use super::system_views::is_view_keyed_by;
 use crate::optimise::analysis::indexes::TableScan;
+use crate::optimise::analysis::lateral::{Risk, lateral_item, risk_of};
 use crate::optimise::analysis::order::has_observable_order;
 use crate::optimise::analysis::set_functions::ROWS_IN_SELECT;
 use crate::optimise::analysis::slots::{bound_by, has_slot};
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext, forwards};
-use crate::optimise::rewrites::{Link, uncorrelated_form};
+use crate::optimise::rewrites::{Link, has_one_time_condition, uncorrelated_form};
 use crate::plan::expression::conjuncts;
-use crate::plan::{ApplyKind, JoinKind, Node, Plan, deeper};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, deeper};
 
 /// Two forms of a node share their first input. In its place they have a working table with this id plus that of its group.
 const SHARED_INPUT: usize = usize::MAX / 2;
@@ -89,6 +90,10 @@ struct JoinTree {
     is_observed: bool,
     has_inner_join: bool,
     starts_ordered: bool,
+    /// The lateral items whose order is observable.
+    ordered_items: RelationSet,
+    /// Once a lateral item has been met: the relations with a condition without columns, which may guard the item.
+    guards: Option<RelationSet>,
 }
 
 impl Registrar<'_, '_> {
@@ -98,7 +103,9 @@ impl Registrar<'_, '_> {
         deeper(|| match &plan.node {
             Node::WorkingTable { id } if *id >= SHARED_INPUT => Ok(id - SHARED_INPUT),
             Node::Scan(_) => Ok(self.add_table(plan)),
-            Node::Join(_) => self.add_joins(plan, is_observed),
+            node if matches!(node, Node::Join(_)) || self.is_dependent_relation(node) => {
+                self.add_joins(plan, is_observed)
+            }
             Node::Apply(apply) if !apply.bindings.is_empty() && !matches!(apply.kind, ApplyKind::Lateral { .. }) => {
                 self.add_subquery(plan, is_observed)
             }
@@ -279,7 +286,8 @@ impl Registrar<'_, '_> {
         self.flatten(plan, &mut tree)?;
         let equalities = Equalities { estimator: self.cx.estimator(), counts: &self.counts };
         let mut graph = tree.builder.finish(equalities, &mut self.classes);
-        graph.keeps_order = tree.starts_ordered && !tree.has_inner_join;
+        let first = (tree.starts_ordered && !tree.has_inner_join).then_some(0);
+        graph.ordered = tree.ordered_items | RelationSet::from_iter(first);
         let rows = graph.total_rows();
         let group = self.push(GroupKind::Joins(Box::new(graph)), Plan::one_row(), tree.inputs, rows, columns);
         self.memo.groups[group].is_repeatable &= !is_volatile;
@@ -290,15 +298,25 @@ impl Registrar<'_, '_> {
     fn flatten(&mut self, plan: Plan, tree: &mut JoinTree) -> SqlResult<RelationSet> {
         let plan = without_forwarding(plan);
         // Nothing moves across a full join or a volatile condition, so such a join can only be the root.
-        let is_part = matches!(&plan.node, Node::Join(join) if tree.joins == 0
-            || tree.joins + 1 < RelationSet::CAPACITY && join.kind != JoinKind::Full && !plan.node.is_volatile());
-        if !is_part {
-            return self.add_relation(plan, tree);
+        let is_part = match &plan.node {
+            Node::Join(join) => tree.joins == 0 || join.kind != JoinKind::Full && !plan.node.is_volatile(),
+            node => self.is_dependent_relation(node),
+        };
+        if !is_part || tree.joins + 1 >= RelationSet::CAPACITY {
+            // A shared input counts as observed only if it has an order.
+            let is_shared = matches!(plan.node, Node::WorkingTable { id } if id >= SHARED_INPUT);
+            let is_observed = tree.is_observed && tree.inputs.is_empty();
+            tree.starts_ordered |= is_observed && (is_shared || has_observable_order(&plan));
+            return self.add_relation(plan, is_observed, tree);
         }
         tree.joins += 1;
         self.note_reads(&plan.node);
         plan.node.column_refs(&mut |id| _ = self.cx.joined.insert(id));
-        let Node::Join(join) = plan.node else { unreachable!("the node is a join") };
+        let join = match plan.node {
+            Node::Join(join) => join,
+            Node::Apply(item) => return self.flatten_lateral_item(item, tree),
+            _ => unreachable!("the node is a join or a lateral item"),
+        };
         assert!(join.equal.is_empty(), "only the search chooses join keys");
         let conditions = join.condition.map_or(Vec::new(), conjuncts);
         let (kind, left, right) = match join.kind {
@@ -312,27 +330,58 @@ impl Registrar<'_, '_> {
             conditions.into_iter().for_each(|condition| tree.builder.add_condition(condition, joined));
             return Ok(joined);
         }
-        let right = self.add_relation(without_forwarding(*right), tree)?;
+        let right = self.add_relation(without_forwarding(*right), false, tree)?;
         let equalities = Equalities { estimator: self.cx.estimator(), counts: &self.counts };
-        tree.builder.add_dependency(kind, left, conditions, equalities);
+        tree.builder.add_dependency(kind, left, conditions, Vec::new(), equalities);
         Ok(left | right)
     }
 
-    fn add_relation(&mut self, plan: Plan, tree: &mut JoinTree) -> SqlResult<RelationSet> {
-        let is_observed = tree.is_observed && tree.inputs.is_empty();
-        // A shared input counts as observed only if it has an order.
-        let is_shared = matches!(plan.node, Node::WorkingTable { id } if id >= SHARED_INPUT);
-        tree.starts_ordered |= is_observed && (is_shared || has_observable_order(&plan));
+    /// Whether the node is a lateral item that may be joined at several places. A volatile one runs where the rewrites have put it.
+    fn is_dependent_relation(&self, node: &Node) -> bool {
+        let may_move = |item: &Apply| !item.bindings.is_empty() && risk_of(item) != Risk::Volatile;
+        !self.cx.changes_settings && lateral_item(node).is_some_and(may_move)
+    }
+
+    fn flatten_lateral_item(&mut self, item: Apply, tree: &mut JoinTree) -> SqlResult<RelationSet> {
+        let (risk, is_ordered) = (risk_of(&item), tree.is_observed && has_observable_order(&item.inner));
+        self.outer_slots.extend(bound_by(&item));
+        let ApplyKind::Lateral { left_join, condition } = item.kind else { unreachable!("the subquery is lateral") };
+        tree.guards.get_or_insert_default();
+        let left = deeper(|| self.flatten(*item.outer, tree))?;
+        let right = self.add_relation(*item.inner, true, tree)?;
+        let conditions = condition.map_or(Vec::new(), conjuncts);
+        let (kind, on, filters) = match left_join {
+            true => (JoinKind::Left, conditions, Vec::new()),
+            false => (JoinKind::Inner, Vec::new(), conditions),
+        };
+        let equalities = Equalities { estimator: self.cx.estimator(), counts: &self.counts };
+        tree.builder.add_dependency(kind, left, on, item.bindings, equalities);
+        // Sooner, the item would see rows for which it may fail, or a join would come between the rows of one run.
+        if risk != Risk::Harmless || is_ordered {
+            tree.builder.pin_lateral_item(left, &filters, tree.guards.unwrap_or_default());
+        }
+        if is_ordered {
+            tree.ordered_items = tree.ordered_items | right;
+        }
+        filters.into_iter().for_each(|condition| tree.builder.add_condition(condition, left | right));
+        Ok(left | right)
+    }
+
+    fn add_relation(&mut self, plan: Plan, is_observed: bool, tree: &mut JoinTree) -> SqlResult<RelationSet> {
+        let guards = tree.guards.as_mut().filter(|_| plan.nodes().any(has_one_time_condition));
         let id = self.add(plan, is_observed)?;
         tree.inputs.push(id);
-        Ok(tree.builder.add_relation(self.memo.groups[id].rows, self.memo.groups[id].columns.clone()))
+        let relation = tree.builder.add_relation(self.memo.groups[id].rows, self.memo.groups[id].columns.clone());
+        guards.into_iter().for_each(|guards| *guards = *guards | relation);
+        Ok(relation)
     }
 }
 
 /// Removes projections that compute nothing from the input of a join, if they hide a table or another join.
 fn without_forwarding(mut plan: Plan) -> Plan {
     while let Node::Project { input, exprs } = &mut plan.node
-        && matches!(input.node, Node::Scan(_) | Node::VirtualScan { .. } | Node::Join(_))
+        && (matches!(input.node, Node::Scan(_) | Node::VirtualScan { .. } | Node::Join(_))
+            || lateral_item(&input.node).is_some())
         && exprs.iter().zip(&plan.ids).all(|(expr, id)| forwards(expr, *id))
     {
         plan = input.take();
