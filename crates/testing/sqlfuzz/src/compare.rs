@@ -44,6 +44,8 @@ pub enum Symptom {
     Columns,
     Rows,
     Order,
+    /// The subject has called a function where the reference has not.
+    Calls,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +131,10 @@ fn compare_rows(statement: &Statement, subject: &ResultSet, reference: &ResultSe
     let same_order = ours == theirs;
     ours.sort();
     theirs.sort();
+    if statement.latitude.fewer_rows {
+        let mut remaining = theirs.iter();
+        return (!ours.iter().all(|row| remaining.any(|other| other == row))).then_some(Symptom::Calls);
+    }
     if ours != theirs || subject.count != reference.count {
         return Some(Symptom::Rows);
     }
@@ -204,6 +210,16 @@ mod tests {
         assert_eq!(compare(&query, &ascending, &descending), Verdict::Succeeded);
         query.ordered = true;
         assert_eq!(compare(&query, &ascending, &descending), Verdict::Differs(Symptom::Order));
+    }
+
+    #[test]
+    fn only_the_reference_may_make_further_calls() {
+        let mut calls = Statement::new(Kind::Write, "");
+        calls.latitude.fewer_rows = true;
+        let reference = numerics(&["3", "1", "2"]);
+        assert_eq!(compare(&calls, &numerics(&["3", "1"]), &reference), Verdict::Succeeded);
+        assert_eq!(compare(&calls, &numerics(&["4"]), &reference), Verdict::Differs(Symptom::Calls));
+        assert_eq!(compare(&calls, &numerics(&["1", "1"]), &reference), Verdict::Differs(Symptom::Calls));
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! * An error that an unguarded operation may raise makes its statement inconclusive. So does a unique violation that
 //!   depends on the order of updates.
 //! * In multi-row writes any two data, constraint or policy errors match. An error never matches success.
+//! * A function that writes may be called for fewer rows than on the reference, but for no other row and no more often.
 //! * 0A000 and 53200 are only counted. An error of class XX, a lost connection or a minute without a response is always
 //!   a finding.
 //!

@@ -36,6 +36,8 @@ pub struct Latitude {
     pub any_violation: bool,
     /// The statement chooses among equal values that print differently, such as 1.0 and 1.00, or `x` and `X`.
     pub any_representative: bool,
+    /// The rows are calls of a function. The reference may have made needless ones, but the subject must make none beyond them.
+    pub fewer_rows: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -3,12 +3,15 @@
 //! A rule starts with `name:`. Its alternatives are the words on that line, or the lines below it that are indented once. A
 //! line that is indented twice continues the previous one. `$name` stands for a random alternative of that rule.
 //! Every grammar has the rules `setup` and `cleanup`. Between them run `change` and `query`, which are compared with the
-//! reference, or else `prepare`, `probe` and `check`, which run on the subject only.
+//! reference, or else `prepare`, `probe` and `check`, which run on the subject only. A grammar with `write` in place of `query`
+//! follows each by `calls`, which returns the calls of functions that it has made.
+//!
+//! A script shares its schema with the round's prelude. If a name collides, `setup` fails on both servers and nothing is tested.
 
 use std::collections::BTreeMap;
 
 use super::random::Random;
-use crate::statement::{Kind, Statement};
+use crate::statement::{Kind, Latitude, Statement};
 
 const SHARED: &str = include_str!("../../grammars/shared.txt");
 
@@ -16,7 +19,8 @@ const SHARED: &str = include_str!("../../grammars/shared.txt");
 const RELATIONS_MAX: usize = 7;
 
 /// Each grammar, and whether it needs PostgreSQL 18.
-const GRAMMARS: [(&str, bool); 15] = [
+const GRAMMARS: [(&str, bool); 16] = [
+    (include_str!("../../grammars/calls.txt"), false),
     (include_str!("../../grammars/cube.txt"), false),
     (include_str!("../../grammars/definitions.txt"), false),
     (include_str!("../../grammars/domains.txt"), false),
@@ -40,6 +44,11 @@ pub(super) fn script(random: &mut Random, additions: bool) -> Vec<Statement> {
     let grammar = Grammar::parse(text);
     let statement = |rule: &str| match rule {
         "query" => Statement::new(Kind::Query, grammar.query(random)),
+        "write" => Statement::new(Kind::Write, grammar.expand(rule, random)),
+        "calls" => Statement {
+            latitude: Latitude { fewer_rows: true, ..Latitude::default() },
+            ..Statement::new(Kind::Write, grammar.expand(rule, random))
+        },
         "prepare" | "probe" => Statement::new(Kind::Probe, grammar.expand(rule, random)),
         "check" => Statement::new(Kind::Check, grammar.expand(rule, random)),
         _ => Statement::new(Kind::Utility, grammar.expand(rule, random)),
@@ -67,9 +76,12 @@ impl Grammar {
 
     /// The rule of each statement of a script.
     fn steps(&self) -> impl Iterator<Item = &'static str> {
-        let body = match self.0.contains_key("probe") {
-            true => ["prepare", "probe", "check"].repeat(8),
-            false => ["change", "query", "query"].repeat(4),
+        let body = if self.0.contains_key("probe") {
+            ["prepare", "probe", "check"].repeat(8)
+        } else if self.0.contains_key("calls") {
+            ["change", "write", "calls", "write", "calls", "write", "calls"].repeat(4)
+        } else {
+            ["change", "query", "query"].repeat(4)
         };
         ["setup"].into_iter().chain(body).chain(["cleanup"])
     }
