@@ -3,11 +3,12 @@
 //! Statistics only guide the choice among equivalent plans. They are stored by the table's storage id, outside the catalog
 //! version, so a refresh is no schema change and a truncated table starts without any.
 //!
-//! Nodes reload the statistics every ten seconds, and each counts only its own changes towards a refresh. ANALYZE reads
-//! the whole table, because an LSM tree has no blocks of rows to sample. The data of CREATE STATISTICS and of index
-//! expressions is matched with its definition by content, so it survives REINDEX and a restore.
+//! Nodes reload the statistics every ten seconds, and each counts only its own changes, towards a refresh and for the
+//! extrapolation. ANALYZE reads the whole table, because an LSM tree has no blocks of rows to sample. The data of CREATE
+//! STATISTICS and of index expressions is matched with its definition by content, so it survives REINDEX and a restore.
 
 mod encoding;
+mod extrapolation;
 mod groups;
 mod summary;
 mod terms;
@@ -19,6 +20,7 @@ use keyspace::Timestamp;
 use types::{Datum, Oid, SqlType, keys};
 
 pub use self::encoding::{key_of, parse_key, span};
+pub use self::extrapolation::RowChanges;
 pub use self::groups::{Combination, Dependency, GroupStatistics, Members};
 pub use self::summary::summarise;
 pub use self::terms::TermStatistics;
@@ -60,6 +62,8 @@ pub struct ColumnStatistics {
     /// A random value of each group of the histogram. Its bounds are too regular to test a condition such as `id % 10 = 0`.
     pub examples: Vec<Datum>,
     pub terms: Option<TermStatistics>,
+    /// The fraction of the rows assumed for values that ANALYZE has not seen. [`TableStatistics::extrapolated`] sets it.
+    pub(crate) floor: f64,
     common_keys: OnceLock<Vec<(Vec<u8>, f64)>>,
 }
 
@@ -120,6 +124,7 @@ impl ColumnStatistics {
             correlation,
             examples,
             terms,
+            floor: 0.0,
             common_keys,
         }
     }

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use catalog::{Catalog, ColumnId, Table, TableDescriptor};
 use env::BoxFuture;
-use executor::statistics::{Analysis, StatisticsEntry};
+use executor::statistics::{Analysis, Baseline, StatisticsEntry};
 use executor::{CancelToken, Pace};
 use keyspace::{Key, TableId, TxnId};
-use planner::statistics::{TableStatistics, key_of, parse_key, span};
+use planner::statistics::{RowChanges, TableStatistics, key_of, parse_key, span};
 use sqlstate::SqlResult;
 use statement_cache::PlanStatistics;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions, TxnResult};
@@ -52,7 +52,7 @@ impl Server {
             if let Some(Err(error)) = self.config.env.timeout(LOAD_TIMEOUT, load).await {
                 tracing::debug!(%error, "could not load table statistics");
             }
-            missing.iter().for_each(|entry| entry.set_loaded(None));
+            missing.iter().for_each(|entry| entry.set_loaded(None, false));
         })
     }
 
@@ -91,14 +91,11 @@ impl Server {
 
     /// Publishes the statistics of a transaction that has committed. A failure to store them is only logged.
     pub async fn commit_statistics(&self, all: Vec<NewStatistics>) {
-        for NewStatistics { table, statistics, changes_seen, writer } in all {
+        for NewStatistics { table, baseline } in all {
             let Some(entry) = self.statistics.entry_of(&table) else { continue };
-            let later_changes = entry.changes().saturating_sub(changes_seen);
-            let writer = entry.stale_since().unwrap_or(writer);
-            if let Err(error) = self.publish_statistics(&table, statistics).await {
+            if let Err(error) = self.publish(&table, &entry, baseline).await {
                 tracing::warn!(table = %table.name, %error, "could not store table statistics");
             }
-            entry.count_changes(later_changes, writer);
         }
     }
 
@@ -110,13 +107,28 @@ impl Server {
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
             let Some(entry) = self.statistics.entry_of(table) else { return Ok(()) };
-            let value = statistics.encode();
-            entry.set(statistics);
-            if !table.is_temporary() {
-                self.store(entry.storage, Some(value)).await?;
-            }
-            Ok(())
+            let baseline = entry.baseline(statistics, self.open_writer(&entry).is_some());
+            self.publish(table, &entry, baseline).await
         })
+    }
+
+    async fn publish(
+        &self,
+        table: &TableDescriptor,
+        entry: &StatisticsEntry,
+        baseline: Arc<Baseline>,
+    ) -> SqlResult<()> {
+        let value = baseline.statistics.encode();
+        entry.set(baseline);
+        if !table.is_temporary() {
+            self.store(entry.storage, Some(value)).await?;
+        }
+        Ok(())
+    }
+
+    /// The transaction that has made the statistics stale, if it is still open. Another one's ANALYZE cannot see its rows.
+    pub fn open_writer(&self, entry: &StatisticsEntry) -> Option<TxnId> {
+        entry.stale_since().filter(|writer| self.config.txn.may_hold_locks(*writer))
     }
 
     /// Keeps the statistics of a table that `writer` has rewritten, except those of the `changed` columns. They are
@@ -139,12 +151,11 @@ impl Server {
             statistics.retain(|known| known.used_columns().iter().all(|column| !changed.contains(column)));
             // A column without statistics calls for an automatic ANALYZE, as if all rows had changed.
             let is_complete = new.visible_columns().all(|column| statistics.column(column).is_some());
-            let counted = self.statistics.entry_of(old).filter(|_| is_complete).map(|entry| entry.changes());
-            let seen = own.find(old).map_or(0, |uncommitted| uncommitted.changes_seen);
-            let changes = counted.map_or(rows, |counted| counted.saturating_sub(seen));
+            let counted = self.statistics.entry_of(old).filter(|_| is_complete);
+            let changed = counted.map_or(rows, |entry| entry.changes_since(own.find(old).as_deref())).cast_signed();
             self.publish_statistics(new, Arc::new(statistics)).await?;
             if let Some(entry) = self.statistics.entry_of(new) {
-                entry.count_changes(changes, writer);
+                entry.count_changes(RowChanges { changed, added: 0 }, writer);
             }
             Ok(())
         })
@@ -154,7 +165,8 @@ impl Server {
     pub fn count_writes(self: &Arc<Server>, session: u32, table: &TableDescriptor, changed: [u64; 3], writer: TxnId) {
         self.usage.count_writes(session, table, changed);
         let Some(entry) = self.statistics.entry_of(table) else { return };
-        entry.count_changes(changed.iter().sum(), writer);
+        let [inserted, updated, deleted] = changed.map(u64::cast_signed);
+        entry.count_changes(RowChanges { changed: inserted + updated + deleted, added: inserted - deleted }, writer);
         if entry.note_use() {
             self.schedule_statistics_refresh();
         }
@@ -183,9 +195,9 @@ impl Server {
         self.load(&used).await?;
         let catalog = self.catalogs.latest(None).await?;
         for entry in &used {
-            // The changes of an open transaction would not be seen yet.
-            let must_wait = |writer| self.config.txn.may_hold_locks(writer) || entry.is_too_early(self.now_micros());
-            if entry.stale_since().is_some_and(must_wait) {
+            if self.open_writer(entry).is_some()
+                || entry.stale_since().is_some() && entry.is_too_early(self.now_micros())
+            {
                 entry.note_use();
             } else if let Some(table) = table_of(&catalog, entry).filter(|_| entry.begin_analysis())
                 && let Err(error) = self.analyze_automatically(entry).await
@@ -240,7 +252,8 @@ impl Server {
         let txn = self.begin_reading().await?;
         let keys: Vec<Key> = entries.iter().map(|entry| key_of(entry.storage)).collect();
         for (entry, value) in entries.iter().zip(txn.get(txn.snapshot(), &keys, None).await?) {
-            entry.set_loaded(value.and_then(|value| TableStatistics::decode(&value)));
+            entry
+                .set_loaded(value.and_then(|value| TableStatistics::decode(&value)), self.open_writer(entry).is_some());
         }
         Ok(())
     }
@@ -251,7 +264,8 @@ impl Server {
         while let page @ [_, ..] = &scan.next_page().await?[..] {
             let stored = page.iter().filter_map(|row| parse_key(&row.key).zip(TableStatistics::decode(&row.value)));
             for (storage, statistics) in stored {
-                self.statistics.entry(statistics.table, storage).set_loaded(Some(statistics));
+                let entry = self.statistics.entry(statistics.table, storage);
+                entry.set_loaded(Some(statistics), self.open_writer(&entry).is_some());
             }
         }
         Ok(())

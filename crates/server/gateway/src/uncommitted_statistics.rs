@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use catalog::{Table, TableDescriptor};
 use env::sync::Mutex;
-use executor::statistics::StatisticsCache;
-use keyspace::{TableId, TxnId};
+use executor::statistics::{Baseline, StatisticsCache};
+use keyspace::TableId;
 use planner::statistics::TableStatistics;
 
 #[derive(Default)]
@@ -25,20 +25,17 @@ pub struct StatisticsMark {
 #[derive(Clone)]
 pub struct NewStatistics {
     pub table: Table,
-    pub statistics: Arc<TableStatistics>,
-    /// How many of the changed rows that the node has counted are reflected in the statistics.
-    pub changes_seen: u64,
-    pub writer: TxnId,
+    pub baseline: Arc<Baseline>,
 }
 
 impl UncommittedStatistics {
     pub fn get(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>> {
-        self.find(table).map(|new| new.statistics)
+        self.find(table).map(|baseline| baseline.statistics.clone())
     }
 
-    pub fn find(&self, table: &TableDescriptor) -> Option<NewStatistics> {
+    pub fn find(&self, table: &TableDescriptor) -> Option<Arc<Baseline>> {
         let current = self.current.lock();
-        current.by_storage.as_ref()?.get(&table.storage()?).cloned()
+        current.by_storage.as_ref()?.get(&table.storage()?).map(|new| new.baseline.clone())
     }
 
     pub fn insert(&self, cache: &StatisticsCache, new: NewStatistics) {

@@ -96,7 +96,7 @@ pub(crate) async fn relations(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Option
 /// A column of `pg_stat_user_tables` that ANALYZE fills; `None` for any other, and for a table without statistics.
 fn analyzed(cx: &ViewContext<'_>, table: &TableDescriptor, column: &str) -> Option<Datum> {
     let (statistics, changes) = match cx.own_statistics.and_then(|own| own.find(table)) {
-        Some(own) => (own.statistics, cx.views.statistics.entry_of(table)?.changes().saturating_sub(own.changes_seen)),
+        Some(own) => (own.statistics.clone(), cx.views.statistics.entry_of(table)?.changes_since(Some(&own))),
         None => cx.views.statistics.get(table)?,
     };
     Some(match column {

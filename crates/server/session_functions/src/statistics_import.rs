@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use catalog::{ColumnDescriptor, Named, Securable, Table};
 use executor::Context;
+use executor::statistics::Baseline;
 use gateway::uncommitted_statistics::NewStatistics;
-use planner::statistics::{ColumnStatistics, TableStatistics};
+use planner::statistics::{ColumnStatistics, RowChanges, TableStatistics};
 use sqlstate::{Notice, SqlError, SqlResult};
 use types::{Datum, SqlType};
 
@@ -154,12 +155,12 @@ impl<'a> Import<'a> {
                 }
             }
         }
-        // The rows that a restore has loaded still call for an automatic ANALYZE, which adds what a dump lacks.
-        let (statistics, changes_seen) = (Arc::new(statistics), own.find(table).map_or(0, |it| it.changes_seen));
-        own.insert(
-            &server.statistics,
-            NewStatistics { table: table.clone(), statistics, changes_seen, writer: txn.id() },
-        );
+        if let Some(entry) = server.statistics.entry_of(table) {
+            // The rows that a restore has loaded still call for an automatic ANALYZE, which adds what a dump lacks.
+            let changed = entry.changes_since(own.find(table).as_deref()).cast_signed();
+            let baseline = Baseline::new(Arc::new(statistics), entry.total() - RowChanges { changed, added: 0 });
+            own.insert(&server.statistics, NewStatistics { table: table.clone(), baseline });
+        }
         Ok(())
     }
 

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use catalog::{Catalog, Table};
 use env::sync::RwLock;
 use env::{FastPath, FastPaths};
-use executor::statistics::{StatisticsCache, StatisticsEntry};
+use executor::statistics::{Baseline, StatisticsCache, StatisticsEntry};
 use planner::bind::Bound;
 use planner::optimise::{
     Hints, ParameterClass, ParameterTests, Partitions, Planning, Pruning, Sensitivity, TestOutcomes, optimise_for,
     unoptimised,
 };
 use planner::plan::{KeyRange, Node, Plan};
-use planner::statistics::TableStatistics;
+use planner::statistics::RowChanges;
 use sqlstate::SqlResult;
 use types::EvalContext;
 
@@ -26,8 +26,7 @@ const VARIANTS_MAX: usize = 16;
 
 #[derive(Default)]
 pub struct PlanStatistics {
-    /// Each with the generation that the plan has seen.
-    entries: Vec<(Arc<StatisticsEntry>, u64)>,
+    entries: Vec<(Arc<StatisticsEntry>, Validity)>,
     has_join: bool,
     /// The plan reads a system view that shows statistics.
     pub shows_statistics: bool,
@@ -40,12 +39,19 @@ pub struct PlanStatistics {
     variants: RwLock<Vec<(ParameterClass, Arc<Planned>)>>,
 }
 
+/// How long a plan suits one of its tables.
+struct Validity {
+    generation: u64,
+    /// See [`executor::statistics::Extrapolation::expiry`]. `None` for a table without statistics.
+    expiry: Option<RowChanges>,
+}
+
 /// What a statement is optimised with.
 pub struct Optimiser<'a> {
     pub catalog: &'a Catalog,
     pub statistics: &'a StatisticsCache,
     /// The uncommitted statistics of the transaction, which take precedence.
-    pub own_statistics: &'a dyn Fn(&Table) -> Option<Arc<TableStatistics>>,
+    pub own_statistics: &'a dyn Fn(&Table) -> Option<Arc<Baseline>>,
     pub hints: Hints<'a>,
     /// `hints` has the parameters of an execution, so the plan is not the generic one.
     pub has_values: bool,
@@ -62,8 +68,11 @@ impl Optimiser<'_> {
         let entries = RefCell::new(Vec::new());
         let mut statistics_of = |table: &Table| {
             let entry = self.statistics.entry_of(table).filter(|_| self.is_enabled)?;
-            entries.borrow_mut().push((entry.clone(), entry.generation()));
-            let current = (self.own_statistics)(table).or_else(|| entry.current())?;
+            let generation = entry.generation();
+            let extrapolation = entry.extrapolate((self.own_statistics)(table));
+            let expiry = extrapolation.as_ref().map(|it| it.expiry);
+            entries.borrow_mut().push((entry, Validity { generation, expiry }));
+            let current = extrapolation?.statistics;
             Some(current.without_dropped_groups(self.catalog, table).map_or(current, Arc::new))
         };
         let mut plan = std::mem::replace(&mut bound.plan, Plan::one_row());
@@ -89,7 +98,7 @@ impl Optimiser<'_> {
         (bound.plan, bound.slots) = (plan, planning.slots);
         let (read, dependent) = partitions.finish();
         bound.tables.share(Arc::new(read));
-        let entries: Vec<(Arc<StatisticsEntry>, u64)> = entries.take();
+        let entries: Vec<(Arc<StatisticsEntry>, Validity)> = entries.take();
         if entries.iter().any(|(entry, _)| entry.current().is_some()) {
             entries.iter().for_each(|(entry, _)| entry.want_statistics());
         }
@@ -109,7 +118,9 @@ impl Optimiser<'_> {
 
 impl PlanStatistics {
     pub fn is_current(&self) -> bool {
-        self.entries.iter().all(|(entry, generation)| entry.generation() == *generation)
+        self.entries.iter().all(|(entry, Validity { generation, expiry })| {
+            entry.generation() == *generation && expiry.is_none_or(|expiry| entry.total().is_below(expiry))
+        })
     }
 
     /// Marks the tables as in use. Returns true if one of them was not marked yet.

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 
 use catalog::TableDescriptor;
 use env::sync::{Mutex, RwLock};
 use keyspace::{TableId, TxnId};
-use planner::statistics::TableStatistics;
+use planner::statistics::{RowChanges, TableStatistics};
 use types::Oid;
+
+use super::{Baseline, Extrapolation};
 
 /// A table is analysed again once this many rows, plus this fraction of all, have changed.
 const STALE_ROWS: u64 = 500;
@@ -31,13 +33,16 @@ pub struct StatisticsCache {
 pub struct StatisticsEntry {
     pub table: Oid,
     pub storage: TableId,
-    current: Mutex<Option<Arc<TableStatistics>>>,
+    current: Mutex<Option<Arc<Baseline>>>,
     /// Counts the replacements of `current`. A plan is valid for one generation.
     generation: AtomicU64,
     is_loaded: AtomicBool,
     was_used: AtomicBool,
-    /// The rows that this node has changed since `current` was set, and how many make it stale.
-    changes: AtomicU64,
+    /// The two counts of [`StatisticsEntry::total`].
+    changed: AtomicI64,
+    added: AtomicI64,
+    /// The value of `changed` from which rows count towards the next ANALYZE, and how many make the statistics stale.
+    counted_from: AtomicI64,
     changes_max: AtomicU64,
     /// The transaction whose changes made the statistics stale.
     writer: AtomicU64,
@@ -63,7 +68,12 @@ impl StatisticsCache {
     pub fn get(&self, table: &TableDescriptor) -> Option<(Arc<TableStatistics>, u64)> {
         let entries = self.entries.read();
         let entry = entries.get(&table.storage()?)?;
-        Some((entry.current()?, entry.changes.load(Relaxed)))
+        Some((entry.current()?, entry.changes()))
+    }
+
+    /// The statistics for planning. A transaction's `own` ones take precedence.
+    pub fn extrapolated(&self, table: &TableDescriptor, own: Option<Arc<Baseline>>) -> Option<Arc<TableStatistics>> {
+        Some(self.entry_of(table)?.extrapolate(own)?.statistics)
     }
 
     /// A new positive number, which tells the plans that use a transaction's own statistics from all other plans.
@@ -84,7 +94,8 @@ impl StatisticsCache {
 
 impl StatisticsEntry {
     fn new(table: Oid, storage: TableId) -> StatisticsEntry {
-        let (current, generation, is_loaded, was_used, changes, writer, was_analyzed, is_wanted) = Default::default();
+        let (current, generation, is_loaded, was_used, writer, was_analyzed, is_wanted) = Default::default();
+        let (changed, added, counted_from) = Default::default();
         let changes_max = AtomicU64::new(STALE_ROWS);
         StatisticsEntry {
             table,
@@ -93,7 +104,9 @@ impl StatisticsEntry {
             generation,
             is_loaded,
             was_used,
-            changes,
+            changed,
+            added,
+            counted_from,
             changes_max,
             writer,
             was_analyzed,
@@ -102,7 +115,13 @@ impl StatisticsEntry {
     }
 
     pub fn current(&self) -> Option<Arc<TableStatistics>> {
-        self.current.lock().clone()
+        self.current.lock().as_ref().map(|baseline| baseline.statistics.clone())
+    }
+
+    /// Adapts a transaction's `own` statistics, or else the current ones, to the changes since.
+    pub fn extrapolate(&self, own: Option<Arc<Baseline>>) -> Option<Extrapolation> {
+        let baseline = own.or_else(|| self.current.lock().clone())?;
+        Some(baseline.extrapolate(self.total()))
     }
 
     pub fn generation(&self) -> u64 {
@@ -114,18 +133,28 @@ impl StatisticsEntry {
         self.is_loaded.load(Relaxed)
     }
 
-    /// Records what is stored, unless the node has something newer.
-    pub fn set_loaded(&self, stored: Option<TableStatistics>) {
+    /// Records what is stored, unless the node has something newer. The first load may find statistics of any age.
+    pub fn set_loaded(&self, stored: Option<TableStatistics>, has_open_writer: bool) {
         if let Some(stored) = stored.filter(|stored| self.current().is_none_or(|own| own.read_at < stored.read_at)) {
-            self.set(Arc::new(stored));
+            self.set(self.baseline(Arc::new(stored), has_open_writer || !self.is_loaded()));
         }
         self.is_loaded.store(true, Relaxed);
     }
 
-    pub fn set(&self, statistics: Arc<TableStatistics>) {
-        self.changes_max.store(STALE_ROWS + (statistics.rows * STALE_FRACTION) as u64, Relaxed);
-        *self.current.lock() = Some(statistics);
-        self.changes.store(0, Relaxed);
+    /// New statistics reflect all changes so far, unless they `may_lack_rows`. The rows by which they fall short of the
+    /// expected size then still count as added.
+    pub fn baseline(&self, statistics: Arc<TableStatistics>, may_lack_rows: bool) -> Arc<Baseline> {
+        let total = self.total();
+        let uncounted = self.current.lock().as_ref().map_or(0.0, |old| old.statistics.rows - old.seen.added as f64);
+        let lacking =
+            if may_lack_rows { (uncounted + total.added as f64 - statistics.rows).max(0.0) as i64 } else { 0 };
+        Baseline::new(statistics, total - RowChanges { changed: lacking, added: lacking })
+    }
+
+    pub fn set(&self, baseline: Arc<Baseline>) {
+        self.changes_max.store(STALE_ROWS + (baseline.statistics.rows * STALE_FRACTION) as u64, Relaxed);
+        self.counted_from.store(baseline.seen.changed, Relaxed);
+        *self.current.lock() = Some(baseline);
         self.generation.fetch_add(1, Relaxed);
         self.is_loaded.store(true, Relaxed);
     }
@@ -143,29 +172,44 @@ impl StatisticsEntry {
         self.was_used.swap(false, Relaxed)
     }
 
-    /// The rows that this node has changed since the statistics were set.
-    pub fn changes(&self) -> u64 {
-        self.changes.load(Relaxed)
+    /// All changes that this node has counted.
+    #[inline]
+    pub fn total(&self) -> RowChanges {
+        RowChanges { changed: self.changed.load(Relaxed), added: self.added.load(Relaxed) }
     }
 
-    /// Counts changed rows, whether or not their transaction commits.
-    pub fn count_changes(&self, rows: u64, writer: TxnId) {
-        let (before, most) = (self.changes.fetch_add(rows, Relaxed), self.changes_max.load(Relaxed));
-        if before < most && before + rows >= most {
+    /// The rows that this node has changed since the last ANALYZE.
+    pub fn changes(&self) -> u64 {
+        self.changes_since(None)
+    }
+
+    /// The same for a transaction that may have run its `own` ANALYZE.
+    pub fn changes_since(&self, own: Option<&Baseline>) -> u64 {
+        let from = own.map_or_else(|| self.counted_from.load(Relaxed), |own| own.seen.changed);
+        (self.changed.load(Relaxed) - from).max(0).cast_unsigned()
+    }
+
+    pub fn count_changes(&self, changes: RowChanges, writer: TxnId) {
+        if changes.added != 0 {
+            self.added.fetch_add(changes.added, Relaxed);
+        }
+        let stale_at = self.counted_from.load(Relaxed).saturating_add_unsigned(self.changes_max.load(Relaxed));
+        let before = self.changed.fetch_add(changes.changed, Relaxed);
+        if before < stale_at && before + changes.changed >= stale_at {
             self.writer.store(writer.0, Relaxed);
         }
     }
 
     /// If the statistics are stale, the transaction that made them so.
     pub fn stale_since(&self) -> Option<TxnId> {
-        (self.changes.load(Relaxed) >= self.changes_max.load(Relaxed)).then(|| TxnId(self.writer.load(Relaxed)))
+        (self.changes() >= self.changes_max.load(Relaxed)).then(|| TxnId(self.writer.load(Relaxed)))
     }
 
     /// Whether an automatic ANALYZE should wait, because the last one was recent.
     pub fn is_too_early(&self, now_micros: i64) -> bool {
         let last = self.current().and_then(|statistics| statistics.auto_analyzed_at);
         last.is_some_and(|last| (0..INTERVAL_MICROS).contains(&(now_micros - last)))
-            && self.changes.load(Relaxed) < self.changes_max.load(Relaxed) * VERY_STALE_FACTOR
+            && self.changes() < self.changes_max.load(Relaxed) * VERY_STALE_FACTOR
     }
 
     /// Whether an automatic ANALYZE is to start now: the table has changed much, or nothing is known about it. One that
@@ -174,7 +218,7 @@ impl StatisticsEntry {
         let is_unknown = !self.was_analyzed.swap(true, Relaxed) && self.current().is_none();
         let is_due = is_unknown || self.stale_since().is_some();
         if is_due {
-            self.changes.store(0, Relaxed);
+            self.counted_from.store(self.changed.load(Relaxed), Relaxed);
         }
         is_due
     }

@@ -112,6 +112,7 @@ impl ColumnStatistics {
             examples: fields(later.first().unwrap_or(histogram))?.to_vec(),
             terms: later.get(1).and_then(|terms| TermStatistics::from_record(terms, ty)),
             expression: later.get(2).and_then(|it| Expr::decode(bytea(it)?).ok()).map(StoredExpr::new),
+            floor: 0.0,
             common_keys: Default::default(),
         })
     }

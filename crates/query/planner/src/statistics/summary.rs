@@ -30,6 +30,7 @@ pub fn summarise(column: ColumnId, ty: SqlType, sample: &[Datum], rows: f64, tar
         expression: None,
         examples: Vec::new(),
         terms: None,
+        floor: 0.0,
         common_keys: Default::default(),
     };
     // The fields of a composite value can change while the column's type stays the same.

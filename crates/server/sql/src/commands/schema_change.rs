@@ -388,8 +388,11 @@ impl services::Queries for Host<'_> {
 
 impl services::Statistics for Host<'_> {
     fn of_table<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
-        let own = self.cx.session().own_statistics();
-        Box::pin(async move { self.cx.server().visible_statistics(&own, table).await })
+        let (server, own) = (self.cx.server(), self.cx.session().own_statistics());
+        Box::pin(async move {
+            let visible = server.visible_statistics(&own, table).await?;
+            Ok(visible.and_then(|_| server.statistics.extrapolated(table, own.find(table))))
+        })
     }
 
     fn inherit<'a>(

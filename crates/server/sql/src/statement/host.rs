@@ -396,8 +396,8 @@ impl SystemViews for SessionHost {
 
 impl Statistics for SessionHost {
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
-        let own = self.functions.own_statistics.as_ref().and_then(|own| own.get(table));
-        own.or_else(|| self.functions.server.statistics.get(table).map(|(statistics, _)| statistics))
+        let own = self.functions.own_statistics.as_ref().and_then(|own| own.find(table));
+        self.functions.server.statistics.extrapolated(table, own)
     }
 
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {

@@ -300,7 +300,7 @@ fn bind_and_optimise(
     let optimiser = Optimiser {
         catalog,
         statistics: &cx.server().statistics,
-        own_statistics: &|table: &Table| own_statistics.get(table),
+        own_statistics: &|table: &Table| own_statistics.find(table),
         hints,
         has_values: params.is_some(),
         has_varying_parameters: prepared.has_varying_parameters,

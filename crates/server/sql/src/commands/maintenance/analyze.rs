@@ -100,9 +100,10 @@ async fn analyze(
     if options.is_vacuum {
         return server.publish_statistics(table, statistics).await;
     }
-    let changes_seen = server.statistics.entry_of(table).map_or(0, |entry| entry.changes());
-    let writer = analysis.txn.id();
-    own.insert(&server.statistics, NewStatistics { table: table.clone(), statistics, changes_seen, writer });
+    if let Some(entry) = server.statistics.entry_of(table) {
+        let baseline = entry.baseline(statistics, server.open_writer(&entry).is_some_and(|it| it != analysis.txn.id()));
+        own.insert(&server.statistics, NewStatistics { table: table.clone(), baseline });
+    }
     Ok(())
 }
 
