@@ -64,7 +64,7 @@ impl Sensitivity {
     }
 
     pub fn classify(&self, eval: &EvalContext<'_>) -> ParameterClass {
-        let estimator = Estimator { sources: &self.sources, eval };
+        let estimator = Estimator::new(&self.sources, eval);
         let selected = self.filters.iter().map(|(filter, rows)| rows * estimator.selectivity(filter));
         let counted = self.counts.iter().filter_map(|count| estimator.count(count));
         let listed = self.lists.iter().map(|call| estimator.rows_of_calls([call], f64::MAX));
@@ -87,7 +87,7 @@ fn varying_part(filter: Expr, rows: f64, sources: &Sources) -> Option<(Expr, f64
             || condition.volatility() != Volatility::Immutable
             || condition.any(&mut |part| matches!(part, Expr::Column { index, .. } if compared.contains(index)))
     });
-    let passing = Estimator { sources, eval: &EvalContext::detached() }.of_all(&fixed);
+    let passing = Estimator::new(sources, &EvalContext::detached()).of_all(&fixed);
     Some((conjunction(varying)?, rows * passing))
 }
 

@@ -10,13 +10,19 @@ use crate::statistics::ColumnStatistics;
 const MICROS_PER_DAY: f64 = 86_400e6;
 
 impl ColumnStatistics {
-    /// The fraction of the rows with one value; that of an average value if it is not known.
-    pub(super) fn equal_fraction(&self, value: Option<&Datum>) -> f64 {
-        let Some(value) = value else { return (1.0 - self.null_fraction) / self.distinct };
-        match self.common.iter().find(|(common, _)| self.order(common, value) == Some(Ordering::Equal)) {
-            Some((_, fraction)) => *fraction,
-            None => self.uncommon_fraction() / (self.distinct - self.common.len() as f64).max(1.0),
-        }
+    /// The fraction of the rows with an average value.
+    pub(super) fn average_fraction(&self) -> f64 {
+        (1.0 - self.null_fraction) / self.distinct
+    }
+
+    /// The fraction of the rows with one value, if that is common.
+    pub(super) fn common_fraction(&self, value: &Datum) -> Option<f64> {
+        self.common.iter().find(|(common, _)| self.order(common, value) == Some(Ordering::Equal)).map(|it| it.1)
+    }
+
+    /// The number of values that are not common. It is at least one, because new ones may have come since ANALYZE.
+    pub(super) fn uncommon_values(&self) -> f64 {
+        (self.distinct - self.common.len() as f64).max(1.0)
     }
 
     /// The fraction of the rows with a value below `bound`; `None` if the two cannot be compared.

@@ -56,7 +56,7 @@ impl Estimator<'_> {
             (Some(column), None) if term.class == OperatorClass::Scalar && column.distinct > 0.0 => {
                 let fraction = match term.is_any {
                     true => self.of_array(column, &term.operand),
-                    false => column.equal_fraction(operand.as_ref()),
+                    false => self.of_value(column, operand.as_ref()),
                 };
                 InvertedSize::of_list(rows * fraction)
             }

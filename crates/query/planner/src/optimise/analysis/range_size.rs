@@ -37,7 +37,7 @@ impl Estimator<'_> {
         if ranges.iter().any(KeyRange::is_whole) {
             return RangeSize { seeks: 1.0, rows: table_rows(scan) };
         }
-        let (size, keys) = self.size_of(scan, index, ranges);
+        let (size, keys) = self.cautious().size_of(scan, index, ranges);
         let part = if scan.statistics.is_some() { 1.0 } else { (KEYS_COSTED_MAX / keys).min(1.0) };
         RangeSize { seeks: size.seeks * part, rows: (size.rows * part).min(table_rows(scan)) }
     }

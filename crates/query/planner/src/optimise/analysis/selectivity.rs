@@ -9,12 +9,16 @@
 //!
 //! Conditions are assumed to be independent, except the two bounds of one column, the columns of one join key, and the
 //! members of a statistics object.
+//!
+//! Values that ANALYZE has not seen may have come since, so a condition that selects them gets at least a *floor*.
 
 mod evaluation;
 mod groups;
 mod joins;
 mod ranges;
 mod sources;
+
+use std::borrow::Borrow;
 
 use catalog::{ColumnId, IndexDescriptor};
 use functions::inverted::{OperatorClass, Query};
@@ -57,12 +61,19 @@ pub const UNKNOWN_COUNT: u64 = 10;
 /// Of a longer list only so many values are looked up.
 const LIST_VALUES_MAX: usize = 32;
 
+/// A smaller fraction is a rounding error of zero.
+const NO_ROWS: f64 = 1e-12;
+
+/// See [`Estimator::cautious`].
+const CAUTIOUS_FLOOR_FACTOR: f64 = 5.0;
+
 /// Estimates with the statistics of one plan's tables.
 #[derive(Clone, Copy)]
 pub struct Estimator<'e> {
     pub sources: &'e Sources,
     /// Evaluates parameters and stable expressions. A parameter that is NULL counts as unknown.
     pub eval: &'e EvalContext<'e>,
+    floor_factor: f64,
 }
 
 pub fn table_rows(scan: &Scan) -> f64 {
@@ -113,9 +124,11 @@ impl Interval {
         *bound = Some([bound.flatten(), below].into_iter().flatten().reduce(tighter));
     }
 
-    fn fraction(&self, column: &ColumnStatistics) -> f64 {
+    fn fraction(&self, column: &ColumnStatistics, floor: f64) -> f64 {
         let all = 1.0 - column.null_fraction;
         match (self.lower.unwrap_or(Some(0.0)), self.upper.unwrap_or(Some(all))) {
+            // New values are mostly above the known ones.
+            (Some(lower), Some(upper)) if upper + floor >= all || upper <= 0.0 => (upper - lower).max(floor),
             (Some(lower), Some(upper)) => (upper - lower).max(0.0),
             _ if self.lower.is_some() && self.upper.is_some() => UNKNOWN_BETWEEN,
             _ => OPEN_RANGE,
@@ -124,6 +137,20 @@ impl Interval {
 }
 
 impl<'e> Estimator<'e> {
+    pub fn new(sources: &'e Sources, eval: &'e EvalContext<'e>) -> Estimator<'e> {
+        Estimator { sources, eval, floor_factor: 1.0 }
+    }
+
+    /// An estimator with a higher floor, for the entries that an index reads. An index whose range is known to be short then
+    /// wins. For the rows of a result that floor would be a risk: a search below LIMIT would expect a match too early.
+    pub fn cautious(self) -> Estimator<'e> {
+        Estimator { floor_factor: CAUTIOUS_FLOOR_FACTOR, ..self }
+    }
+
+    fn floor(self, column: &ColumnStatistics) -> f64 {
+        (column.floor * self.floor_factor).min(1.0)
+    }
+
     pub fn has_statistics(self) -> bool {
         !self.sources.is_empty()
     }
@@ -174,7 +201,8 @@ impl<'e> Estimator<'e> {
                 others *= self.of_term(condition);
             }
         }
-        others * self.of_keys(keys) * intervals.iter().map(|(column, bounds)| bounds.fraction(column)).product::<f64>()
+        let of_intervals = intervals.iter().map(|(column, bounds)| bounds.fraction(column, self.floor(column)));
+        others * self.of_keys(keys) * of_intervals.product::<f64>()
     }
 
     /// The sides of an equality between two expressions that both depend on the row.
@@ -208,7 +236,7 @@ impl<'e> Estimator<'e> {
     }
 
     fn of_term(self, condition: &Expr) -> f64 {
-        match condition {
+        let fraction = match condition {
             Expr::And(_) => self.selectivity(condition),
             Expr::Or(list) => 1.0 - list.iter().map(|part| 1.0 - self.selectivity(part)).product::<f64>(),
             Expr::Not(arg) => 1.0 - self.selectivity(arg),
@@ -218,7 +246,12 @@ impl<'e> Estimator<'e> {
                 let known = known.or_else(|| self.by_evaluation(condition));
                 known.map_or_else(|| by_shape(condition), |known| known.clamp(0.0, 1.0))
             }
+        };
+        if fraction > NO_ROWS {
+            return fraction;
         }
+        let columns = self.origins(condition).into_iter().filter_map(|origin| origin?.column());
+        columns.map(|column| self.floor(column)).fold(fraction, f64::max)
     }
 
     fn by_statistics(self, condition: &Expr) -> Option<f64> {
@@ -228,11 +261,11 @@ impl<'e> Estimator<'e> {
         };
         Some(match condition {
             _ if let Some(column) = self.sources.statistics(condition) => {
-                column.equal_fraction(Some(&Datum::Bool(true)))
+                self.of_value(column, Some(&Datum::Bool(true)))
             }
             Expr::IsNull { arg, negated } => {
-                let nulls = self.sources.of_expr(arg)?.column()?.null_fraction;
-                if *negated { 1.0 - nulls } else { nulls }
+                let column = self.sources.of_expr(arg)?.column()?;
+                if *negated { 1.0 - column.null_fraction } else { self.of_nulls(column) }
             }
             Expr::InList { left, list, negated, .. } => {
                 let column = self.sources.statistics(left)?;
@@ -243,7 +276,7 @@ impl<'e> Estimator<'e> {
             }
             _ => match self.comparison(condition)? {
                 (column, symbol @ ("=" | "<>"), value) => {
-                    negate(column, symbol == "<>", column.equal_fraction(self.value(value).as_ref()))
+                    negate(column, symbol == "<>", self.of_value(column, self.value(value).as_ref()))
                 }
                 (column, symbol @ ("~~" | "!~~"), pattern) => {
                     let by_prefix = self.of_prefix(column, &KeyBound::Like(pattern.clone()));
@@ -287,14 +320,42 @@ impl<'e> Estimator<'e> {
         (query != Query::All).then(|| terms.fraction(&query))
     }
 
+    fn of_nulls(self, column: &ColumnStatistics) -> f64 {
+        column.null_fraction.max(self.floor(column))
+    }
+
+    /// The fraction of the rows with one of these values. `None` stands for a value that is not known.
+    fn of_values<V: Borrow<Datum>>(
+        self,
+        column: &ColumnStatistics,
+        values: impl ExactSizeIterator<Item = Option<V>>,
+    ) -> f64 {
+        let (count, mut sum, mut floor) = (values.len(), 0.0, 0.0);
+        for value in values.take(LIST_VALUES_MAX) {
+            sum += match value.map(|value| column.common_fraction(value.borrow())) {
+                None => column.average_fraction(),
+                Some(Some(fraction)) => fraction,
+                Some(None) => {
+                    floor = self.floor(column) / column.uncommon_values();
+                    column.uncommon_fraction() / column.uncommon_values()
+                }
+            };
+        }
+        f64::max(sum * count as f64 / count.clamp(1, LIST_VALUES_MAX) as f64, floor)
+    }
+
+    pub(super) fn of_value(self, column: &ColumnStatistics, value: Option<&Datum>) -> f64 {
+        self.of_values(column, [value].into_iter())
+    }
+
     fn of_list(self, column: &ColumnStatistics, list: &[Expr]) -> f64 {
-        extrapolated(list, |item| column.equal_fraction(self.value(item).as_ref()))
+        self.of_values(column, list.iter().map(|item| self.value(item)))
     }
 
     pub(super) fn of_array(self, column: &ColumnStatistics, array: &Expr) -> f64 {
         match self.value(array) {
-            Some(Datum::Array(array)) => extrapolated(&array.elements, |value| column.equal_fraction(Some(value))),
-            _ => column.equal_fraction(None) * UNKNOWN_COUNT as f64,
+            Some(Datum::Array(array)) => self.of_values(column, array.elements.iter().map(Some)),
+            _ => column.average_fraction() * UNKNOWN_COUNT as f64,
         }
     }
 
@@ -303,7 +364,9 @@ impl<'e> Estimator<'e> {
         let Datum::Text(pattern) = self.value(bound.pattern()?)? else { return None };
         let prefix = Some(bound.prefix(&pattern)).filter(|prefix| !prefix.is_empty())?;
         let end = column.fraction_below(&Datum::text(format!("{prefix}{}", char::MAX)), true)?;
-        Some((end - column.fraction_below(&Datum::text(prefix), false)?).max(column.equal_fraction(None)))
+        let start = column.fraction_below(&Datum::text(prefix), false)?;
+        let interval = Interval { lower: Some(Some(start)), upper: Some(Some(end)) };
+        Some(interval.fraction(column, self.floor(column)).max(column.average_fraction()))
     }
 
     /// The fraction of a table that has the given values in one part of an index key.
@@ -312,8 +375,8 @@ impl<'e> Estimator<'e> {
             (_, KeyMatch::Any) => 1.0,
             (None, KeyMatch::Null) => NULLS,
             (None, _) => EQUALITY * self.key_count(values, false),
-            (Some(column), KeyMatch::Null) => column.null_fraction,
-            (Some(column), KeyMatch::Value(value)) => column.equal_fraction(self.value(value).as_ref()),
+            (Some(column), KeyMatch::Null) => self.of_nulls(column),
+            (Some(column), KeyMatch::Value(value)) => self.of_value(column, self.value(value).as_ref()),
             (Some(column), KeyMatch::OneOf(list)) => self.of_list(column, list),
             (Some(column), KeyMatch::AnyOf(array)) => self.of_array(column, array),
         }
@@ -343,7 +406,7 @@ impl<'e> Estimator<'e> {
                     return column.and_then(|it| self.of_prefix(it, bound)).unwrap_or(BETWEEN);
                 }
                 KeyBound::Supernets { with_subnets: true, .. } => return BETWEEN,
-                KeyBound::Supernets { .. } => return column.map_or(EQUALITY, |it| it.equal_fraction(None)),
+                KeyBound::Supernets { .. } => return column.map_or(EQUALITY, ColumnStatistics::average_fraction),
                 KeyBound::Range { relation, value } => {
                     let known = column.and_then(|it| it.range_fraction(*relation, self.value(value).as_ref()));
                     return known.unwrap_or(EQUALITY);
@@ -353,7 +416,7 @@ impl<'e> Estimator<'e> {
         }
         match (column, interval.lower, interval.upper) {
             (_, None, None) if bounds.is_empty() => 1.0,
-            (Some(column), ..) => interval.fraction(column),
+            (Some(column), ..) => interval.fraction(column, self.floor(column)),
             (None, Some(_), Some(_)) => BETWEEN,
             (None, None, None) => 1.0,
             (None, ..) => OPEN_RANGE,
@@ -367,11 +430,6 @@ impl<'e> Estimator<'e> {
             filter => table_rows(table.scan) * self.optional(filter.as_ref()),
         }
     }
-}
-
-fn extrapolated<T>(items: &[T], fraction: impl Fn(&T) -> f64) -> f64 {
-    let first = &items[..items.len().min(LIST_VALUES_MAX)];
-    first.iter().map(fraction).sum::<f64>() * items.len() as f64 / first.len().max(1) as f64
 }
 
 fn symbol(function: FunctionId) -> Option<&'static str> {

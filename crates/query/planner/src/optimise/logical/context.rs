@@ -64,7 +64,7 @@ impl<'a> PassContext<'a> {
     }
 
     pub fn estimator(&self) -> Estimator<'_> {
-        Estimator { sources: &self.sources, eval: &self.hints.eval }
+        Estimator::new(&self.sources, &self.hints.eval)
     }
 
     pub fn new_slot(&mut self) -> usize {

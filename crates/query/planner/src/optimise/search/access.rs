@@ -235,7 +235,7 @@ impl<'g> Generator<'g> {
         let mut size = self.size(index, &fit.ranges);
         let mut missing = if is_whole { (WHOLE_TABLE_ROWS_MIN - size.rows).max(0.0) } else { 0.0 };
         if let Some(predicate) = &ordered.candidate.predicate {
-            let share = self.cx.estimator().selectivity(predicate).min(PARTIAL_FRACTION_MAX);
+            let share = self.cx.estimator().cautious().selectivity(predicate).min(PARTIAL_FRACTION_MAX);
             (size.rows, missing) = ((size.rows * share).max(1.0), missing * share);
             let is_guaranteed = |number: &usize| implies(std::slice::from_ref(predicate), &self.conditions[*number]);
             fit.consumed.extend((0..self.conditions.len()).filter(is_guaranteed));

@@ -144,7 +144,7 @@ impl<'e> Estimator<'e> {
     }
 
     /// One for each column that an expression reads.
-    fn origins(self, expr: &Expr) -> Vec<Option<&'e ColumnOrigin>> {
+    pub(super) fn origins(self, expr: &Expr) -> Vec<Option<&'e ColumnOrigin>> {
         let mut origins = Vec::new();
         columns(expr, &mut |index| {
             origins.push(self.sources.of_exactly(&Expr::Column { index, ty: SqlType::UNKNOWN }))

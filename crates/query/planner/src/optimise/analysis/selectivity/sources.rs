@@ -79,7 +79,7 @@ impl Sources {
         for (number, input) in plan.node.input_list().into_iter().enumerate() {
             deeper(|| self.add(input, eval));
             if let Some(cte) = ctes.get(number) {
-                let rows = Estimator { sources: self, eval }.rows(input);
+                let rows = Estimator::new(self, eval).rows(input);
                 let columns = input.outputs().iter().map(|column| self.of_expr(&column.expr()).cloned()).collect();
                 self.ctes.insert(cte.id, CteSource { rows, columns });
             }
@@ -94,7 +94,7 @@ impl Sources {
             Node::Values { rows } => self.add_unique(&plan.ids, rows.len() as f64),
             Node::VirtualScan { .. } => self.add_unique(&plan.ids, VIRTUAL_ROWS),
             Node::FunctionScan { calls, .. } => {
-                let rows = Estimator { sources: self, eval }.rows_of_calls(calls, ROWS_IN_FROM);
+                let rows = Estimator::new(self, eval).rows_of_calls(calls, ROWS_IN_FROM);
                 self.add_unique(&plan.ids, rows);
             }
             _ => {}

@@ -146,7 +146,8 @@ impl<'g> Generator<'g> {
     /// The size of a union also bounds the estimate of the scan, so it does not assume that a partial index is small.
     fn branch_size(&self, candidate: &Candidate<'_>, ranges: &[KeyRange]) -> RangeSize {
         let size = self.size(candidate.index, ranges);
-        let indexed = table_rows(self.table.scan) * self.cx.estimator().optional(candidate.predicate.as_ref());
+        let indexed =
+            table_rows(self.table.scan) * self.cx.estimator().cautious().optional(candidate.predicate.as_ref());
         RangeSize { rows: size.rows.min(indexed.max(1.0)), ..size }
     }
 }
