@@ -2,8 +2,6 @@
 
 use std::cell::Cell;
 
-use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
-
 /// Waiting for one request to a range.
 const ROUND_TRIP: f64 = 25.0;
 
@@ -39,12 +37,6 @@ pub const COMPARE: f64 = 0.3;
 
 /// Adding a value to the set that an aggregate with DISTINCT keeps for each group.
 pub const DISTINCT_ARGUMENT: f64 = 2.0;
-
-/// No more rows than this fit into the column cache.
-const COLUMNAR_ROWS_MAX: f64 = 30_000_000.0;
-
-/// Filtering one cached row in columns, plus a share of reading it into the cache, which later scans profit from.
-const COLUMNAR_ROW: f64 = 0.012;
 
 /// See [`Cost::hedged`].
 const HEDGE_PER_ROOT: f64 = 4.0;
@@ -117,12 +109,6 @@ impl Cost {
         let rest = rows * ((rows / runs).log2() - 2.0).max(0.0) * COMPARE;
         self.streaming(pass).delayed(1.0 / runs).streaming(rest)
     }
-}
-
-/// The share of its cost that remains if a scan of so many entries runs in columns. The first entries keep their price.
-pub fn columnar_share(entries: f64) -> Option<f64> {
-    let discounted = entries.min(COLUMNAR_ROWS_MAX) - COLUMNAR_ROWS_MIN;
-    (discounted > 0.0).then(|| 1.0 - discounted * (1.0 - COLUMNAR_ROW) / entries)
 }
 
 /// Distorts costs under `cairn.random_costs`, so that tests run the paths that would seldom be chosen.

@@ -42,6 +42,7 @@ mod access;
 mod alternatives;
 mod appends;
 mod build;
+mod columns;
 mod cost;
 mod dispatch;
 mod enumerate;

@@ -2,12 +2,12 @@
 
 use std::rc::Rc;
 
-use catalog::SystemColumn;
 use functions::{Expr, SortKey};
 use types::KeyFidelity;
 
 use super::access::{Access, Accesses};
-use super::cost::{Cost, SEEK, columnar_share};
+use super::columns::{CACHED_ROW, COMPETING_ROW, cost_in_columns};
+use super::cost::{Cost, SEEK};
 use super::dispatch::Search;
 use super::goal::Goal;
 use super::memo::GroupId;
@@ -31,22 +31,32 @@ impl<'m> Search<'m> {
         let nearest = goal.order.first().and_then(|key| Access::nearest(table, key, self.cx));
         let nearest =
             nearest.filter(|it| !it.ranges.is_approximate() || self.may_approximate(table, goal)).map(Rc::new);
+        let reads_all = !goal.may_stop && goal.conditions.is_empty();
         for access in
             accesses.list.iter().chain(&nearest).filter(|access| goal.is_ordered() || !access.is_only_for_order)
         {
             let order = provided_order(table, access, &goal.order);
             let (reverse, cost) = (order.map(|(_, reverse)| reverse), self.scan_cost(table, access, goal));
+            let competing = cost_in_columns(table, access, cost, COMPETING_ROW);
+            let cost = competing.filter(|_| reads_all && self.columns_compete(table)).unwrap_or(cost);
             paths.offer_with(cost, order.map_or(0, |(sorted, _)| sorted), || {
                 let step = Step::Scan { group, access: access.clone(), reverse, conditions: goal.conditions.clone() };
                 Path::new(step, [], accesses.rows, cost)
             });
         }
-        // Accesses have competed as if nothing were cached. Only a winner gets the discount for running in columns.
-        if !goal.may_stop && goal.conditions.is_empty() {
-            let discounted: Vec<Path> = paths.iter().filter_map(|path| in_columns(table, path)).collect();
+        // Only a winner gets the price of cached rows.
+        if reads_all {
+            let discounted: Vec<Path> = paths.iter().filter_map(|path| self.cached(table, path, goal)).collect();
             discounted.into_iter().for_each(|path| paths.offer(path));
         }
         paths
+    }
+
+    /// The path at its price as a fragment over cached columns, if it is large enough for that.
+    fn cached(&self, table: TableScan<'_>, path: &Path, goal: &Goal) -> Option<Path> {
+        let Step::Scan { access, .. } = &path.step else { return None };
+        let cost = cost_in_columns(table, access, self.scan_cost(table, access, goal), CACHED_ROW)?;
+        Some(Path { cost, filtered_cost: Some(cost.total), ..path.clone() })
     }
 
     /// A vector index can miss rows, which only a query with a LIMIT accepts. It also evaluates the filter twice.
@@ -75,16 +85,6 @@ impl<'m> Search<'m> {
         let surcharge = if goal.may_stop && goal.conditions.is_empty() { 0.0 } else { access.surcharge };
         access.cost.upfront(f64::from(shards - 1) * SEEK).streaming(surcharge)
     }
-}
-
-/// The path at its price as a fragment at the ranges, if it is large enough for that.
-fn in_columns(table: TableScan<'_>, path: &Path) -> Option<Path> {
-    let Step::Scan { access, .. } = &path.step else { return None };
-    let share = columnar_share(access.entries).filter(|_| {
-        access.is_covering && !access.is_points && table.scan.columns.iter().all(|it| SystemColumn::of(*it).is_none())
-    })?;
-    let cost = Cost { trips: path.cost.trips, ..path.cost.scaled(share) };
-    Some(Path { cost, filtered_cost: Some(cost.total), ..path.clone() })
 }
 
 /// The number of leading keys of `order` that an access provides, and whether it reads the index backwards for that.
