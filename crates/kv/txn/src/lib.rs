@@ -129,6 +129,7 @@ pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
 pub use prepared::{NotPrepared, Preparation};
+pub use read::ReducedRows;
 pub use read_counts::ReadCounts;
 pub use read_group::yield_now;
 pub use readers::ReadProtection;

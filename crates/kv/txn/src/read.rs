@@ -35,6 +35,18 @@ struct Found {
     unguarded: Option<Key>,
     /// Keys to request again because their range has changed.
     rest: Positions,
+    /// The results of a fragment, each with the position of its first key, and the count of rows that they stand for.
+    results: Vec<(usize, Bytes)>,
+    reduced: usize,
+}
+
+/// The result of [`Transaction::get_reduced`](crate::Transaction::get_reduced).
+pub struct ReducedRows {
+    /// The results of the fragment, and the count of rows over which it has run.
+    pub results: Vec<Bytes>,
+    pub reduced: usize,
+    /// The other rows that exist, each with the position of its key.
+    pub rows: Vec<(usize, Bytes)>,
 }
 
 impl Core {
@@ -67,7 +79,7 @@ impl Core {
                             ..Found::default()
                         }
                     }
-                    _ => self.read_positions(keys, ask.clone(), at, lock).await?,
+                    _ => self.read_positions(keys, ask.clone(), at, lock, None).await?,
                 };
                 // A check would continue with the newer version, which its caller may mistake for the one that it has
                 // locked.
@@ -110,6 +122,29 @@ impl Core {
         })
     }
 
+    pub fn get_reduced<'a>(
+        &'a self,
+        snapshot: Snapshot,
+        keys: &'a [Key],
+        fragment: &'a Bytes,
+    ) -> BoxFuture<'a, TxnResult<ReducedRows>> {
+        Box::pin(async move {
+            let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
+            let Found { rows, mut results, reduced, .. } =
+                self.read_positions(keys, ask.clone(), at, None, Some(fragment)).await?;
+            if self.modes.isolation() == Isolation::Serializable && !self.modes.is_read_only() {
+                let mut state = self.state.lock();
+                ask.into_iter().for_each(|position| state.reads.add_key(&keys[position]));
+            }
+            let own = own.into_iter().filter_map(|(position, value)| Some((position, value?)));
+            let mut rows: Vec<(usize, Bytes)> = rows.into_iter().chain(own).collect();
+            // The ranges respond in any order.
+            rows.sort_unstable_by_key(|(position, _)| *position);
+            results.sort_unstable_by_key(|(position, _)| *position);
+            Ok(ReducedRows { results: results.into_iter().map(|(_, result)| result).collect(), reduced, rows })
+        })
+    }
+
     /// Reads at `checked_at` or else at the snapshot, without adding the keys to the read set.
     pub fn get_untracked<'a>(
         &'a self,
@@ -119,7 +154,7 @@ impl Core {
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
-            let found = self.read_positions(keys, ask, checked_at.unwrap_or(at), None).await?;
+            let found = self.read_positions(keys, ask, checked_at.unwrap_or(at), None, None).await?;
             let mut values = vec![None; keys.len()];
             for (position, value) in found.rows.into_iter().map(|(position, value)| (position, Some(value))).chain(own)
             {
@@ -192,6 +227,7 @@ impl Core {
         mut ask: Positions,
         at: Timestamp,
         lock: Option<LockSpec>,
+        fragment: Option<&Bytes>,
     ) -> TxnResult<Found> {
         let mut all = Found::default();
         let mut backoff = Backoff::new();
@@ -200,7 +236,7 @@ impl Core {
             ask.clear();
             if shares.len() == 1 {
                 let (route, share) = shares.pop().expect("there is one");
-                let found = self.read_share(keys, &route, share, at, lock, &mut backoff).await?;
+                let found = self.read_share(keys, &route, share, at, lock, fragment, &mut backoff).await?;
                 ask.extend(all.add(found));
                 continue;
             }
@@ -208,7 +244,7 @@ impl Core {
                 .into_iter()
                 .map(|(route, share)| {
                     let mut backoff = backoff.clone();
-                    async move { self.read_share(keys, &route, share, at, lock, &mut backoff).await }
+                    async move { self.read_share(keys, &route, share, at, lock, fragment, &mut backoff).await }
                 })
                 .collect();
             while let Some(found) = open.next().await {
@@ -246,6 +282,7 @@ impl Core {
         share: Positions,
         at: Timestamp,
         lock: Option<LockSpec>,
+        fragment: Option<&Bytes>,
         backoff: &mut Backoff,
     ) -> TxnResult<Found> {
         let mut found = Found::default();
@@ -259,9 +296,12 @@ impl Core {
             let ask = &share[done..];
             let request = || {
                 let get = |position: &usize| ReadOp::Get { key: keys[*position].clone(), program: None };
-                self.read_request(at, lock_now(), ask.iter().map(get).collect())
+                let first = fragment.map(|it| ReadOp::Get { key: keys[ask[0]].clone(), program: Some(it.clone()) });
+                self.read_request(at, lock_now(), first.into_iter().chain(ask.iter().map(get)).collect())
             };
-            let reply = match self.send_read(ReadGroup::of(self), route, lock, backoff, request).await? {
+            // In a shared request the fragment would take the rows of the other reads too.
+            let group = ReadGroup::of(self).filter(|_| fragment.is_none());
+            let mut reply = match self.send_read(group, route, lock, backoff, request).await? {
                 Sent::Reply(RangeReply::Read(reply)) => reply,
                 Sent::Reply(other) => return Err(unexpected(&other)),
                 Sent::Rerouted => {
@@ -269,6 +309,11 @@ impl Core {
                     break;
                 }
             };
+            if fragment.is_some() && !reply.results.is_empty() {
+                let first = reply.results.remove(0);
+                found.reduced += first.rows.len() + first.filtered as usize;
+                found.results.extend(first.rows.into_iter().map(|row| (ask[0], row.value)));
+            }
             if reply.results.is_empty() || reply.results.len() > ask.len() {
                 return Err(TxnError::Corrupt {
                     what: format!("{} results for {} reads", reply.results.len(), ask.len()),
@@ -435,6 +480,8 @@ impl Found {
     /// Merges the results. Returns the keys that must be requested again.
     fn add(&mut self, other: Found) -> Positions {
         self.rows.extend(other.rows);
+        self.results.extend(other.results);
+        self.reduced += other.reduced;
         self.newer = self.newer.take().max(other.newer);
         self.unguarded = self.unguarded.take().or(other.unguarded);
         other.rest

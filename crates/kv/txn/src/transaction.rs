@@ -10,6 +10,7 @@ use rpc::range::{LockMode, LockSpec, Waits};
 
 use crate::buffer::{OwnPage, Write};
 use crate::owned::AheadRows;
+use crate::read::ReducedRows;
 use crate::read_counts::ReadCounts;
 use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
@@ -280,6 +281,14 @@ impl Transaction {
     /// [`LockSpec::absent_too`] all of them.
     pub async fn get(&self, snapshot: Snapshot, keys: &[Key], lock: Option<LockSpec>) -> TxnResult<Vec<Option<Bytes>>> {
         self.core.get_many(snapshot, keys, lock, false).await
+    }
+
+    /// Like [`Transaction::get`] without a lock, but the ranges may run a plan fragment over the rows instead of sending them.
+    ///
+    /// Each request begins with a further get that carries the fragment, and whose row is the result. A node of the previous
+    /// release finds no row for that get, and sends all others.
+    pub async fn get_reduced(&self, snapshot: Snapshot, keys: &[Key], fragment: &Bytes) -> TxnResult<ReducedRows> {
+        self.core.get_reduced(snapshot, keys, fragment).await
     }
 
     /// Like [`Transaction::get`] for a constraint check: it reads the latest committed versions, and `snapshot` only selects

@@ -75,6 +75,16 @@ impl Context {
         self.fast_paths().allow(FastPath::Fragment, scan.bulk_rows())
     }
 
+    /// Whether a large scan may also run as one if its index is not covering. The rows then lose the order of the index, and
+    /// their requests are not shared. Without statistics, the scan is more likely to be short than to repay two fragments.
+    pub fn may_reduce_fetched_rows(&self, scan: &planner::plan::Scan) -> bool {
+        (scan.statistics.is_some() || self.fast_paths().are_eager())
+            && !scan.ordered
+            && !self.txn().shares_requests()
+            && scan.table.storage().is_some_and(|storage| !storage.may_have_base())
+            && scan.columns.iter().all(|column| catalog::SystemColumn::of(*column).is_none())
+    }
+
     pub fn snapshot(&self) -> Snapshot {
         self.shared.snapshot.get()
     }

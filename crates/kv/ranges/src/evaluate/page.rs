@@ -133,6 +133,11 @@ impl Page<'_> {
                 ReadOp::Writer { key } => self.writer(key)?,
             });
         }
+        if let Some(Narrowed { op: ReadOp::Get { key, .. }, .. }) = reads.first()
+            && let Some(fragment) = programs.at(0).fragment()
+        {
+            self.reduce_gets(key, fragment, &mut results)?;
+        }
         Ok(results)
     }
 

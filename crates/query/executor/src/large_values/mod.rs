@@ -32,7 +32,7 @@ mod write;
 
 pub(crate) use self::chunks::{chunk_count, missing_chunk};
 pub use self::history::{inline_at, inline_with};
-pub(crate) use self::pushed::{filter_page, is_undecodable, next_page};
+pub(crate) use self::pushed::{contributing_rows, filter_page, is_undecodable, next_page, reduce_first};
 pub(crate) use self::read::{
     ALL, Wanted, decode, group_len, is_unread, load, read_row, read_rows, try_load, unread_bytes,
 };

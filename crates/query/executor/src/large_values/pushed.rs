@@ -163,8 +163,7 @@ async fn reduce_page(reads: &SideReads, spec: &ScanSpec, fragment: &Fragment) ->
         let rows: Vec<Row> = numbers.iter().map(|number| std::mem::take(&mut rows[*number])).collect();
         let mut done = 0;
         while done < rows.len() {
-            let group = load_group(reads, layout, &rows[done..], ALL).await?;
-            let (count, result) = reduce(fragment, &group)?;
+            let (count, result) = reduce_first(reads, fragment, &rows[done..]).await?;
             done += count;
             let last = &entries[numbers[done - 1]];
             if let Some(result) = result {
@@ -181,6 +180,11 @@ async fn reduce_page(reads: &SideReads, spec: &ScanSpec, fragment: &Fragment) ->
     Ok((results, pages.left))
 }
 
+/// [`reduce`] for as many rows as can have their large values loaded together.
+pub async fn reduce_first(reads: &SideReads, fragment: &Fragment, rows: &[Row]) -> SqlResult<(usize, Option<Vec<u8>>)> {
+    reduce(fragment, &load_group(reads, &fragment.program.layout, rows, ALL).await?)
+}
+
 /// The count of leading rows that the result is for, and that result. Only a grouping may leave rows out.
 fn reduce(fragment: &Fragment, rows: &[Row]) -> SqlResult<(usize, Option<Vec<u8>>)> {
     let mut reducer = Reducer::new(fragment)?;
@@ -191,7 +195,7 @@ fn reduce(fragment: &Fragment, rows: &[Row]) -> SqlResult<(usize, Option<Vec<u8>
 
 /// The ascending positions of the rows that may show in the result. If the filter and the order need no large value, the
 /// fragment first runs without them, so that those of the other rows are never read.
-fn contributing_rows(fragment: &Fragment, rows: &[Row]) -> SqlResult<Vec<usize>> {
+pub fn contributing_rows(fragment: &Fragment, rows: &[Row]) -> SqlResult<Vec<usize>> {
     let (mut trial, width) = (fragment.clone(), fragment.program.layout.width);
     trial.program.layout.width += 1;
     let mut deciding = columns_of(&fragment.program.filter);

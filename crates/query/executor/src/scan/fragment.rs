@@ -2,8 +2,11 @@
 //!
 //! A large scan is divided into parts, which are read by tasks of their own so that they use several cores and nodes. The
 //! results are returned in the order of the scan all the same. The tasks also run while the consumer works.
+//!
+//! If the index is not covering, the parts return primary keys, and the consumer's task [fetches](fetch) their rows.
 
 mod division;
+mod fetch;
 mod part;
 mod prefetch;
 
@@ -17,6 +20,7 @@ use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
 
+use self::fetch::RowFetch;
 pub use self::part::Part;
 use self::prefetch::Prefetch;
 use super::{Reader, push_down};
@@ -53,6 +57,7 @@ pub struct Wanted<'w> {
 
 pub struct FragmentScan {
     node: PlanRef<Scan>,
+    fetch: Option<RowFetch>,
     /// In the order of the scan: the rest of a page, the parts that tasks are reading, and the other parts.
     batches: VecDeque<Batch>,
     started: VecDeque<Prefetch>,
@@ -74,7 +79,7 @@ pub fn wanted_columns(node: &Scan) -> Reduction {
 /// from it. The fragment lacks the own writes of the transaction.
 pub async fn plan_fragment(
     ctx: &Context,
-    node: &PlanRef<Scan>,
+    node: &Scan,
     wanted: Wanted<'_>,
 ) -> SqlResult<Option<(Fragment, Vec<Vec<Span>>)>> {
     let is_plain = ctx.is_large(node)
@@ -139,6 +144,19 @@ fn open_parts(
 impl FragmentScan {
     /// `None` where [`plan_fragment`] has none, or the transaction has written too much of what it scans.
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
+        if Reader::new(ctx, node)?.is_covering() {
+            return FragmentScan::open_entries(ctx, node, wanted).await;
+        }
+        let targets = wanted.targets;
+        let Some(fetch) = RowFetch::new(ctx, node, wanted)? else { return Ok(None) };
+        let (keys, key_filters) = (PlanRef::new(fetch.key_scan(node)), &KeyFilters::new());
+        let reduction = Reduction::Rows { is_wanted: vec![true; keys.columns.len()] };
+        let wanted = Wanted { targets, filter: None, key_filters, reduction, is_small: false };
+        let scan = FragmentScan::open_entries(ctx, &keys, wanted).await?;
+        Ok(scan.map(|scan| FragmentScan { fetch: Some(fetch), ..scan }))
+    }
+
+    async fn open_entries(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
         let is_small = wanted.is_small;
         let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
         let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
@@ -149,6 +167,7 @@ impl FragmentScan {
                 (true, 1) => usize::MAX,
                 (true, _) => 0,
             },
+            fetch: None,
             batches: VecDeque::new(),
             started: VecDeque::new(),
             waiting: parts,
@@ -166,6 +185,12 @@ impl FragmentScan {
                 return Ok(Some(batch));
             }
             self.start_tasks(ctx);
+            if let Some(fetch) = &mut self.fetch
+                && let Some(page) = fetch.next(ctx).await?
+            {
+                (self.batches, self.rows_passed) = (page.batches, self.rows_passed + page.rows_passed);
+                continue;
+            }
             let page = match (self.started.front_mut(), self.waiting.front_mut()) {
                 (Some(first), _) => first.next().await?,
                 (None, Some(first)) => first.next().await?,
@@ -173,11 +198,12 @@ impl FragmentScan {
             };
             let rows = page.as_ref().map_or(0, |page| page.rows_passed);
             ctx.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
-            self.rows_passed += rows;
-            match page {
-                Some(page) => (self.batches, self.inline_pages) = (page.batches, self.inline_pages.saturating_sub(1)),
-                None if self.started.is_empty() => drop(self.waiting.pop_front()),
-                None => drop(self.started.pop_front()),
+            self.inline_pages = self.inline_pages.saturating_sub(usize::from(page.is_some()));
+            match (page, &mut self.fetch) {
+                (Some(page), Some(fetch)) => page.batches.iter().try_for_each(|keys| fetch.add(keys))?,
+                (Some(page), None) => (self.batches, self.rows_passed) = (page.batches, self.rows_passed + rows),
+                (None, _) if self.started.is_empty() => drop(self.waiting.pop_front()),
+                (None, _) => drop(self.started.pop_front()),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Runs a plan fragment over a page of a scan, block by block.
+//! Runs a plan fragment over a page of a scan, block by block, or over the rows of a list of gets.
 //!
 //! A block has stored versions only. The *overlay* has the rows that are not versions yet: the intents that the reader sees, and
 //! the writes in its own buffer. They are patched into a copy that no other reader gets.
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use columnar::fragment::{Fragment, Reducer};
-use columnar::{BLOCK_ROWS_MAX, ChangedRow};
+use columnar::{BLOCK_ROWS_MAX, BlockBuilder, ChangedRow, ColumnSource};
 use keyspace::{Key, Span};
 use rpc::range::{KeyValue, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
@@ -56,6 +56,26 @@ impl Page<'_> {
         self.bytes += row.as_ref().map_or(0, row_bytes);
         let filtered = rows.saturating_sub(usize::from(row.is_some())) as u64;
         Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest), filtered })
+    }
+
+    /// Runs the fragment of the first get, which is of `key`, over the leading rows of the other gets, and removes those rows.
+    /// Rows that need a large value are left to the gateway.
+    pub(super) fn reduce_gets(&self, key: &Key, fragment: &Fragment, results: &mut [ReadResult]) -> KvResult<()> {
+        let is_plain = self.read.lock.is_none() && self.read.layer.is_none();
+        let Some((first, gets)) = results.split_first_mut().filter(|_| is_plain) else { return Ok(()) };
+        let layout = ColumnSource::layout_of(&ColumnSource::all_of(&fragment.program.layout));
+        let mut builder = BlockBuilder::new(&layout);
+        let mut rows = gets.iter().flat_map(|get| &get.rows).take(BLOCK_ROWS_MAX);
+        let decoded = rows.try_for_each(|row| builder.push(&row.key, &row.value));
+        let Ok(block) = decoded.and_then(|()| builder.finish()) else { return Ok(()) };
+        let mut reducer = Reducer::new(fragment).map_err(evaluation_error)?;
+        let added = reducer.add_until_full(&block).map_err(evaluation_error)?;
+        gets.iter_mut().filter(|get| !get.rows.is_empty()).take(added).for_each(|get| get.rows.clear());
+        let result = reducer.finish().map_err(evaluation_error)?;
+        let row = result.map(|value| KeyValue { key: key.clone(), value: value.into(), at: self.read.at });
+        let filtered = (added - usize::from(row.is_some())) as u64;
+        *first = ReadResult { filtered, ..ReadResult::of_key(row) };
+        Ok(())
     }
 
     /// The overlay's rows, in scan order. A visible intent without a row in `from_intents` is a deletion.

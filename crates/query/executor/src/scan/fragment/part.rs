@@ -58,7 +58,7 @@ impl Part {
 }
 
 impl Page {
-    fn add(&mut self, result: &[u8], width: usize) -> Result<(), Malformed> {
+    pub(super) fn add(&mut self, result: &[u8], width: usize) -> Result<(), Malformed> {
         let mut tuples = Tuples::new(result)?;
         self.rows_passed += tuples.rows_passed;
         self.bytes += result.len();

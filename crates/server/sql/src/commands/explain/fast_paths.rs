@@ -15,7 +15,9 @@ pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath
     for node in planned.plan.nodes().filter(|_| point.is_none()) {
         paths.extend(match node {
             Node::Modify(modify) => executor::write::expected_path(ctx, modify)?,
-            Node::Scan(scan) if !planned.locks && scan.is_covered() && ctx.is_large(scan) => Some(FastPath::Fragment),
+            Node::Scan(scan) if !planned.locks && ctx.is_large(scan) => {
+                (scan.is_covered() || ctx.may_reduce_fetched_rows(scan)).then_some(FastPath::Fragment)
+            }
             _ => None,
         });
     }
