@@ -6,12 +6,11 @@ use std::time::Duration;
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
 use crate::piped_client::single_node;
-use crate::sql_client::{connect, connect_to, requests, run};
+use crate::sql_client::{connect, connect_to, execute, requests, run, start_cluster};
 
 const CONTENT: &str = "
     CREATE TYPE size AS ENUM ('small', 'large');
@@ -57,12 +56,6 @@ const WRITES: [&str; 16] = [
 
 const TEN_ROWS: &str = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 10), 1";
 const COLLECT: &str = "CALL cairn.collect_garbage()";
-
-async fn execute(client: &Client, statements: &[&str]) {
-    for statement in statements {
-        client.batch_execute(statement).await.expect(statement);
-    }
-}
 
 async fn assert_same(branch: &Client, copy: &Client, fast_paths: &str, statements: &[&str]) {
     execute(branch, &[&format!("SET cairn.fast_paths = {fast_paths}")]).await;
@@ -110,8 +103,7 @@ async fn each_branch_of_a_chain_equals_a_copy() {
 const GATEWAY: usize = 2;
 
 async fn three_nodes() -> Cluster {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster
 }

@@ -16,14 +16,7 @@ use txn::{ScanSpec, TxnClient, TxnOptions};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn quick() -> Knobs {
-    Knobs {
-        raft_tick: Duration::from_millis(20),
-        node_heartbeat: Duration::from_millis(50),
-        node_expiry: Duration::from_secs(1),
-        rpc_timeout: Duration::from_millis(500),
-        gc_ttl: Duration::from_secs(1),
-        ..Knobs::default()
-    }
+    Knobs { gc_ttl: Duration::from_secs(1), ..crate::cluster::quick() }
 }
 
 async fn limited<T>(what: &str, future: impl Future<Output = T>) -> T {

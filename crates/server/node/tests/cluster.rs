@@ -19,7 +19,7 @@ use txn::{Isolation, Transaction, TxnError, TxnOptions};
 
 use crate::host::TestHost;
 
-fn quick() -> Knobs {
+pub fn quick() -> Knobs {
     Knobs {
         raft_tick: Duration::from_millis(20),
         node_heartbeat: Duration::from_millis(50),

@@ -1,16 +1,14 @@
 //! Writes from a gateway that leads nothing: their requests, and that running them at the leader changes no result.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use rpc::Fate;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, name, requests, run};
+use crate::sql_client::{connect, name, requests, run, start_cluster};
 
 const GATEWAY: usize = 2;
 const INCREMENT: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
@@ -24,8 +22,7 @@ const SCHEMA: &str = "
 
 /// The gateway has a spare id, and the counter is 1.
 async fn start() -> (Cluster, Client) {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     let client = connect(cluster.node(GATEWAY)).await;
     client.batch_execute(SCHEMA).await.unwrap();
     sleep(Duration::from_secs(2)).await;

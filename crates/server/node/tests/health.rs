@@ -13,7 +13,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::{options, start_in_virtual_time};
 use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, execute, run};
 
 const ALERTS: &str = include_str!("../../../../deploy/monitoring/alerts.yml");
 
@@ -51,12 +51,6 @@ async fn is_reported(node: &Node, check: Check, words: &str) {
 async fn is_mended(node: &Node, check: Check) {
     let summary = until_check(node, check, false).await;
     assert!(summary.starts_with("Healthy."), "{summary}");
-}
-
-async fn execute(client: &Client, statements: &[&str]) {
-    for statement in statements {
-        client.batch_execute(statement).await.expect(statement);
-    }
 }
 
 /// With the timeouts of production.

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, connect_as, connect_to, run};
+use crate::sql_client::{connect, connect_as, connect_to, execute, run, start_cluster};
 
 const CREATE: &str = "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS";
 const REFRESH: &str = "REFRESH MATERIALIZED VIEW v";
@@ -18,18 +17,11 @@ const COMPUTED: &str = "SELECT computed_as_of FROM cairn.incremental_views WHERE
 const JOB: &str = "SELECT job_id FROM cairn.incremental_views WHERE name = 'v'";
 
 async fn start(nodes: usize, query: &str) -> (Cluster, Client) {
-    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(nodes, Knobs::default()).await;
     let client = connect(cluster.node(0)).await;
     let table = "CREATE TABLE t (id int PRIMARY KEY, n int, s text); INSERT INTO t VALUES (1, 1, 'a'), (2, 2, 'b')";
     execute(&client, &[table, &format!("{CREATE} {query}")]).await;
     (cluster, client)
-}
-
-async fn execute(client: &Client, statements: &[&str]) {
-    for statement in statements {
-        client.batch_execute(statement).await.unwrap_or_else(|error| panic!("{statement}: {error:?}"));
-    }
 }
 
 /// Waits in virtual time.

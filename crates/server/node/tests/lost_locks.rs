@@ -1,19 +1,17 @@
 //! Which open transactions can go on after the leader that held their locks, or their own node, is cut off (protocol.md, rules
 //! 19 and 59).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
 use futures::future::join_all;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use rpc::cluster::ClusterRequest;
 use rpc::{Fate, Request};
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, run, start_cluster};
 
 const SCHEMA: &str = "
     CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE);
@@ -41,8 +39,7 @@ const CASES: [(&str, &str, &str); 8] = [
 
 /// The first node leads all ranges, and the client is connected to the second.
 async fn led_by_first_node() -> (Cluster, Client) {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     cluster.until_replicated().await;
     let other = connect(cluster.node(1)).await;
     other.batch_execute(SCHEMA).await.unwrap();

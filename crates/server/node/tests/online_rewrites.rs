@@ -1,16 +1,14 @@
 //! ALTER TABLE CONCURRENTLY: its result against that of the plain form, and what happens while its job is half done.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, connect_to, run};
+use crate::sql_client::{check, connect, connect_to, run, start_cluster};
 
 /// While `closed` has a row, a job that converts `n` by `gate` copies its first batch, and keeps retrying the second.
 const SCHEMA: &str = "
@@ -37,17 +35,10 @@ const WRITES: &str = "
     UPDATE @ SET body = repeat('cd', 9000) WHERE id = 0";
 
 async fn start(nodes: usize) -> (Cluster, Client) {
-    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(nodes, Knobs::default()).await;
     let client = connect(cluster.node(0)).await;
     sleep(Duration::from_secs(2)).await;
     (cluster, client)
-}
-
-async fn check(client: &Client, cases: &[(&str, &str)]) {
-    for (statement, expected) in cases {
-        assert_eq!(run(client, statement).await, *expected, "{statement}");
-    }
 }
 
 /// Returns when the job is held up at the gate.

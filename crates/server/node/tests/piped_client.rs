@@ -1,18 +1,15 @@
 //! SQL clients of a single node under paused time. They use pipes, because that time would pass while a socket is awaited.
 
-use std::sync::Arc;
-
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use pgfront::{Front, Gateway, Limits};
 use security::{Security, SecurityConfig};
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
-use crate::host::TestHost;
+use crate::sql_client::start_cluster;
 
 pub async fn single_node(knobs: Knobs) -> Cluster {
-    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs };
-    Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap()
+    start_cluster(1, knobs).await
 }
 
 pub async fn connect(cluster: &Cluster, count: usize) -> Vec<Client> {

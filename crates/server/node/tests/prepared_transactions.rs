@@ -1,16 +1,14 @@
 //! Prepared transactions on several nodes: what they keep across restarts, splits and garbage collection.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
 use keyspace::{IndexId, Key, TableId, index_span};
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{check, connect, run, start_cluster};
 
 const SCHEMA: &str = "
     CREATE TABLE t (id int PRIMARY KEY, n int);
@@ -19,8 +17,7 @@ const SCHEMA: &str = "
 
 async fn start() -> (Cluster, Client) {
     let knobs = Knobs { gc_ttl: Duration::from_secs(1), ..Knobs::default() };
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, knobs).await;
     let client = connect(cluster.node(0)).await;
     client.batch_execute(SCHEMA).await.unwrap();
     sleep(Duration::from_secs(2)).await;
@@ -29,12 +26,6 @@ async fn start() -> (Cluster, Client) {
 
 async fn prepare(client: &Client, work: &str) {
     client.batch_execute(&format!("BEGIN; {work}; PREPARE TRANSACTION 'x'")).await.unwrap();
-}
-
-async fn check(client: &Client, cases: &[(&str, &str)]) {
-    for (statement, expected) in cases {
-        assert_eq!(run(client, statement).await, *expected, "{statement}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

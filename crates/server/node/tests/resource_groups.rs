@@ -1,23 +1,20 @@
 //! Resource groups limit their members on every node, and their queues take part in no deadlock.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, connect_as, run};
+use crate::sql_client::{check, connect, connect_as, run, start_cluster};
 
 const USE: &str = "SELECT running, queued FROM cairn.resource_groups";
 const DONE: &str = "0 rows";
 const SECOND: Duration = Duration::from_secs(1);
 
 async fn start_with(nodes: usize) -> (Cluster, Client) {
-    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(nodes, Knobs::default()).await;
     sleep(2 * SECOND).await;
     let root = connect(cluster.node(0)).await;
     (cluster, root)
@@ -37,12 +34,6 @@ async fn start(nodes: usize, limits: &str) -> (Cluster, [Client; 3]) {
 
 async fn set(root: &Client, limits: &str) {
     root.batch_execute(&format!("CALL cairn.set_resource_group('g', {limits})")).await.unwrap();
-}
-
-async fn check(client: &Client, cases: &[(&str, &str)]) {
-    for (statement, expected) in cases {
-        assert_eq!(run(client, statement).await, *expected, "{statement}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

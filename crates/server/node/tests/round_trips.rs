@@ -1,21 +1,19 @@
 //! What statements cost at a gateway that leads nothing, and that saving round trips changes no result.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::Knobs;
-use keyspace::{Key, TableId, table_span};
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use rpc::range::{LockMode, LockSpec, LockWait};
 use tokio::time::{Instant, sleep};
 use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use crate::host::TestHost;
+use crate::cluster::key;
+use crate::sql_client::start_cluster;
 
 async fn three_nodes() -> Cluster {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     cluster.until_replicated().await;
     let txn = begin(cluster.node(0).txn()).await;
     for name in ["a", "b"] {
@@ -23,10 +21,6 @@ async fn three_nodes() -> Cluster {
     }
     txn.commit().await.unwrap();
     cluster
-}
-
-fn key(name: &str) -> Key {
-    Key::from([&table_span(TableId(1000)).start[..], &[1, 1], name.as_bytes()].concat())
 }
 
 async fn begin(client: &TxnClient) -> Transaction {
@@ -46,8 +40,7 @@ async fn lock(txn: &Transaction, name: &str) -> TxnResult<Bytes> {
 
 #[tokio::test(start_paused = true)]
 async fn a_single_node_commits_over_ranges_without_intents() {
-    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(1, Knobs::default()).await;
     let (client, metrics) = (cluster.node(0).txn(), cluster.node(0).env().metrics());
     for name in ["b", "c"] {
         client.split_at(key(name)).await.unwrap();

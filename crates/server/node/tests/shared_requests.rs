@@ -1,12 +1,8 @@
 //! The runs of a correlated subquery share their requests, and more of them do where requests cross the network.
 
-use std::sync::Arc;
-
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, run, start_cluster};
 
 const SCHEMA: &str = "
     CREATE TABLE parent (id int PRIMARY KEY); INSERT INTO parent SELECT generate_series(0, 199);
@@ -21,8 +17,7 @@ const QUERIES: [&str; 2] = [
 
 /// The rows and the requests of each query.
 async fn measure(nodes: usize) -> (Vec<String>, Vec<u64>) {
-    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(nodes, Knobs::default()).await;
     let client = connect(cluster.node(nodes - 1)).await;
     client.batch_execute(SCHEMA).await.unwrap();
     let (mut rows, mut requests) = (Vec::new(), Vec::new());

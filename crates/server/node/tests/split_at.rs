@@ -1,19 +1,16 @@
 //! What `ALTER TABLE … SPLIT AT` costs, and which storage it splits.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, requests, run};
+use crate::sql_client::{connect, requests, run, start_cluster};
 
 async fn cluster_with_table() -> (Cluster, Client) {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     cluster.until_replicated().await;
     let client = connect(cluster.node(1)).await;
     client.batch_execute("CREATE TABLE t (id int PRIMARY KEY, n int)").await.unwrap();

@@ -2,14 +2,22 @@
 
 use std::sync::Arc;
 
+use env::Knobs;
 use env::sync::Mutex;
-use node::{Cluster, Node};
+use node::{Cluster, ClusterOptions, Disk, Node};
 use pgfront::{Front, Gateway, Limits};
 use rpc::cluster::ClusterRequest;
 use rpc::range::RangeBody;
 use rpc::{Fate, Request};
 use security::Security;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
+
+use crate::host::TestHost;
+
+pub async fn start_cluster(nodes: usize, knobs: Knobs) -> Cluster {
+    let options = ClusterOptions { nodes, disk: Disk::Memory, knobs };
+    Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap()
+}
 
 pub async fn connect(node: &Node) -> Client {
     connect_to(node, "cairn").await
@@ -46,6 +54,20 @@ pub async fn run(client: &Client, text: &str) -> String {
         }
     }
     if values.is_empty() { format!("{count} rows") } else { values.join(" ") }
+}
+
+/// Runs statements that must succeed.
+pub async fn execute(client: &Client, statements: &[&str]) {
+    for statement in statements {
+        client.batch_execute(statement).await.expect(statement);
+    }
+}
+
+/// Compares what [`run`] returns for each statement with the expected text.
+pub async fn check(client: &Client, cases: &[(&str, &str)]) {
+    for (statement, expected) in cases {
+        assert_eq!(run(client, statement).await, *expected, "{statement}");
+    }
 }
 
 /// The requests that one node sends while `work` runs. That takes so little virtual time that no periodic task is due.

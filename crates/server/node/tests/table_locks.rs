@@ -1,18 +1,15 @@
 //! How table locks relate to the snapshots of their own and of other transactions.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, run, start_cluster};
 
 async fn two_sessions() -> (Cluster, Client, Client) {
-    let options = ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(1, Knobs::default()).await;
     let (one, two) = (connect(cluster.node(0)).await, connect(cluster.node(0)).await);
     let schema = "CREATE TABLE t (n int); CREATE INDEX t_n ON t (n); CREATE TABLE u (); INSERT INTO t VALUES (0)";
     one.batch_execute(schema).await.unwrap();

@@ -1,28 +1,23 @@
 //! Statements with effects outside their transaction, under timeouts that grow to hit each of their round trips.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
-use node::{Cluster, ClusterOptions, Disk};
+use node::Cluster;
 use rpc::Fate;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::host::TestHost;
-use crate::sql_client::{connect, run};
+use crate::sql_client::{connect, execute, run, start_cluster};
 
 /// Each message is delayed by this much, and each timeout is this much longer than the previous one.
 const DELAY_MS: u64 = 5;
 
 async fn slow_cluster(setup: &[&str]) -> (Cluster, Client) {
-    let options = ClusterOptions { nodes: 3, disk: Disk::Memory, knobs: Knobs::default() };
-    let cluster = Cluster::start_on(Arc::new(TestHost::new(1)), options).await.unwrap();
+    let cluster = start_cluster(3, Knobs::default()).await;
     cluster.until_replicated().await;
     let client = connect(cluster.node(0)).await;
-    for statement in setup {
-        client.batch_execute(statement).await.expect(statement);
-    }
+    execute(&client, setup).await;
     cluster.network().set_message_filter(|_| Fate::Delay(Duration::from_millis(DELAY_MS)));
     (cluster, client)
 }
