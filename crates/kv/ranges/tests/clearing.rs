@@ -1,7 +1,7 @@
 //! Unreachable spans are cleared, under concurrent writes and leader changes (protocol.md, rule 35).
 
-use crate::cluster::{Client, Cluster, settle, writes};
-use keyspace::{Key, RangeId, ReplicaId, Span, Timestamp};
+use crate::cluster::{Client, replicated, settle, split, writes};
+use keyspace::{Key, RangeId, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::*;
 
@@ -21,11 +21,6 @@ async fn versions(client: &Client, key: &str) -> u64 {
     }
 }
 
-async fn split(client: &Client, at: &str, right: u64) {
-    let right_replicas = (1..=3).map(|node| ReplicaId(right * 100 + node)).collect();
-    client.admin(at, AdminRequest::Split { at: at.into(), right: RangeId(right), right_replicas }).await.unwrap();
-}
-
 async fn fill(client: &Client, rows: usize) {
     let keys: Vec<String> = (0..rows).map(|row| format!("t{row:05}")).collect();
     for keys in keys.chunks(500) {
@@ -37,9 +32,7 @@ async fn fill(client: &Client, rows: usize) {
 #[tokio::test(start_paused = true)]
 async fn a_span_is_emptied_through_splits_and_crashes() {
     for seed in 0..3 {
-        let mut cluster = Cluster::new(seed, 3, |_| {});
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let (mut cluster, client) = replicated(seed, 3).await;
         fill(&client, 9_000).await;
         client.put("s", "before").await.unwrap();
         client.put("u", "after").await.unwrap();
@@ -84,9 +77,7 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
 
 #[tokio::test(start_paused = true)]
 async fn late_writers_leave_nothing_behind() {
-    let cluster = Cluster::new(7, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(7, 3).await;
     // One transaction is committed but unresolved, and another has not written yet.
     let (txn, late) = (client.0.txn(), client.0.txn());
     // Until the leader has set its low-water mark, new timestamps may be below it.
@@ -118,9 +109,7 @@ async fn late_writers_leave_nothing_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn a_large_span_is_cleared_with_one_range_deletion() {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 3).await;
     client.put("s", "before").await.unwrap();
     client.put("u", "after").await.unwrap();
     let leader = cluster.store(cluster.leader("t").await);

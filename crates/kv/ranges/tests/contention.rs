@@ -4,14 +4,12 @@ use keyspace::TxnId;
 use rpc::range::*;
 use tokio::task::JoinHandle;
 
-use crate::cluster::{Client, Cluster, settle, text};
+use crate::cluster::{Client, Cluster, replicated, settle, text};
 
 const LOCK: LockSpec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
 
 async fn one_row() -> (Cluster, Client) {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 3).await;
     client.put("row", "old").await.unwrap();
     (cluster, client)
 }

@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica, until};
+use crate::cluster::{Client, Cluster, replica, replicated, until};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 
 const RANGE: RangeId = RangeId(2);
 
 async fn three_nodes(seed: u64) -> (Cluster, Client) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(seed, 3).await;
     for n in 0..50 {
         client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
     }
@@ -98,8 +96,7 @@ async fn a_divergent_leader_steps_down() {
 #[tokio::test(start_paused = true)]
 async fn removing_two_divergent_replicas_keeps_the_quorum() {
     let cluster = Cluster::new(311, 4, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "right").await.unwrap();
     let leader = cluster.leader("k").await;
     let (leaves, stays) = (1 + leader % 3, 1 + (leader + 1) % 3);

@@ -2,18 +2,11 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, text, writes};
-use keyspace::{NodeId, RangeId, ReplicaId, Span, Timestamp};
+use crate::cluster::{Cluster, replicated, split_at, text, writes};
+use keyspace::{NodeId, ReplicaId, Span, Timestamp};
 use ranges::peer_message::PeerMessage;
 use rpc::range::*;
 use rpc::{KvError, KvResult};
-
-async fn three_nodes(seed: u64) -> (Cluster, Client) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
-    (cluster, client)
-}
 
 /// The response of the replica on `node`, whether or not it is the leader.
 async fn ask(cluster: &Cluster, node: u64, key: &str, at: Timestamp) -> KvResult<Option<String>> {
@@ -55,7 +48,7 @@ fn others(leader: u64) -> impl Iterator<Item = u64> {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_commits_below_a_closed_timestamp() {
-    let (cluster, client) = three_nodes(60).await;
+    let (cluster, client) = replicated(60, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let late = client.0.txn();
@@ -81,7 +74,7 @@ async fn nothing_commits_below_a_closed_timestamp() {
 
 #[tokio::test(start_paused = true)]
 async fn pages_are_those_of_the_leader() {
-    let (cluster, client) = three_nodes(69).await;
+    let (cluster, client) = replicated(69, 3).await;
     for n in 0..20 {
         client.put(&format!("k{n:02}"), "value").await.unwrap();
     }
@@ -109,7 +102,7 @@ async fn pages_are_those_of_the_leader() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_read_is_final_under_the_next_leader() {
     for seed in 61..65 {
-        let (mut cluster, client) = three_nodes(seed).await;
+        let (mut cluster, client) = replicated(seed, 3).await;
         client.put("a", "1").await.unwrap();
         let leader = cluster.leader("a").await;
         let late = client.0.txn();
@@ -131,7 +124,7 @@ async fn a_follower_read_is_final_under_the_next_leader() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_read_is_final_on_both_sides_of_a_split() {
-    let (cluster, client) = three_nodes(66).await;
+    let (cluster, client) = replicated(66, 3).await;
     for key in ["a", "z"] {
         client.put(key, "1").await.unwrap();
     }
@@ -141,8 +134,7 @@ async fn a_follower_read_is_final_on_both_sides_of_a_split() {
     for node in others(leader) {
         assert_eq!(ask(&cluster, node, "a", at).await, Ok(Some("1".to_owned())));
     }
-    let right_replicas = (1..=3).map(|node| ReplicaId(500 + node)).collect();
-    client.admin("a", AdminRequest::Split { at: "m".into(), right: RangeId(5), right_replicas }).await.unwrap();
+    client.admin("a", split_at("m", 5, 3)).await.unwrap();
     for key in ["b", "y"] {
         let refused = client.commit_at(late, late.start(), &[(key, Some("2"))]).await;
         assert!(matches!(refused, Err(KvError::Pushed { above, .. }) if above >= at), "{key}: {refused:?}");
@@ -156,7 +148,7 @@ async fn a_follower_read_is_final_on_both_sides_of_a_split() {
 
 #[tokio::test(start_paused = true)]
 async fn closing_waits_for_an_undecided_transaction() {
-    let (cluster, client) = three_nodes(67).await;
+    let (cluster, client) = replicated(67, 3).await;
     client.put("a", "1").await.unwrap();
     let follower = others(cluster.leader("a").await).next().unwrap();
     let writer = client.0.txn();
@@ -176,7 +168,7 @@ async fn closing_waits_for_an_undecided_transaction() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_lags_behind_waits() {
-    let (cluster, client) = three_nodes(68).await;
+    let (cluster, client) = replicated(68, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let follower = others(leader).next().unwrap();
@@ -192,7 +184,7 @@ async fn a_follower_that_lags_behind_waits() {
 /// A replica that is removed while a read waits at it has no rows left, which it must not return as a result.
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_removed_during_a_read_serves_nothing() {
-    let (cluster, client) = three_nodes(70).await;
+    let (cluster, client) = replicated(70, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let follower = others(leader).next().unwrap();

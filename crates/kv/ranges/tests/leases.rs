@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica};
+use crate::cluster::{Client, Cluster, others, replica, replicated};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use tokio::time::{Instant, sleep};
@@ -11,20 +11,10 @@ use tokio::time::{Instant, sleep};
 const RANGE: u64 = 2;
 
 async fn three_nodes(seed: u64) -> (Cluster, Client, u64) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(seed, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     (cluster, client, leader)
-}
-
-fn others(leader: u64) -> [u64; 2] {
-    match leader {
-        1 => [2, 3],
-        2 => [1, 3],
-        _ => [1, 2],
-    }
 }
 
 /// No leader exists in a later term than that of a valid lease.
@@ -97,8 +87,7 @@ async fn a_short_silence_of_the_leader_causes_no_election() {
 #[tokio::test(start_paused = true)]
 async fn without_leases_nothing_is_answered_without_a_quorum() {
     let cluster = Cluster::new(11, 3, |knobs| knobs.leader_lease = false);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("a", "1").await.unwrap();
     client.get("a").await.unwrap();
     let leader = cluster.leader("a").await;
@@ -185,8 +174,7 @@ async fn a_restarted_voter_does_not_vote_at_first() {
 #[tokio::test(start_paused = true)]
 async fn other_voters_mean_another_lease() {
     let cluster = Cluster::new(50, 4, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     client.get("a").await.unwrap();

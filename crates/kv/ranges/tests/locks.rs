@@ -3,16 +3,14 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, writes};
+use crate::cluster::{Client, Cluster, replicated, writes};
 use keyspace::{NodeId, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::*;
 use tokio::time::{sleep, timeout};
 
 async fn three_nodes(seed: u64) -> (Cluster, Client, u64) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(seed, 3).await;
     client.put("parent", "1").await.unwrap();
     let leader = cluster.leader("parent").await;
     (cluster, client, leader)
@@ -145,9 +143,7 @@ async fn a_failed_transfer_keeps_the_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bulk_write_waits_for_a_concurrent_lock() {
-    let cluster = Cluster::new(5, 1, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(5, 1).await;
     // The locker is older. Otherwise its read would push the write, whose retry would find the lock anyway.
     let (locker, writer) = (client.0.txn(), client.0.txn());
     cluster.always(1, &["few_keys_are_many", "hesitated_before_registering"]);

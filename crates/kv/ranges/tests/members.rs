@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::cluster::{self, Client, Cluster, replica};
+use crate::cluster::{self, Client, Cluster, others, replica, replicated, split_at};
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Span};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
@@ -11,14 +11,6 @@ use storage::Engine;
 use tokio::time::{sleep, timeout};
 
 const RANGE: u64 = 2;
-
-fn others(leader: u64) -> [u64; 2] {
-    match leader {
-        1 => [2, 3],
-        2 => [1, 3],
-        _ => [1, 2],
-    }
-}
 
 fn change(add: Vec<ReplicaDescriptor>, remove: Vec<ReplicaId>) -> AdminRequest {
     AdminRequest::ChangeReplicas { add, remove }
@@ -30,13 +22,11 @@ fn change(add: Vec<ReplicaDescriptor>, remove: Vec<ReplicaId>) -> AdminRequest {
 async fn a_split_range_survives_the_removal_of_its_left_side() {
     for seed in 0..16 {
         let mut cluster = Cluster::new(50 + seed, 5, |_| {});
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         for key in ["a", "z"] {
             client.put(key, "1").await.unwrap();
         }
-        let right_replicas = (1..=3).map(|node| ReplicaId(500 + node)).collect();
-        client.admin("a", AdminRequest::Split { at: "m".into(), right: RangeId(5), right_replicas }).await.unwrap();
+        client.admin("a", split_at("m", 5, 3)).await.unwrap();
         client.put("z", "2").await.unwrap();
         for (from, to) in others(cluster.leader("a").await).into_iter().zip([4, 5]) {
             client.admin("a", change(vec![replica(to, 200 + to, ReplicaRole::Learner)], vec![])).await.unwrap();
@@ -67,8 +57,7 @@ async fn a_split_range_survives_the_removal_of_its_left_side() {
 #[tokio::test(start_paused = true)]
 async fn learners_have_the_log_and_no_vote() {
     let cluster = Cluster::new(1, 5, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("a", "before").await.unwrap();
     let old = cluster.leader("a").await;
     for node in [4, 5] {
@@ -157,8 +146,7 @@ async fn writes_during_a_move_reach_the_new_replica() {
         knobs.flush_bytes = 5_000;
         knobs.log_keep_bytes = 1_000;
     });
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     let (is_over, mut written) = (Cell::new(false), [0_u32; 10]);
     let writing = async {
         for number in 1.. {
@@ -235,8 +223,7 @@ async fn a_later_leader_tells_a_sleeping_replica_of_its_removal() {
 async fn a_replaced_voter_stays_until_its_removal_is_durable() {
     for seed in 0..16 {
         let mut cluster = Cluster::new(70 + seed, 4, |_| {});
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         client.put("a", "1").await.unwrap();
         client.admin("a", change(vec![replica(4, 204, ReplicaRole::Learner)], vec![])).await.unwrap();
         let leader = cluster.leader("a").await;
@@ -271,8 +258,7 @@ async fn a_replaced_voter_stays_until_its_removal_is_durable() {
 #[tokio::test(start_paused = true)]
 async fn new_voters_survive_a_power_failure_without_the_first_one() {
     let mut cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     client.put("a", "1").await.unwrap();
     for node in [2, 3] {
         client.admin("a", change(vec![replica(node, 200 + node, ReplicaRole::Learner)], vec![])).await.unwrap();
@@ -315,9 +301,7 @@ async fn stall_removal_of_followers(cluster: &Cluster, client: &Client) -> [u64;
 /// The end of the joint configuration and the split commit together, so the removed replicas apply both.
 #[tokio::test(start_paused = true)]
 async fn a_removed_replica_that_applies_a_split_leaves_no_data() {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 3).await;
     client.put("z", "1").await.unwrap();
     let removed = stall_removal_of_followers(&cluster, &client).await;
     let split = AdminRequest::Split { at: "m".into(), right: RangeId(5), right_replicas: vec![ReplicaId(500)] };
@@ -334,9 +318,7 @@ async fn a_removed_replica_that_applies_a_split_leaves_no_data() {
 /// The leader is a majority of the new voters, but cannot end the joint configuration without one of the old ones.
 #[tokio::test(start_paused = true)]
 async fn removed_voters_stay_until_the_joint_configuration_ends() {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 3).await;
     client.put("a", "1").await.unwrap();
     let removed = stall_removal_of_followers(&cluster, &client).await;
     sleep(Duration::from_secs(3)).await;
@@ -361,8 +343,7 @@ async fn a_sleeping_leader_does_not_transfer_to_a_stopped_node() {
 
 async fn hand_over_to_who_has_stopped(sleep_ticks: u64) {
     let mut cluster = Cluster::new(9, 3, |knobs| knobs.sleep_ticks = sleep_ticks);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "before").await.unwrap();
     let [leaves, _] = others(cluster.leader("k").await);
     sleep(Duration::from_secs(4)).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{self, Client, Cluster, settle, until, writes};
+use crate::cluster::{self, Client, Cluster, settle, split_at, until, writes};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
@@ -92,13 +92,11 @@ impl Merge {
 
 async fn two_ranges(seed: u64, nodes: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, nodes, |knobs| knobs.flush_bytes = 2_000);
-    cluster.bootstrap(nodes).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(nodes).await;
     for n in 0..20 {
         client.put(&format!("k{n:02}"), "0").await.unwrap();
     }
-    let right_replicas = (1..=nodes).map(|node| ReplicaId(500 + node)).collect();
-    client.admin("k", AdminRequest::Split { at: "k10".into(), right: RangeId(5), right_replicas }).await.unwrap();
+    client.admin("k", split_at("k10", 5, nodes)).await.unwrap();
     client.put("k15", "1").await.unwrap();
     (cluster, client)
 }
@@ -143,8 +141,7 @@ async fn two_ranges_become_one_and_survive_crashes_of_all_nodes() {
         until_one_range(&cluster, &[1, 2, 3]).await;
         cluster.check_replicas_agree("k").await;
         // The range can be split at the same key again.
-        let right_replicas = (1..=3).map(|node| ReplicaId(600 + node)).collect();
-        let split = AdminRequest::Split { at: "k10".into(), right: RangeId(6), right_replicas };
+        let split = split_at("k10", 6, 3);
         client.admin("k", split).await.unwrap();
         assert_eq!(client.scan("k10", "l").await.unwrap().len(), 10);
     }
@@ -279,11 +276,9 @@ async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
         knobs.flush_bytes = 2_000;
         knobs.log_keep_bytes = keep;
     });
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k15", "0").await.unwrap();
-    let right_replicas = (1..=3).map(|node| ReplicaId(500 + node)).collect();
-    client.admin("k", AdminRequest::Split { at: "k10".into(), right: RangeId(5), right_replicas }).await.unwrap();
+    client.admin("k", split_at("k10", 5, 3)).await.unwrap();
     let merge = Merge::of(&client, "k", "k10").await;
     merge.begin().await.unwrap();
     let frozen = merge.freeze().await.unwrap();
@@ -299,8 +294,7 @@ async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
 async fn a_node_that_misses_a_merge_and_a_split_gets_both_sides() {
     for keep in [1_u64 << 20, 500] {
         let (mut cluster, client, away) = merged_without_one(keep).await;
-        let right_replicas = (1..=3).map(|node| ReplicaId(600 + node)).collect();
-        client.admin("k", AdminRequest::Split { at: "k10".into(), right: RangeId(6), right_replicas }).await.unwrap();
+        client.admin("k", split_at("k10", 6, 3)).await.unwrap();
         for n in 0..100 {
             client.put(&format!("k{:02}", n % 20), &n.to_string()).await.unwrap();
         }

@@ -2,21 +2,14 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, scan_op, settle, text, writes};
+use crate::cluster::{Client, Cluster, replicated, scan_op, settle, text, writes};
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::*;
 
-async fn one_node(seed: u64) -> (Cluster, Client) {
-    let cluster = Cluster::new(seed, 1, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
-    (cluster, client)
-}
-
 #[tokio::test(start_paused = true)]
 async fn acknowledged_writes_survive_crashes() {
-    let (mut cluster, client) = one_node(1).await;
+    let (mut cluster, client) = replicated(1, 1).await;
     for round in 0..20 {
         for key in 0..10 {
             client.put(&format!("k{key}"), &format!("{round}")).await.unwrap();
@@ -39,8 +32,7 @@ async fn writes_survive_log_truncation() {
         knobs.flush_bytes = 2_000;
         knobs.log_keep_bytes = 1;
     });
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..300 {
         client.put(&format!("k{:03}", n % 50), &format!("{n}")).await.unwrap();
     }
@@ -53,7 +45,7 @@ async fn writes_survive_log_truncation() {
 
 #[tokio::test(start_paused = true)]
 async fn reads_and_newer_versions_reject_a_commit_timestamp() {
-    let (_cluster, client) = one_node(3).await;
+    let (_cluster, client) = replicated(3, 1).await;
     let early = client.0.txn();
     let first = client.put("a", "1").await.unwrap();
 
@@ -87,7 +79,7 @@ async fn reads_and_newer_versions_reject_a_commit_timestamp() {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeated_commit_answers_the_same() {
-    let (mut cluster, client) = one_node(4).await;
+    let (mut cluster, client) = replicated(4, 1).await;
     let txn = client.0.txn();
     let rows = [("a", Some("1")), ("b", Some("2")), ("c", None)];
     let at = client.commit(txn, txn.start(), &rows).await.unwrap();
@@ -101,7 +93,7 @@ async fn a_repeated_commit_answers_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn two_copies_of_one_commit_at_once_apply_once() {
-    let (_cluster, client) = one_node(5).await;
+    let (_cluster, client) = replicated(5, 1).await;
     let txn = client.0.txn();
     let rows = [("a", Some("1")), ("b", Some("2"))];
     let copies = (0..4).map(|_| client.commit_at(txn, txn.start(), &rows));
@@ -111,7 +103,7 @@ async fn two_copies_of_one_commit_at_once_apply_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_honours_reads_it_never_saw() {
-    let (mut cluster, client) = one_node(6).await;
+    let (mut cluster, client) = replicated(6, 1).await;
     client.put("a", "1").await.unwrap();
     let early = client.0.txn();
     let read_at = client.0.now();
@@ -123,7 +115,7 @@ async fn a_new_leader_honours_reads_it_never_saw() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_served_before_the_low_water_mark_is_fresh() {
-    let (mut cluster, client) = one_node(7).await;
+    let (mut cluster, client) = replicated(7, 1).await;
     client.put("a", "1").await.unwrap();
     client.0.oracle_down.store(true, std::sync::atomic::Ordering::SeqCst);
     cluster.restart(1).await;
@@ -136,7 +128,7 @@ async fn nothing_is_served_before_the_low_water_mark_is_fresh() {
 
 #[tokio::test(start_paused = true)]
 async fn scans_are_paged_by_rows_and_resume() {
-    let (_cluster, client) = one_node(8).await;
+    let (_cluster, client) = replicated(8, 1).await;
     for n in 0..20 {
         client.put(&format!("k{n:02}"), "v").await.unwrap();
     }
@@ -179,7 +171,7 @@ async fn scans_are_paged_by_rows_and_resume() {
 /// This holds for a version, the intent of a committed transaction, and one's own intent.
 #[tokio::test(start_paused = true)]
 async fn a_row_names_its_writer() {
-    let (_cluster, client) = one_node(20).await;
+    let (_cluster, client) = replicated(20, 1).await;
     let (first, second, third) = (client.0.txn(), client.0.txn(), client.0.txn());
     let rows = [("a", Some("1")), ("b", Some("1")), ("c", Some("1"))];
     client.commit(first, first.start(), &rows).await.unwrap();
@@ -205,7 +197,7 @@ async fn writer(client: &Client, reader: Option<TxnId>, at: Timestamp, key: &str
 
 #[tokio::test(start_paused = true)]
 async fn locks_queue_and_report_newer_versions() {
-    let (_cluster, client) = one_node(9).await;
+    let (_cluster, client) = replicated(9, 1).await;
     client.put("a", "1").await.unwrap();
     let (first, second) = (client.0.txn(), client.0.txn());
     let block = LockWait::Block { timeout: None };
@@ -239,7 +231,7 @@ async fn locks_queue_and_report_newer_versions() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_lock_fails_the_commit() {
-    let (mut cluster, client) = one_node(10).await;
+    let (mut cluster, client) = replicated(10, 1).await;
     client.put("parent", "1").await.unwrap();
     let holder = client.0.txn();
     let seen = client.0.now();
@@ -263,7 +255,7 @@ async fn a_lost_lock_fails_the_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn gc_removes_only_invisible_versions() {
-    let (mut cluster, client) = one_node(11).await;
+    let (mut cluster, client) = replicated(11, 1).await;
     let mut versions = Vec::new();
     for n in 0..50 {
         versions.push(client.put("hot", &n.to_string()).await.unwrap());
@@ -292,7 +284,7 @@ async fn gc_removes_only_invisible_versions() {
 async fn gc_does_not_read_the_recent_versions_of_a_hot_row_for_each_command() {
     const OLD: u64 = 10_000;
     const RECENT: u64 = 2_000;
-    let (cluster, client) = one_node(12).await;
+    let (cluster, client) = replicated(12, 1).await;
     for _ in 0..OLD {
         client.put("hot", "old").await.unwrap();
     }

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use keyspace::{Span, TxnId};
 use rpc::range::*;
 
-use crate::cluster::{Client, Cluster, text, writes};
+use crate::cluster::{Client, Cluster, replicated, text, writes};
 
 const WORKERS: u64 = 8;
 const JOBS_PER_ROUND: u64 = 1_000;
@@ -65,9 +65,7 @@ async fn the_work_per_job_does_not_grow() {
 }
 
 async fn one_node() -> (Cluster, Client) {
-    let cluster = Cluster::new(1, 1, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 1).await;
     client.put("a", "ready").await.unwrap();
     (cluster, client)
 }

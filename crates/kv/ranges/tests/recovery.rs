@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica, settle};
+use crate::cluster::{Client, Cluster, replica, replicated, settle};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span};
 use ranges::recovery::{self, Remains};
 use rpc::range::*;
@@ -13,9 +13,7 @@ use storage::{Batch, Durability, Engine};
 const RANGE: RangeId = RangeId(2);
 
 async fn filled(seed: u64, nodes: u64) -> (Cluster, Client) {
-    let cluster = Cluster::new(seed, nodes, |_| {});
-    cluster.bootstrap(nodes).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(seed, nodes).await;
     for n in 0..50 {
         client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
     }

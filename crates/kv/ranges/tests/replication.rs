@@ -8,15 +8,13 @@ use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
 use rpc::{KvError, LinkHealth};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Client, Cluster, replica, settle, until};
+use crate::cluster::{Client, Cluster, replica, replicated, settle, split, until};
 
 const RANGE: RangeId = RangeId(2);
 
 /// With the leader and a follower.
 async fn three_nodes(seed: u64) -> (Cluster, Client, u64, u64) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(seed, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     sleep(Duration::from_secs(2)).await;
@@ -180,11 +178,6 @@ async fn followers_with_a_postponed_membership_change_elect_a_leader() {
     client.put("a", "3").await.unwrap();
 }
 
-async fn split(client: &Client, at: &str, right: u64) {
-    let right_replicas = (1..=3).map(|node| ReplicaId(100 * right + node)).collect();
-    client.admin(at, AdminRequest::Split { at: at.into(), right: RangeId(right), right_replicas }).await.unwrap();
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_range_refuses_a_long_split_key() {
     let (_cluster, client, ..) = three_nodes(8).await;
@@ -219,8 +212,7 @@ async fn a_replica_that_is_split_off_after_a_restart_must_catch_up_too() {
 async fn the_ranges_of_a_returning_follower_share_one_window() {
     // A window of 1 MiB.
     let mut cluster = Cluster::new(9, 3, |knobs| knobs.snapshot_part_bytes = 64 << 10);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     split(&client, "b", 3).await;
     split(&client, "c", 4).await;
     settle().await;

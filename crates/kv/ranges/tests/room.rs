@@ -19,8 +19,7 @@ async fn three_nodes(seed: u64) -> (Cluster, Client) {
         // A store checks at its start whether its disk reports free space.
         cluster.restart(node).await;
     }
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "before").await.unwrap();
     (cluster, client)
 }

@@ -15,8 +15,7 @@ const RIGHT: u64 = 3;
 /// Node 1 has all the data. Node 2 has been added as a learner, and its snapshot is in transit.
 async fn begin(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 2, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..10 {
         client.put(&format!("k{n}"), "value").await.unwrap();
     }
@@ -121,8 +120,7 @@ async fn a_later_replica_of_the_right_side_waits_for_the_split() {
 #[tokio::test(start_paused = true)]
 async fn the_chunks_of_an_abandoned_snapshot_are_deleted() {
     let mut cluster = Cluster::new(4, 2, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..10 {
         client.put(&format!("k{n}"), &"v".repeat(300_000)).await.unwrap();
     }
@@ -153,8 +151,7 @@ async fn the_chunks_of_an_abandoned_snapshot_are_deleted() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_missed_a_split_is_asked_for_its_vote() {
     let mut cluster = Cluster::new(5, 3, |knobs| (knobs.log_keep_bytes, knobs.flush_bytes) = (0, 1));
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     cluster.crash(3);
     client.put("k7", "value").await.unwrap();
     let right_replicas = vec![ReplicaId(301), ReplicaId(302), ReplicaId(303)];
@@ -182,8 +179,7 @@ async fn begin_slowly(seed: u64) -> (Cluster, Client) {
     });
     // A node watches its disk only if that reports its free space from the start.
     cluster.set_free_mib(1, 50_000);
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..60 {
         client.put(&format!("k{n}"), &"v".repeat(10_000)).await.unwrap();
     }
@@ -220,8 +216,7 @@ async fn a_snapshot_waits_for_the_slow_disk_of_its_receiver() {
 /// Sends a snapshot of 500 chunks over a network that reorders them. Returns the simulated time of the transfer.
 async fn send_many_chunks(seed: u64, loss_permille: u64) -> Duration {
     let cluster = Cluster::new(seed, 2, |knobs| knobs.snapshot_part_bytes = 100);
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..500 {
         client.put(&format!("k{n}"), &"v".repeat(100)).await.unwrap();
     }
@@ -336,8 +331,7 @@ async fn a_leader_that_is_elected_again_finishes_a_snapshot() {
         knobs.snapshot_rate.set(20_000);
         knobs.snapshot_part_bytes = 2000;
     });
-    cluster.bootstrap(2).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(2).await;
     for n in 0..100 {
         client.put(&format!("k{n}"), &"v".repeat(1000)).await.unwrap();
     }

@@ -1,14 +1,9 @@
 //! Range splits under load and across crashes.
 
-use crate::cluster::{self, Client, Cluster, settle};
-use keyspace::{Key, RangeId, ReplicaId};
+use crate::cluster::{self, Client, Cluster, replicated, settle, split_at};
+use keyspace::{Key, RangeId};
 use rpc::KvError;
 use rpc::range::*;
-
-fn split_at(key: &str, right: u64, replicas: u64) -> AdminRequest {
-    let right_replicas = (1..=replicas).map(|node| ReplicaId(right * 100 + node)).collect();
-    AdminRequest::Split { at: key.into(), right: RangeId(right), right_replicas }
-}
 
 async fn check_tiling(cluster: &Cluster, node: u64, ranges: usize) {
     let all = cluster.store(node).local_descriptors();
@@ -31,9 +26,7 @@ async fn rows(client: &Client, spans: &[(&str, &str)]) -> usize {
 #[tokio::test(start_paused = true)]
 async fn both_sides_serve_and_survive_crashes_of_all_nodes() {
     for seed in 0..5 {
-        let mut cluster = Cluster::new(seed, 3, |_| {});
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let (mut cluster, client) = replicated(seed, 3).await;
         for n in 0..30 {
             client.put(&format!("k{n:02}"), "0").await.unwrap();
         }
@@ -71,9 +64,7 @@ async fn both_sides_serve_and_survive_crashes_of_all_nodes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
-    let cluster = Cluster::new(10, 1, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(10, 1).await;
     client.put("a", "1").await.unwrap();
     client.put("z", "1").await.unwrap();
     let (before, _) = cluster.store(1).lookup(&"a".into()).unwrap();
@@ -99,9 +90,7 @@ async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn locks_intents_and_reads_move_to_the_right_side() {
-    let cluster = Cluster::new(11, 1, |_| {});
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(11, 1).await;
     client.put("z", "0").await.unwrap();
     let (holder, other) = (client.0.txn(), client.0.txn());
     client.lock(holder, "y", LockMode::Update, LockWait::NoWait).await.unwrap();
@@ -127,8 +116,7 @@ async fn a_follower_that_slept_through_splits_catches_up_by_log_or_snapshot() {
             knobs.flush_bytes = 2_000;
             knobs.log_keep_bytes = keep;
         });
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         client.put("k", "0").await.unwrap();
         let away = if cluster.leader("k").await == 3 { 2 } else { 3 };
         cluster.crash(away);
@@ -159,8 +147,7 @@ async fn a_right_hand_side_without_its_state_asks_for_one() {
             knobs.flush_bytes = 8_000;
             knobs.log_keep_bytes = 500;
         });
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         client.put("k", "0").await.unwrap();
         let away = if cluster.leader("k").await == 3 { 2 } else { 3 };
         client.admin("k", split_at("k5", 5, 3)).await.unwrap();
@@ -219,9 +206,7 @@ async fn measure(cluster: &Cluster, key: &str) -> mvcc::Measured {
 
 #[tokio::test(start_paused = true)]
 async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
-    let mut cluster = Cluster::new(12, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (mut cluster, client) = replicated(12, 3).await;
     for n in 0..40 {
         let value = "v".repeat(if n < 30 { 10 } else { 500 });
         client.put(&format!("k{n:02}"), &value).await.unwrap();
@@ -273,8 +258,7 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
 #[tokio::test(start_paused = true)]
 async fn the_right_side_has_its_log_after_a_crash() {
     let mut cluster = Cluster::new(1, 3, |knobs| knobs.inline_sync_entries = 0);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "0").await.unwrap();
     let follower = cluster.leader("k").await % 3 + 1;
     cluster.slow_down(follower, std::time::Duration::from_millis(300));

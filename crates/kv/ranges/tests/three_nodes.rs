@@ -2,21 +2,14 @@
 
 use std::time::Duration;
 
-use crate::cluster::{self, Client, Cluster, replica, settle, until};
+use crate::cluster::{self, Cluster, replica, replicated, settle, until};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
-
-async fn three_nodes(seed: u64) -> (Cluster, Client) {
-    let cluster = Cluster::new(seed, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
-    (cluster, client)
-}
 
 #[tokio::test(start_paused = true)]
 async fn commits_continue_through_message_loss_and_crashes() {
     for seed in 0..10 {
-        let (mut cluster, client) = three_nodes(seed).await;
+        let (mut cluster, client) = replicated(seed, 3).await;
         cluster.lose_messages(100);
         for round in 0..6 {
             for key in 0..8 {
@@ -42,7 +35,7 @@ async fn commits_continue_through_message_loss_and_crashes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_of_all_nodes_loses_nothing_acknowledged() {
-    let (mut cluster, client) = three_nodes(20).await;
+    let (mut cluster, client) = replicated(20, 3).await;
     for round in 0..8 {
         for key in 0..5 {
             client.put(&format!("k{key}"), &format!("{round}")).await.unwrap();
@@ -65,8 +58,7 @@ async fn a_crash_of_all_nodes_loses_nothing_acknowledged() {
 async fn followers_acknowledge_only_what_they_have_synced() {
     // An inline sync takes no time here, so it would end before any response arrives.
     let mut cluster = Cluster::new(20, 3, |knobs| knobs.inline_sync_entries = 0);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("a", "old").await.unwrap();
     let leader = cluster.leader("a").await;
     let followers: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
@@ -86,7 +78,7 @@ async fn followers_acknowledge_only_what_they_have_synced() {
 
 #[tokio::test(start_paused = true)]
 async fn an_isolated_leader_serves_nothing_stale() {
-    let (cluster, client) = three_nodes(21).await;
+    let (cluster, client) = replicated(21, 3).await;
     client.put("a", "old").await.unwrap();
     let old = cluster.leader("a").await;
     cluster.isolate(old, true);
@@ -130,7 +122,7 @@ async fn an_isolated_leader_serves_nothing_stale() {
 
 #[tokio::test(start_paused = true)]
 async fn a_returning_node_does_not_depose_the_leader() {
-    let (cluster, client) = three_nodes(22).await;
+    let (cluster, client) = replicated(22, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let term = cluster.store(leader).leader_view(RangeId(2)).unwrap().term;
@@ -151,8 +143,7 @@ async fn a_replica_joins_by_snapshot_becomes_a_voter_and_leads() {
         knobs.flush_bytes = 20_000;
         knobs.log_keep_bytes = 1_000;
     });
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     for n in 0..400 {
         client.put(&format!("k{n:03}"), &"x".repeat(200)).await.unwrap();
     }
@@ -192,7 +183,7 @@ async fn a_replica_joins_by_snapshot_becomes_a_voter_and_leads() {
 
 #[tokio::test(start_paused = true)]
 async fn a_removed_replica_destroys_itself() {
-    let (mut cluster, client) = three_nodes(24).await;
+    let (mut cluster, client) = replicated(24, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let away = if leader == 3 { 2 } else { 3 };
@@ -221,8 +212,7 @@ async fn a_removed_replica_destroys_itself() {
 #[tokio::test(start_paused = true)]
 async fn a_removed_learner_destroys_itself() {
     let cluster = Cluster::new(29, 3, |_| {});
-    cluster.bootstrap(2).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(2).await;
     client.put("a", "1").await.unwrap();
     let learner = replica(3, 203, ReplicaRole::Learner);
     client.admin("a", AdminRequest::ChangeReplicas { add: vec![learner], remove: vec![] }).await.unwrap();
@@ -242,8 +232,7 @@ async fn a_follower_that_lags_behind_the_log_gets_a_snapshot() {
         knobs.flush_bytes = 5_000;
         knobs.log_keep_bytes = 2_000;
     });
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "0").await.unwrap();
     let leader = cluster.leader("k").await;
     let away = if leader == 3 { 2 } else { 3 };
@@ -271,8 +260,7 @@ async fn a_follower_that_lags_behind_the_log_gets_a_snapshot() {
 async fn a_voter_is_replaced_through_a_joint_configuration() {
     for seed in 30..35 {
         let mut cluster = Cluster::new(seed, 4, |_| {});
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         for n in 0..50 {
             client.put(&format!("k{n:02}"), "0").await.unwrap();
         }
@@ -310,7 +298,7 @@ async fn a_voter_is_replaced_through_a_joint_configuration() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stopping_node_transfers_leadership_first() {
-    let (cluster, client) = three_nodes(40).await;
+    let (cluster, client) = replicated(40, 3).await;
     client.put("a", "1").await.unwrap();
     let old = cluster.leader("a").await;
     let left = cluster.store(old).transfer_leaders(Duration::from_secs(5)).await;
@@ -324,7 +312,7 @@ async fn a_stopping_node_transfers_leadership_first() {
 /// After a restart a replica refuses to vote for a while, and ignores TimeoutNow.
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_a_node_that_just_restarted() {
-    let (mut cluster, client) = three_nodes(41).await;
+    let (mut cluster, client) = replicated(41, 3).await;
     client.put("a", "1").await.unwrap();
     let leader = cluster.leader("a").await;
     let other = 1 + leader % 3;
@@ -348,8 +336,7 @@ async fn leadership_is_not_transferred_to_a_node_that_just_restarted() {
 async fn an_idle_range_sleeps() {
     for seed in 0..4 {
         let mut cluster = Cluster::new(40 + seed, 3, |knobs| knobs.sleep_ticks = 20);
-        cluster.bootstrap(3).await;
-        let client = cluster.client();
+        let client = cluster.bootstrap(3).await;
         client.put("k", "1").await.unwrap();
         let leader = cluster.leader("k").await;
         let term = || cluster.elected(leader, 2);
@@ -391,9 +378,7 @@ async fn an_idle_range_sleeps() {
 /// The order of the responses is that of the log.
 #[tokio::test(start_paused = true)]
 async fn a_small_write_overtakes_a_bulk_load() {
-    let cluster = Cluster::new(70, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(70, 3).await;
     client.put("small", "1").await.unwrap();
     let (large, loaded) = ("v".repeat(500_000), std::cell::Cell::new(0));
     let load = async |part| {
@@ -411,9 +396,7 @@ async fn a_small_write_overtakes_a_bulk_load() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_stall_delays_writes_but_neither_reads_nor_heartbeats() {
-    let cluster = Cluster::new(1, 3, |_| {});
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let (cluster, client) = replicated(1, 3).await;
     client.put("a", "0").await.unwrap();
     let leader = cluster.leader("a").await;
     let term = cluster.elected(leader, 2);
@@ -433,8 +416,7 @@ async fn a_write_stall_delays_writes_but_neither_reads_nor_heartbeats() {
 #[tokio::test(start_paused = true)]
 async fn a_dead_node_does_not_keep_a_range_awake() {
     let mut cluster = Cluster::new(1, 3, |knobs| knobs.sleep_ticks = 20);
-    cluster.bootstrap(3).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(3).await;
     client.put("k", "1").await.unwrap();
     let leader = cluster.leader("k").await;
     let dead = leader % 3 + 1;

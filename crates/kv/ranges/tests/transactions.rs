@@ -601,8 +601,7 @@ async fn the_locks_of_a_failed_statement_can_be_released() {
 #[tokio::test(start_paused = true)]
 async fn the_intents_of_a_short_commit_expire_as_soon_as_no_node_claims_it() {
     let cluster = Cluster::new(1, 1, |knobs| knobs.txn_expiry = Duration::from_secs(600));
-    cluster.bootstrap(1).await;
-    let client = cluster.client();
+    let client = cluster.bootstrap(1).await;
     let read =
         async |key: &str| tokio::time::timeout(Duration::from_secs(1), client.get(key)).await.ok().map(Result::unwrap);
     // Without a record, staged, and with the record of a long commit.

@@ -152,7 +152,7 @@ fn walk(iter: &mut dyn Iter, step: &Step) -> Option<Pair> {
     iter.valid().then(|| (Bytes::copy_from_slice(iter.key()), Bytes::copy_from_slice(iter.value())))
 }
 
-fn all_entries(engine: &dyn Engine) -> Vec<(Family, Bytes, Bytes)> {
+pub fn all_entries(engine: &dyn Engine) -> Vec<(Family, Bytes, Bytes)> {
     let snapshot = engine.snapshot();
     let mut entries = Vec::new();
     for family in Family::ALL {
@@ -262,7 +262,7 @@ fn crash_op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn state_at(written: &[(Batch, Durability)], flush_cut: usize, log_cut: usize) -> Vec<(Family, Bytes, Bytes)> {
+pub fn state_at(written: &[(Batch, Durability)], flush_cut: usize, log_cut: usize) -> Vec<(Family, Bytes, Bytes)> {
     let engine = MemoryEngine::open(&MemoryDisk::new());
     for (number, (batch, durability)) in written[..log_cut].iter().enumerate() {
         if number < flush_cut || *durability == Durability::Logged {

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
-use storage::{Batch, Durability, Engine, Family, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Batch, Durability, Family, RocksEngine, RocksOptions, StoreDirectory};
+
+use crate::engines::{all_entries, state_at};
 
 const CHILD: &str = "CAIRN_KILL_TEST";
 
@@ -136,30 +138,6 @@ fn check(seed: u64, progress: &Progress, found: &[(Family, Bytes, Bytes)]) {
         outline(found),
         outline(&state_at(&writes, writes.len(), writes.len())),
     );
-}
-
-fn state_at(writes: &[(Batch, Durability)], flush_cut: usize, log_cut: usize) -> Vec<(Family, Bytes, Bytes)> {
-    let engine = MemoryEngine::open(&MemoryDisk::new());
-    for (number, (batch, durability)) in writes[..log_cut].iter().enumerate() {
-        if number < flush_cut || *durability == Durability::Logged {
-            engine.write(batch, Durability::Logged).unwrap();
-        }
-    }
-    all_entries(&engine)
-}
-
-fn all_entries(engine: &dyn Engine) -> Vec<(Family, Bytes, Bytes)> {
-    let snapshot = engine.snapshot();
-    let mut entries = Vec::new();
-    for family in Family::ALL {
-        let mut iter = snapshot.iter(family, &[], &[0xff; 20]);
-        iter.seek(&[]).unwrap();
-        while iter.valid() {
-            entries.push((family, Bytes::copy_from_slice(iter.key()), Bytes::copy_from_slice(iter.value())));
-            iter.next().unwrap();
-        }
-    }
-    entries
 }
 
 fn read_progress(path: &Path) -> Progress {

@@ -489,9 +489,10 @@ impl Cluster {
         tokio::time::timeout(Duration::from_millis(1), self.store(node).handle(CLIENT, request)).await.ok()
     }
 
-    /// One range over everything on the first `replicas` nodes.
-    pub async fn bootstrap(&self, replicas: u64) {
+    /// Creates one range over everything on the first `replicas` nodes, and returns a client.
+    pub async fn bootstrap(&self, replicas: u64) -> Client {
         self.bootstrap_ranges(replicas, &[(2, Span::all())]).await;
+        self.client()
     }
 
     pub async fn bootstrap_ranges(&self, replicas: u64, ranges: &[(u64, Span)]) {
@@ -562,6 +563,33 @@ impl Cluster {
         }
         panic!("the replicas do not come together");
     }
+}
+
+/// One range with a replica on each node, under the default knobs.
+pub async fn replicated(seed: u64, nodes: u64) -> (Cluster, Client) {
+    let cluster = Cluster::new(seed, nodes, |_| {});
+    let client = cluster.bootstrap(nodes).await;
+    (cluster, client)
+}
+
+/// The two of three nodes that are not `leader`.
+pub fn others(leader: u64) -> [u64; 2] {
+    match leader {
+        1 => [2, 3],
+        2 => [1, 3],
+        _ => [1, 2],
+    }
+}
+
+/// A split whose new range `right` has so many replicas.
+pub fn split_at(key: &str, right: u64, replicas: u64) -> AdminRequest {
+    let right_replicas = (1..=replicas).map(|node| ReplicaId(right * 100 + node)).collect();
+    AdminRequest::Split { at: key.into(), right: RangeId(right), right_replicas }
+}
+
+/// Splits a range of three replicas.
+pub async fn split(client: &Client, at: &str, right: u64) {
+    client.admin(at, split_at(at, right, 3)).await.unwrap();
 }
 
 pub fn replica(node: u64, id: u64, role: ReplicaRole) -> ReplicaDescriptor {
