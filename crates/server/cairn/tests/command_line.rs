@@ -63,8 +63,7 @@ fn a_workload_that_can_prove_nothing_is_refused() {
     fails_with(&["node", "drain", "1", "--timeout", "18446744073709551615"], 2, "is not in 0..");
     fails_with(&["sim", "--seeds", "0"], 2, "0 is not in 1..");
 
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     fails_with(&["workload", "run", "bank", &node.url], 1, "the bank tables do not exist");
     fails_with(&["workload", "run", "shop", &node.url], 1, "the shop tables do not exist");
     fails_with(&["workload", "run", "append", &node.url], 1, "run `cairn workload init append` first");
@@ -106,8 +105,7 @@ fn systemd_is_notified_of_readiness_and_shutdown() {
 
 #[test]
 fn the_shell_takes_only_the_kind_of_session_that_is_wanted() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     let separator = if node.url.contains('?') { '&' } else { '?' };
     let url = |kind: &str| format!("{}{separator}target_session_attrs={kind}", node.url);
     assert!(
@@ -181,8 +179,7 @@ fn a_mistake_in_the_configuration_file_is_named() {
 
 #[test]
 fn an_empty_advertised_address_counts_as_none() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &["--advertise-rpc=", "--advertise-sql="]);
+    let (_folder, node) = process::temporary_node(&["--advertise-rpc=", "--advertise-sql="]);
     let addresses = process::psql(&node.url, "SELECT rpc_address, sql_address FROM cairn.nodes");
     assert!(addresses.trim().split('|').all(|address| address.starts_with("127.0.0.1:")), "{addresses}");
 }
@@ -257,8 +254,7 @@ fn a_node_locks_its_directory_stops_cleanly_and_restarts() {
 #[test]
 fn garbage_on_every_port_is_harmless() {
     use std::io::{Read, Write};
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     for address in [&node.sql, &node.rpc, &node.http] {
         for garbage in
             [&[0xff_u8; 64][..], b"GET / HTTP/1.1\r\n\r\n", &[0x7f, 0xff, 0xff, 0xff, 0, 3, 0, 0], &[0, 0, 0, 4], &[]]

@@ -1,6 +1,6 @@
 //! A client whose encoding is not UTF-8. The expected messages are those that PostgreSQL 15 sends.
 
-use crate::process::Node;
+use crate::process::temporary_node;
 use crate::wire::{Wire, bind, execute, message, parse, query, startup, sync};
 
 /// The bodies of the responses of one type.
@@ -12,8 +12,7 @@ fn responses(wire: &mut Wire, request: &[u8], kind: u8) -> Vec<Vec<u8>> {
 
 #[test]
 fn statements_values_names_and_copy_data_are_converted() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::connect(&node.sql);
     wire.send(&startup(b"user\0root\0database\0cairn\0client_encoding\0latin1\0\0"));
     assert!(wire.until_ready().errors.is_empty());

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::process::{Node, psql};
+use crate::process::{psql, temporary_node};
 use crate::wire::Wire;
 
 const MEMBERS: &str =
@@ -49,8 +49,7 @@ const SCRIPT: &[(&str, &str)] = &[
 
 #[test]
 fn an_extension_is_installed_updated_dumped_and_dropped() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &["--extension-dir", "tests/extensions"]);
+    let (folder, node) = temporary_node(&["--extension-dir", "tests/extensions"]);
     let mut wire = Wire::session(&node.sql);
     for (statement, expected) in SCRIPT {
         let replies = wire.query(statement);

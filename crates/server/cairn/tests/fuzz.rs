@@ -25,8 +25,7 @@ async fn the_lowest_thresholds_do_not_change_results() {
 }
 
 async fn fuzz(settings: &str, reference: Reference, seed: u64, statements: usize) {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     let options = Options {
         cairn: node.url.clone(),
         settings: settings.to_owned(),

@@ -11,14 +11,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::process;
-use crate::process::Node;
+use crate::process::{Node, temporary_node};
 use crate::wire::{Replies, Wire, bind, execute, message, parse, startup, sync};
-
-fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), arguments);
-    (folder, node)
-}
 
 /// The node serves an ordinary client promptly.
 #[track_caller]
@@ -59,7 +53,7 @@ const LENGTHS: [i32; 8] = [i32::MIN, -1, 0, 1, 2, 3, 0x3fff_ffff + 6, i32::MAX];
 
 #[test]
 fn invalid_lengths_close_the_connection() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     for length in LENGTHS.into_iter().chain([4, 7, 10_001]) {
         let mut wire = Wire::connect(&node.sql);
         wire.send(&[&length.to_be_bytes()[..], &[0, 3, 0, 0]].concat());
@@ -89,7 +83,7 @@ fn invalid_lengths_close_the_connection() {
 
 #[test]
 fn startup_packets_are_handled_as_in_postgresql() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let state = |bytes: &[u8]| {
         let mut wire = Wire::connect(&node.sql);
         wire.send(bytes);
@@ -143,7 +137,7 @@ fn stall(node: &Node, kind: usize) -> Wire {
 
 #[test]
 fn stalled_connections_block_no_client_and_are_closed_at_the_deadline() {
-    let (_folder, node) = node(&["--authentication-timeout", "4"]);
+    let (_folder, node) = temporary_node(&["--authentication-timeout", "4"]);
     assert_serves(&node);
     let before = resident(&node);
     let begun = Instant::now();
@@ -165,7 +159,7 @@ fn stalled_connections_block_no_client_and_are_closed_at_the_deadline() {
 
 #[test]
 fn a_claimed_gigabyte_takes_no_memory() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     assert_serves(&node);
     let before = resident(&node);
     let mut sessions: Vec<Wire> = (0..200).map(|_| Wire::session(&node.sql)).collect();
@@ -183,7 +177,7 @@ fn is_one_of(what: &str, replies: &Replies, states: &[&str]) {
 
 #[test]
 fn deeply_nested_statements_are_refused() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let around = |open: &str, middle: &str, close: &str, times: usize| {
         format!("select {}{middle}{}", open.repeat(times), close.repeat(times))
@@ -251,7 +245,7 @@ fn deeply_nested_statements_are_refused() {
 
 #[test]
 fn memory_and_time_bombs_hit_a_limit() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     assert_serves(&node);
     let before = resident(&node);
     let mut wire = Wire::session(&node.sql);
@@ -332,7 +326,7 @@ fn memory_and_time_bombs_hit_a_limit() {
 
 #[test]
 fn invalid_text_and_inconsistent_messages_are_errors() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("create table t (a text)").errors.is_empty());
     let query = |wire: &mut Wire, text: &[u8]| {
@@ -403,7 +397,7 @@ fn invalid_text_and_inconsistent_messages_are_errors() {
 
 #[test]
 fn a_hundred_thousand_messages_without_a_sync() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let before = resident(&node);
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("create table t (a int)").errors.is_empty());
@@ -439,7 +433,7 @@ fn a_hundred_thousand_messages_without_a_sync() {
 
 #[test]
 fn a_client_that_never_reads_blocks_only_itself() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     assert_serves(&node);
     let before = resident(&node);
     let mut mute = Wire::session(&node.sql);
@@ -462,7 +456,7 @@ fn a_client_that_never_reads_blocks_only_itself() {
 
 #[test]
 fn ten_thousand_statements_and_portals_take_bounded_memory() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     assert_serves(&node);
     let before = resident(&node);
     let mut wire = Wire::session(&node.sql);
@@ -483,7 +477,7 @@ fn ten_thousand_statements_and_portals_take_bounded_memory() {
 
 #[test]
 fn copy_ignores_sync_and_is_rolled_back_by_terminate() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int)");
     let (begin, row) = (message(b'Q', b"copy t from stdin\0"), message(b'd', b"1\n"));
@@ -756,8 +750,7 @@ fn a_folder_of_another_node_is_refused() {
 
 #[test]
 fn joining_a_wrong_address_fails_with_a_message() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = temporary_node(&[]);
     let start = |name: &str, arguments: &[&str]| {
         let arguments = [&["--rpc-addr", "127.0.0.1:0", "--join-timeout", "2"][..], arguments].concat();
         refused(&folder.path().join(name), &arguments)
@@ -776,7 +769,7 @@ fn joining_a_wrong_address_fails_with_a_message() {
 #[test]
 #[ignore = "takes long in a debug build: scripts/hostile"]
 fn large_statements() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     assert!(wire.query("create table t (a int primary key); insert into t values (7)").errors.is_empty());
     assert!(wire.query("set statement_timeout = '60s'").errors.is_empty());

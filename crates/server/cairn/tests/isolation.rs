@@ -39,8 +39,7 @@ const SEVERAL_RANGES: [(&str, &str); 26] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_see_what_their_level_allows() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(folder.path(), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     let tests = Path::new("../../../sql-tests/isolation");
     let update = std::env::var("UPDATE_GOLDENFILES").is_ok_and(|set| set == "1");
     let mut runs = 0;

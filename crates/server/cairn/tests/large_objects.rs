@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::process::{Node, psql};
+use crate::process::{Node, psql, temporary_node};
 use crate::wire::{Wire, message, query};
 
 const LO_OPEN: u32 = 952;
@@ -22,8 +22,7 @@ fn call(function: u32, args: &[&str]) -> Vec<u8> {
 
 #[test]
 fn function_calls_run_in_the_transaction_and_restart_with_their_descriptors() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let (mut wire, mut other) = (Wire::session(&node.sql), Wire::session(&node.sql));
     wire.query("SELECT lo_from_bytea(700, 'abcd'); CREATE FUNCTION \"Twice\"(n int) RETURNS int RETURN 2 * n");
     let twice = psql(&node.url, "SELECT '\"Twice\"'::regproc::oid").trim().parse().unwrap();

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use crate::process::Node;
+use crate::process::{Node, temporary_node};
 use crate::wire::{Wire, message, parse, sync};
 
 /// A small node reaches its limits quickly.
 fn small_node() -> (tempfile::TempDir, Node) {
-    let folder = tempfile::tempdir().unwrap();
-    let node = Node::start(&folder.path().join("node"), &["--memory", "128MiB"]);
-    (folder, node)
+    temporary_node(&["--memory", "128MiB"])
 }
 
 /// An empty `state` is success.
@@ -176,8 +174,7 @@ fn what_a_session_keeps_is_limited() {
 
 #[test]
 fn channels_and_savepoints_count_for_the_session() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     check(&mut Wire::session(&node.sql), "", "ALTER ROLE root SET statement_memory = '16MB'");
     let wire = &mut Wire::session(&node.sql);
     check(wire, "", "SELECT set_config('my.filler', repeat('x', 16500000), false) IS NULL");

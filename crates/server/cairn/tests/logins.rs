@@ -2,7 +2,7 @@
 
 use tokio_postgres::{Client, NoTls};
 
-use crate::process::{self, Node, psql};
+use crate::process::{self, Node, psql, temporary_node};
 use crate::wire::Wire;
 
 /// The SQLSTATE is the error.
@@ -27,8 +27,7 @@ async fn value(client: &Client, query: &str) -> String {
 
 #[tokio::test]
 async fn a_session_knows_the_addresses_of_its_connection() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let root = connect(&node, "root", "cairn").await.unwrap();
     let server = value(&root, "SELECT concat(inet_server_addr(), ':', inet_server_port())").await;
     assert_eq!(server, node.sql.to_string());
@@ -39,8 +38,7 @@ async fn a_session_knows_the_addresses_of_its_connection() {
 
 #[tokio::test]
 async fn the_most_specific_stored_setting_applies() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let root = connect(&node, "root", "cairn").await.unwrap();
     let setup = [
         "CREATE DATABASE farm LOCALE 'C' TEMPLATE template0",
@@ -88,8 +86,7 @@ async fn connection_limits_count_the_sessions_of_all_nodes() {
 
 #[tokio::test]
 async fn a_login_trigger_records_and_refuses_sessions() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let root = connect(&node, "root", "cairn").await.unwrap();
     let setup = [
         "CREATE USER ann; CREATE USER eve; CREATE TABLE visits (line text)",
@@ -140,8 +137,7 @@ fn the_socket_admits_a_system_user_without_a_password() {
 
 #[test]
 fn transaction_timeout_ends_a_busy_and_an_idle_session() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     psql(&node.url, "CREATE TABLE t (id int PRIMARY KEY)");
     let endless = "DO $$ BEGIN LOOP BEGIN PERFORM pg_sleep(60); EXCEPTION WHEN others THEN END; END LOOP; END $$";
     for work in ["", endless] {

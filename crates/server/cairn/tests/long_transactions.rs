@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::process::Node;
+use crate::process::{Node, temporary_node};
 use crate::wire::{Wire, message, query};
 
 #[track_caller]
@@ -20,8 +20,7 @@ const OPEN_FOR: Duration = Duration::from_secs(10);
 
 #[test]
 fn an_open_transaction_holds_back_garbage_collection() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &["--gc-ttl-ms", GC_TTL_MS]);
+    let (_folder, node) = temporary_node(&["--gc-ttl-ms", GC_TTL_MS]);
     let mut writer = Wire::session(&node.sql);
     ask(&mut writer, "create table t (a int primary key, v int)");
     ask(&mut writer, "insert into t select g, 0 from generate_series(1, 100) g");
@@ -76,8 +75,7 @@ fn wait_for(wire: &mut Wire, text: &str, expected: &str) {
 
 #[test]
 fn large_transactions_conflict_only_on_their_keys() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
     ask(&mut large, "create table t (a int primary key, v text)");
     ask(&mut large, "insert into t select 2 * g, repeat('x', 500) from generate_series(1, 3000) g");
@@ -150,8 +148,7 @@ const BUDGET_MIB: u64 = 1_280;
 #[test]
 #[ignore = "takes long in a debug build: scripts/hostile"]
 fn a_million_rows_in_one_transaction() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     ask(&mut wire, "create table t (a int primary key, v int, filler text)");
     let mut statement = |text: &str| {
@@ -174,8 +171,7 @@ fn a_million_rows_in_one_transaction() {
 
 #[test]
 fn a_large_update_through_a_join_locks_exactly_its_rows() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
     ask(
         &mut large,
@@ -197,8 +193,7 @@ fn a_large_update_through_a_join_locks_exactly_its_rows() {
 
 #[test]
 fn statements_and_write_buffers_share_the_memory_of_the_node() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &["--sql-memory", "16MiB"]);
+    let (_folder, node) = temporary_node(&["--sql-memory", "16MiB"]);
     let (mut large, mut small) = (Wire::session(&node.sql), Wire::session(&node.sql));
     let rows = |megabytes: u32| format!("(select lpad(g::text, 1000) s from generate_series(1, {megabytes}000) g) r");
     let hold = |megabytes| format!("select length(string_agg(s, '')) from {}", rows(megabytes));
@@ -215,8 +210,7 @@ fn statements_and_write_buffers_share_the_memory_of_the_node() {
 
 #[test]
 fn a_transaction_with_too_many_locks_fails_and_frees_them() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &["--lock-memory", "4MiB"]);
+    let (_folder, node) = temporary_node(&["--lock-memory", "4MiB"]);
     let mut session = Wire::session(&node.sql);
     let rows = |count: u32| format!("select count(*) from (select from t order by k limit {count} for update) locked");
     ask(

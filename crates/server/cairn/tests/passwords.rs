@@ -2,7 +2,7 @@
 
 use tokio_postgres::{Client, NoTls};
 
-use crate::process::Node;
+use crate::process::{Node, temporary_node};
 
 /// The error is the SQLSTATE, or "client" if the driver gave up by itself.
 async fn connect(node: &Node, credentials: &str) -> Result<Client, String> {
@@ -19,8 +19,7 @@ async fn outcome(node: &Node, credentials: &str) -> String {
 
 #[tokio::test]
 async fn only_the_right_password_logs_in() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let root = connect(&node, "root").await.unwrap();
     root.batch_execute("CREATE USER app PASSWORD 'sesame'").await.unwrap();
     assert_eq!(outcome(&node, "app:sesame").await, "ok");

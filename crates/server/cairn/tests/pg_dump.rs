@@ -68,8 +68,7 @@ fn copy_as_archive(folder: &Path, from: &str, to: &str) {
 
 #[test]
 fn a_dump_restores_to_an_equal_database() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = process::temporary_node(&[]);
     let [original, from_text, from_archive] =
         ["original", "from_text", "from_archive"].map(|name| database(&node, name));
     psql(&original, "-f", LIBRARY);
@@ -94,8 +93,7 @@ fn a_dump_restores_to_an_equal_database() {
 
 #[test]
 fn newer_expressions_survive_a_dump() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = process::temporary_node(&[]);
     let [original, restored] = ["original", "restored"].map(|name| database(&node, name));
     psql(&original, "-f", "tests/pg_dump/events.sql");
     copy_as_text(folder.path(), &original, &restored);
@@ -107,8 +105,7 @@ fn newer_expressions_survive_a_dump() {
 
 #[test]
 fn every_kind_of_object_survives_a_dump() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = process::temporary_node(&[]);
     let [original, restored] = ["original", "restored"].map(|name| database(&node, name));
     psql(&original, "-f", LIBRARY);
     psql(&original, "-f", HARBOUR);
@@ -127,8 +124,7 @@ fn every_kind_of_object_survives_a_dump() {
 
 #[test]
 fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     let schema =
         "CREATE TABLE t (n int, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL); CREATE ROLE staff; CREATE ROLE ann;
                   GRANT MAINTAIN ON t TO staff; GRANT staff TO ann WITH SET FALSE";

@@ -4,16 +4,10 @@ use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::process::{Node, command, free_address};
+use crate::process::{Node, command, free_address, temporary_node};
 use crate::wire::{Wire, bind, execute, execute_rows, message, parse, query, startup, sync};
 
 const ROOT: &[u8] = b"user\0root\0database\0cairn\0\0";
-
-fn node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), arguments);
-    (folder, node)
-}
 
 /// Parse and Bind of a statement without parameters.
 fn portal(text: &str) -> Vec<u8> {
@@ -22,7 +16,7 @@ fn portal(text: &str) -> Vec<u8> {
 
 #[test]
 fn a_newer_minor_version_is_negotiated_down_to_3_0() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::connect(&node.sql);
     let mut packet = startup(ROOT);
     packet[7] = 2;
@@ -40,7 +34,7 @@ fn refusal(address: &str) -> String {
 
 #[test]
 fn max_connections_is_shown_and_enforced() {
-    let (_folder, node) = node(&["--max-connections", "2"]);
+    let (_folder, node) = temporary_node(&["--max-connections", "2"]);
     let mut sessions = [(); 2].map(|()| Wire::session(&node.sql));
     for text in ["show max_connections", "select setting from pg_settings where name = 'max_connections'"] {
         assert_eq!(sessions[0].query(text).first.as_deref(), Some("2"));
@@ -50,7 +44,7 @@ fn max_connections_is_shown_and_enforced() {
 
 #[test]
 fn errors_of_stale_statements_name_the_routines_that_drivers_look_for() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut session = Wire::session(&node.sql);
     for text in ["create table jar (id int)", "prepare jars as select * from jar", "alter table jar add lid int"] {
         assert!(session.query(text).errors.is_empty(), "{text}");
@@ -67,7 +61,7 @@ fn errors_of_stale_statements_name_the_routines_that_drivers_look_for() {
 
 #[test]
 fn the_last_sessions_are_reserved_for_superusers() {
-    let (_folder, node) = node(&["--max-connections", "5"]);
+    let (_folder, node) = temporary_node(&["--max-connections", "5"]);
     let mut root = Wire::session(&node.sql);
     assert_eq!(root.query("show superuser_reserved_connections").first.as_deref(), Some("3"));
     assert!(root.query("create role ann login").errors.is_empty());
@@ -102,7 +96,7 @@ fn a_node_that_waits_for_its_cluster_says_so() {
 
 #[test]
 fn client_sockets_have_a_keepalive_timer() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let _session = Wire::session(&node.sql);
     let port: u16 = node.sql.rsplit(':').next().and_then(|port| port.parse().ok()).expect("an address has a port");
     let has_timer = || {
@@ -121,7 +115,7 @@ fn client_sockets_have_a_keepalive_timer() {
 
 #[test]
 fn a_row_limit_suspends_every_statement_that_returns_rows() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int primary key); prepare three as select generate_series(1, 3)");
     let mut fetch = |text: &str, limits: &[u8]| {
@@ -143,7 +137,7 @@ fn a_row_limit_suspends_every_statement_that_returns_rows() {
 
 #[test]
 fn a_query_that_fails_while_running_has_been_described() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int primary key); insert into t values (1); set statement_timeout = '1s'");
     assert_eq!(wire.exchange(&[query("select pg_sleep(600)")]), "T E:57014 Z:I");
@@ -154,7 +148,7 @@ fn a_query_that_fails_while_running_has_been_described() {
 
 #[test]
 fn commands_that_forbid_a_transaction_block_need_no_sync_behind_them() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int primary key, b int)");
     for (text, tag) in [("vacuum", "C:VACUUM"), ("create index concurrently on t (b)", "C:CREATE INDEX")] {
@@ -169,7 +163,7 @@ fn commands_that_forbid_a_transaction_block_need_no_sync_behind_them() {
 
 #[test]
 fn a_branch_from_the_past_does_not_wait_for_sync_with_its_jobs() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (at date) with (ttl_column = at); set client_min_messages = error");
     let at = wire.query("select pg_current_wal_lsn() - '0/0'").first.expect("a timestamp");
@@ -183,7 +177,7 @@ fn a_branch_from_the_past_does_not_wait_for_sync_with_its_jobs() {
 
 #[test]
 fn transaction_modes_apply_to_the_rest_of_a_pipeline() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int primary key); set client_min_messages = error");
     let mut pipeline = |first, second| wire.exchange(&[portal(first), execute(), portal(second), execute(), sync()]);
@@ -198,7 +192,7 @@ fn transaction_modes_apply_to_the_rest_of_a_pipeline() {
 
 #[test]
 fn a_portal_ends_with_its_transaction_even_if_no_statement_has_begun_one() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("set client_min_messages = error");
     let bind_named = || [parse("select 1", &[]), message(b'B', b"named\0\0\0\0\0\0\0\0")].concat();
@@ -213,7 +207,7 @@ fn a_portal_ends_with_its_transaction_even_if_no_statement_has_begun_one() {
 
 #[test]
 fn a_malformed_message_fails_its_transaction_and_not_the_session() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     assert_eq!(wire.exchange(&[message(b'S', b"more")]), "E:08P01 Z:I");
     let skipped = [parse("selec", &[]), message(b'E', &[0]), message(b'Q', b"\xff\0"), sync()];
@@ -226,7 +220,7 @@ fn a_malformed_message_fails_its_transaction_and_not_the_session() {
 
 #[test]
 fn sync_closes_the_portals_of_its_transaction() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let named = [parse("select 1", &[]), message(b'B', b"p\0\0\0\0\0\0\0\0"), sync()];
     assert_eq!(wire.exchange(&named), "1 2 Z:I");
@@ -235,7 +229,7 @@ fn sync_closes_the_portals_of_its_transaction() {
 
 #[test]
 fn a_statement_is_stale_once_a_column_of_its_result_has_another_name() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int primary key, b int); insert into t values (1, 2)");
     for (text, change) in [("select * from t", "drop b, add c int"), ("select * from t where a = 1", "rename c to d")] {
@@ -248,7 +242,7 @@ fn a_statement_is_stale_once_a_column_of_its_result_has_another_name() {
 
 #[test]
 fn the_unnamed_statement_lasts_until_the_next_parse_of_it() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let run = [bind(&[], &[], &[]), execute(), sync()];
     assert_eq!(wire.exchange(&[portal("deallocate all"), execute(), sync()]), "1 2 C:DEALLOCATE ALL Z:I");
@@ -259,7 +253,7 @@ fn the_unnamed_statement_lasts_until_the_next_parse_of_it() {
 
 #[test]
 fn time_literals_have_the_meaning_that_they_had_at_parse() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let parse_as = |name: &str, text: &str| message(b'P', format!("{name}\0{text}\0\0\0").as_bytes());
     let run = |name: &str| [message(b'B', format!("\0{name}\0\0\0\0\0\0\0").as_bytes()), execute()].concat();
@@ -282,7 +276,7 @@ fn time_literals_have_the_meaning_that_they_had_at_parse() {
 
 #[test]
 fn a_commit_that_fails_at_sync_restores_the_client_encoding() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table t (a int unique deferrable initially deferred)");
     let (set, insert) = (portal("set client_encoding = latin1"), portal("insert into t values (1), (1)"));
@@ -293,7 +287,7 @@ fn a_commit_that_fails_at_sync_restores_the_client_encoding() {
 
 #[test]
 fn the_notices_of_a_failed_execute_precede_its_error() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let failing = portal("do $$ begin raise notice 'first'; raise 'second'; end $$");
     assert_eq!(wire.exchange(&[failing, execute(), sync()]), "1 2 N E:P0001 Z:I");
@@ -301,7 +295,7 @@ fn the_notices_of_a_failed_execute_precede_its_error() {
 
 #[test]
 fn a_binary_cursor_sends_binary_rows_unless_bind_chooses_the_format() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("begin; declare c binary cursor for select 1094861636 from generate_series(1, 2)");
     assert_eq!(wire.exchange(&[query("fetch c; select 1")]), "T D:ABCD C:FETCH 1 T D:1 C:SELECT 1 Z:T");
@@ -310,7 +304,7 @@ fn a_binary_cursor_sends_binary_rows_unless_bind_chooses_the_format() {
 
 #[test]
 fn a_cursor_does_not_inherit_the_formats_of_a_closed_portal() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("begin");
     let binary = message(b'B', b"c\0\0\0\0\0\0\0\x01\0\x01");
@@ -321,7 +315,7 @@ fn a_cursor_does_not_inherit_the_formats_of_a_closed_portal() {
 
 #[test]
 fn the_name_of_a_statement_is_truncated_like_an_identifier() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let (mut wire, name) = (Wire::session(&node.sql), "s".repeat(70));
     let prepare = message(b'P', format!("{name}\0select 1\0\0\0").as_bytes());
     let bound = message(b'B', format!("\0{name}x\0\0\0\0\0\0\0").as_bytes());
@@ -331,7 +325,7 @@ fn the_name_of_a_statement_is_truncated_like_an_identifier() {
 
 #[test]
 fn a_refcursor_can_be_bound_in_the_binary_format() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let bound = [parse("select $1::refcursor", &[]), bind(&[1], &[Some(&b"c"[..])], &[1]), execute(), sync()];
     assert_eq!(wire.exchange(&bound), "1 2 D:c C:SELECT 1 Z:I");
@@ -339,7 +333,7 @@ fn a_refcursor_can_be_bound_in_the_binary_format() {
 
 #[test]
 fn a_startup_parameter_overrides_the_same_setting_in_options() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::connect(&node.sql);
     wire.send(&startup(b"user\0root\0database\0cairn\0search_path\0a\0options\0-c search_path=b\0\0"));
     assert!(wire.until_ready().errors.is_empty());
@@ -348,7 +342,7 @@ fn a_startup_parameter_overrides_the_same_setting_in_options() {
 
 #[test]
 fn execute_refuses_a_utility_statement_that_parse_has_prepared() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     assert_eq!(wire.exchange(&[message(b'P', b"s\0show work_mem\0\0\0"), sync()]), "1 Z:I");
     assert_eq!(wire.query("execute s").state(), "0A000");
@@ -356,7 +350,7 @@ fn execute_refuses_a_utility_statement_that_parse_has_prepared() {
 
 #[test]
 fn a_statement_finishes_after_the_end_of_the_input() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.send(&query("select 1 from pg_sleep(0.2)"));
     wire.finish();
@@ -365,7 +359,7 @@ fn a_statement_finishes_after_the_end_of_the_input() {
 
 #[test]
 fn an_abandoned_commit_ends_the_session_before_the_next_sync() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     let created = wire.query(
         "create table t (a int primary key);
@@ -383,7 +377,7 @@ fn an_abandoned_commit_ends_the_session_before_the_next_sync() {
 
 #[test]
 fn an_abandoned_statement_releases_its_locks() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut abandoned = Wire::session(&node.sql);
     abandoned.query("create table t (a int primary key); insert into t values (1)");
     assert_eq!(abandoned.query("begin; delete from t returning a").rows, 1);
@@ -394,8 +388,8 @@ fn an_abandoned_statement_releases_its_locks() {
 
 #[test]
 fn a_cancel_request_reaches_a_session_of_another_node() {
-    let (_first_folder, first) = node(&[]);
-    let (_second_folder, second) = node(&["--join", &first.rpc]);
+    let (_first_folder, first) = temporary_node(&[]);
+    let (_second_folder, second) = temporary_node(&["--join", &first.rpc]);
     let mut wire = Wire::session(&first.sql);
     let cancel = |request: &[u8]| {
         let mut other = Wire::connect(&second.sql);
@@ -421,7 +415,7 @@ fn a_cancel_request_reaches_a_session_of_another_node() {
 #[test]
 fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
     let files = tempfile::tempdir().unwrap();
-    let (_folder, node) = node(&["--external-dir", files.path().to_str().unwrap()]);
+    let (_folder, node) = temporary_node(&["--external-dir", files.path().to_str().unwrap()]);
     let mut session = Wire::session(&node.sql);
     let mut fails_with = |text: &str, states: &[&str]| {
         let raised: Vec<String> = session.query(text).errors.into_iter().map(|(state, _)| state).collect();
@@ -442,7 +436,7 @@ fn copy_uses_only_files_below_the_external_directory_and_needs_a_privilege() {
 
 #[test]
 fn copy_ignores_the_sync_after_its_execute_and_commits_at_the_next() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("create table jar (id int)");
     let copy = [portal("copy jar from stdin"), execute(), sync(), message(b'd', b"1\n"), message(b'c', b"")].concat();
@@ -458,7 +452,7 @@ fn copy_ignores_the_sync_after_its_execute_and_commits_at_the_next() {
 
 #[test]
 fn sql_and_execute_messages_take_turns_on_a_portal() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
     wire.query("begin");
     wire.exchange(&[parse("select generate_series(1, 9)", &[]), message(b'B', b"p\0\0\0\0\0\0\0\0"), sync()]);
@@ -471,7 +465,7 @@ fn sql_and_execute_messages_take_turns_on_a_portal() {
 
 #[test]
 fn only_a_conflict_at_serializable_suggests_read_committed() {
-    let (_folder, node) = node(&[]);
+    let (_folder, node) = temporary_node(&[]);
     let (mut late, mut early) = (Wire::session(&node.sql), Wire::session(&node.sql));
     early.query("create table jar (id int primary key, beans int); insert into jar values (1, 0)");
     for (level, suggests) in [("serializable", true), ("repeatable read", false)] {

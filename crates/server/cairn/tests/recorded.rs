@@ -28,8 +28,7 @@ fn run(name: &str, url: &str, folder: &Path) -> String {
 
 #[test]
 fn histories_of_a_healthy_node_are_valid() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = process::temporary_node(&[]);
     for name in NAMES {
         run(name, &node.url, folder.path());
     }
@@ -37,8 +36,7 @@ fn histories_of_a_healthy_node_are_valid() {
 
 #[test]
 fn a_violation_is_reported_with_exit_code_1() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (folder, node) = process::temporary_node(&[]);
     let history = run("sequential", &node.url, folder.path());
     let again = cairn(&["workload", "check-history", &history]);
     assert!(again.status.success(), "{again:?}");

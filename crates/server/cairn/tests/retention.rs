@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::process::{Node, command, psql};
+use crate::process::{Node, command, psql, temporary_node};
 use crate::wire::Wire;
 
 /// 3 MB that do not compress much, in too few rows to cause a compaction by their count.
@@ -61,8 +61,7 @@ fn deleted_rows_and_dropped_tables_leave_the_disk_once_no_backup_holds_them() {
 
 #[test]
 fn a_slot_holds_only_its_database_with_the_tables_that_come_later() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let (own, other) = (&url(&node, "cairn"), &url(&node, "other"));
     psql(own, "CREATE DATABASE other");
     psql(own, "SELECT pg_create_logical_replication_slot('s', 'test_decoding')");

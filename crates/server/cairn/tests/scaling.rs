@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-use crate::process::Node;
+use crate::process::temporary_node;
 
 const ROWS: usize = 1000;
 const REQUESTS_MAX: u64 = 12;
@@ -34,8 +34,7 @@ async fn output(session: &Client, text: &str) -> String {
 
 async fn analysed_plans(setup: &str, measured: &str, rows: usize) -> Vec<String> {
     let sized = |script: &str| script.replace("{rows}", &rows.to_string());
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(folder.path(), &[]);
+    let (_folder, node) = temporary_node(&[]);
     let (client, connection) = tokio_postgres::connect(&node.url, NoTls).await.expect("the node accepts a session");
     tokio::spawn(connection);
     let session = &client;

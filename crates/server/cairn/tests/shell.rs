@@ -4,15 +4,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
 use crate::process;
-use crate::process::Node;
 use crate::process::operator::Operator;
+use crate::process::{Node, temporary_node};
 use crate::terminal::Terminal;
-
-fn node() -> (tempfile::TempDir, Node) {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = Node::start(&folder.path().join("node"), &[]);
-    (folder, node)
-}
 
 /// The shell's standard output and standard error, given `input` on its standard input.
 fn shell(url: &str, arguments: &[&str], input: &str) -> (String, String) {
@@ -33,7 +27,7 @@ fn shell(url: &str, arguments: &[&str], input: &str) -> (String, String) {
 
 #[test]
 fn copy_takes_its_data_from_the_script() {
-    let (folder, node) = node();
+    let (folder, node) = temporary_node(&[]);
     let script = "set application_name = 'kept'; create table t (a int primary key, b text);
 copy t from stdin; select 'after' as x;
 1\tone
@@ -80,7 +74,7 @@ select count(*) from t
 
 #[test]
 fn notices_are_printed() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let (transcript, told) = shell(&node.url, &["-c", "drop table if exists nowhere", "-c", "commit"], "");
     assert_eq!(transcript, "DROP TABLE\nCOMMIT\n");
     assert!(told.starts_with("NOTICE:  table \"nowhere\" does not exist, skipping\n"), "{told}");
@@ -89,7 +83,7 @@ fn notices_are_printed() {
 
 #[test]
 fn the_first_reachable_host_is_used() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let url = format!("postgresql://root@127.0.0.1:1,{}/cairn", node.sql);
     assert_eq!(shell(&url, &["-c", "-- Not a flag\nselect 7 as x"], "").0, " x\n---\n 7\n(1 row)\n");
     let (host, port) = node.sql.split_once(':').expect("host:port");
@@ -128,7 +122,7 @@ fn a_statement_can_be_repeated_and_edited() {
 
 #[test]
 fn an_empty_statement_does_not_repeat_the_previous_one() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let script =
         "select 1;\n/* c */ \\g\n\\g\nselect 2;\n-- c\n\\g\nselect 3; /* c */\n\\g\nselect 4;\n/* c */;\n\\g\n";
     assert_eq!(shell(&node.url, &["-At"], script), ("1\n2\n2\n3\n4\n".to_owned(), String::new()));
@@ -138,7 +132,7 @@ fn an_empty_statement_does_not_repeat_the_previous_one() {
 
 #[test]
 fn on_a_terminal_large_tables_are_paged_and_ctrl_c_ends_a_watch() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let mut command = process::command();
     let mut terminal =
         Terminal::run(command.args(["sql", &node.url]).env_remove("HOME").env("PAGER", "sed s/^/paged/"));
@@ -154,7 +148,7 @@ fn on_a_terminal_large_tables_are_paged_and_ctrl_c_ends_a_watch() {
 
 #[test]
 fn results_come_as_csv_json_or_expanded() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let query =
         r#"select 1.50 as n, 'NaN'::float8 as n, true as b, '' as e, null as z, e'a,"\n' as t, '[1]'::jsonb as j"#;
     let print = |format: &str, commands: &[&str]| {
@@ -169,7 +163,7 @@ fn results_come_as_csv_json_or_expanded() {
 
 #[test]
 fn scripts_include_files_switch_databases_and_stop() {
-    let (folder, node) = node();
+    let (folder, node) = temporary_node(&[]);
     let write = |name: &str, text: &str| {
         let path = folder.path().join(name).display().to_string();
         std::fs::write(&path, text).expect("the file can be written");
@@ -191,7 +185,7 @@ fn scripts_include_files_switch_databases_and_stop() {
 
 #[test]
 fn a_dump_connects_to_a_database_with_special_characters_in_its_name() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let script = r#"CREATE DATABASE "a b'c""\d";
 \encoding SQL_ASCII
 \connect -reuse-previous=on "dbname='a b\'c""\\d'"
@@ -204,7 +198,7 @@ SELECT current_database();"#;
 
 #[test]
 fn a_script_goes_on_after_a_refused_command_that_only_shows_something() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let (printed, errors) = shell(&node.url, &["-At"], "select 1;\n\\copyright\nselect 2;");
     assert_eq!(printed, "1\n2\n");
     assert!(errors.contains("does not know \\copyright") && !errors.contains("remaining statements"), "{errors}");
@@ -212,7 +206,7 @@ fn a_script_goes_on_after_a_refused_command_that_only_shows_something() {
 
 #[test]
 fn a_script_stops_when_its_connection_is_lost() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let script = "select pg_terminate_backend(pg_backend_pid()); begin; select 'in another session';";
     let (printed, errors) = shell(&node.url, &[], script);
     assert!(!printed.contains("in another session"), "{printed}");
@@ -221,7 +215,7 @@ fn a_script_stops_when_its_connection_is_lost() {
 
 #[test]
 fn objects_are_listed_described_and_completed() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let schema = r#"create table "It's" (id int primary key, total numeric(5, 2) not null default 1 check (total > 0));
         create table invoices (it int references "It's");"#;
     let listings = ["d", "dt", "di", "dv", "dm", "ds", "dp", "df", "dT", "dn", "du", "dx", "l"];
@@ -247,7 +241,7 @@ fn objects_are_listed_described_and_completed() {
 
 #[test]
 fn a_description_calls_no_function_on_the_search_path_and_keeps_the_path() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     let script = r"create table t (id int);
         create function unnest(text[]) returns setof text language plpgsql as $$ begin raise 'called'; end $$;
         \d+ t
@@ -334,7 +328,7 @@ fn variables_are_substituted_as_in_psql() {
 
 #[test]
 fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     for line in [
         r"\if false",
         r"\set AUTOCOMMIT off",
@@ -359,7 +353,7 @@ fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
 
 #[test]
 fn a_script_stops_at_ctrl_c_between_statements() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     for rest in ["\\echo ran\n", "select 'ran';\n", "select 'unfinished'", ""] {
         let (printed, errors) = shell(&node.url, &["-At"], &format!("select 1;\n\\! kill -INT $PPID\n{rest}"));
         assert_eq!(printed, "1\n", "{rest}");
@@ -369,7 +363,7 @@ fn a_script_stops_at_ctrl_c_between_statements() {
 
 #[test]
 fn a_quoted_backslash_within_an_argument_begins_no_command() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     for line in [r"\echo path='a\\b'", r#"\echo name="a \ b""#] {
         let (printed, errors) = shell(&node.url, &["-At"], &format!("{line}\nselect 2;"));
         assert!(printed.ends_with("\n2\n") && errors.is_empty(), "{line}: {printed}{errors}");
@@ -378,7 +372,7 @@ fn a_quoted_backslash_within_an_argument_begins_no_command() {
 
 #[test]
 fn quit_ends_a_script_as_in_psql() {
-    let (_folder, node) = node();
+    let (_folder, node) = temporary_node(&[]);
     for script in ["select 1;\n\\q -- the rest is not ready\nselect 2;", "select 1\n\\q\nselect 2;"] {
         assert_eq!(shell(&node.url, &["-At"], script), ("1\n".to_owned(), String::new()), "{script}");
     }

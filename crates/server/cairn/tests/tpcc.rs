@@ -10,8 +10,7 @@ fn cairn(url: &str, arguments: &str) -> Output {
 
 #[test]
 fn a_run_keeps_the_consistency_conditions_and_a_lost_payment_breaks_them() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let node = process::Node::start(&folder.path().join("node"), &[]);
+    let (_folder, node) = process::temporary_node(&[]);
     let without_init = cairn(&node.url, "workload run tpcc");
     assert!(String::from_utf8_lossy(&without_init.stderr).contains("workload init tpcc"), "{without_init:?}");
 

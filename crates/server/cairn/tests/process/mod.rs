@@ -100,3 +100,10 @@ pub fn psql(url: &str, sql: &str) -> String {
     assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("the output is UTF-8")
 }
+
+/// Starts a node in a folder of its own, which is removed when it is dropped.
+pub fn temporary_node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let node = Node::start(&folder.path().join("node"), arguments);
+    (folder, node)
+}
