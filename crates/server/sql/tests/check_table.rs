@@ -89,23 +89,20 @@ fn damaged_rows_are_found() {
     }
 }
 
-#[test]
-fn a_value_of_another_type_is_not_written_again_but_its_row_can_be_repaired() {
-    block_on(async {
-        let mut session =
-            damaged_table(|entries| vec![(entries[1].key.clone(), second_row_with(3, Datum::Int8(5)))]).await;
-        run(&mut session, "CREATE TABLE names (name varchar(4) PRIMARY KEY)").await.unwrap();
-        for copy in [
-            "INSERT INTO names SELECT name FROM part",
-            "CREATE TABLE copy AS SELECT name FROM part",
-            "UPDATE part SET name = (SELECT name FROM part WHERE id = 2) WHERE id = 1",
-        ] {
-            let error = run(&mut session, copy).await.err().expect(copy);
-            assert_eq!(error.state(), "42804", "{copy}: {error}");
-        }
-        let repair = "UPDATE part SET stock = 6 WHERE id = 2; UPDATE part SET name = 'nut' WHERE id = 2; CHECK TABLE";
-        run(&mut session, repair).await.unwrap();
-    });
+#[tokio::test(start_paused = true)]
+async fn a_value_of_another_type_is_not_written_again_but_its_row_can_be_repaired() {
+    let mut session = damaged_table(|entries| vec![(entries[1].key.clone(), second_row_with(3, Datum::Int8(5)))]).await;
+    run(&mut session, "CREATE TABLE names (name varchar(4) PRIMARY KEY)").await.unwrap();
+    for copy in [
+        "INSERT INTO names SELECT name FROM part",
+        "CREATE TABLE copy AS SELECT name FROM part",
+        "UPDATE part SET name = (SELECT name FROM part WHERE id = 2) WHERE id = 1",
+    ] {
+        let error = run(&mut session, copy).await.err().expect(copy);
+        assert_eq!(error.state(), "42804", "{copy}: {error}");
+    }
+    let repair = "UPDATE part SET stock = 6 WHERE id = 2; UPDATE part SET name = 'nut' WHERE id = 2; CHECK TABLE";
+    run(&mut session, repair).await.unwrap();
 }
 
 #[test]

@@ -2,12 +2,11 @@
 
 use sql::session::Session;
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, last_value, must, run, two_sessions};
 
 /// Two READ COMMITTED sessions of a new cluster in which `setup` has run.
 async fn sessions(setup: &str) -> (Session, Session) {
-    let server = server(Vec::new()).await;
-    let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+    let (mut one, mut two) = two_sessions().await;
     for session in [&mut one, &mut two] {
         run(session, "SET default_transaction_isolation = 'read committed'; SET lock_timeout = '20s'").await.unwrap();
     }
@@ -15,19 +14,11 @@ async fn sessions(setup: &str) -> (Session, Session) {
     (one, two)
 }
 
-/// The first value of the last row, "ok" if there is none, or the SQLSTATE of the error.
-async fn outcome(session: &mut Session, text: &str) -> String {
-    match run(session, text).await {
-        Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
-        Err(error) => error.state().to_owned(),
-    }
-}
-
 /// Runs the statements one by one, once the other session has finished or waits. The clock is virtual.
 async fn later(session: &mut Session, statements: &[&str]) {
     run(session, "SELECT pg_sleep(1)").await.unwrap();
     for text in statements {
-        run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+        must(session, text).await;
     }
 }
 
@@ -41,11 +32,11 @@ fn removing_a_duplicate_during_an_index_build_keeps_the_entry_of_the_other_row()
         block_on(async {
             let (mut one, mut two) = sessions(setup).await;
             run(&mut two, "SELECT pg_advisory_lock(7)").await.unwrap();
-            let build = outcome(&mut one, "CREATE UNIQUE INDEX CONCURRENTLY ON seat (code) WHERE gate(id)");
+            let build = last_value(&mut one, "CREATE UNIQUE INDEX CONCURRENTLY ON seat (code) WHERE gate(id)");
             let steps = [removal, "SELECT pg_advisory_unlock(7)"];
             let (built, ()) = tokio::join!(build, later(&mut two, &steps));
             assert_eq!(built, "ok", "{removal}");
-            assert_eq!(outcome(&mut two, "INSERT INTO seat VALUES (5000, 1)").await, "23505", "{removal}");
+            assert_eq!(last_value(&mut two, "INSERT INTO seat VALUES (5000, 1)").await, "23505", "{removal}");
         });
     }
 }
@@ -55,18 +46,16 @@ const SHELVES: &str =
     CREATE TABLE book (shelf int REFERENCES shelf (code), spare int); CREATE INDEX by_shelf ON book (shelf);
     CREATE TABLE unrelated (n int)";
 
-#[test]
-fn reindex_waits_for_a_transaction_that_references_a_row() {
-    block_on(async {
-        let (mut one, mut two) = sessions(SHELVES).await;
-        run(&mut one, "BEGIN; INSERT INTO book VALUES (10)").await.unwrap();
-        let delete = async {
-            run(&mut two, "REINDEX INDEX shelf_code_key").await.unwrap();
-            outcome(&mut two, "DELETE FROM shelf").await
-        };
-        let (deleted, ()) = tokio::join!(delete, later(&mut one, &["COMMIT"]));
-        assert_eq!(deleted, "23503");
-    });
+#[tokio::test(start_paused = true)]
+async fn reindex_waits_for_a_transaction_that_references_a_row() {
+    let (mut one, mut two) = sessions(SHELVES).await;
+    run(&mut one, "BEGIN; INSERT INTO book VALUES (10)").await.unwrap();
+    let delete = async {
+        run(&mut two, "REINDEX INDEX shelf_code_key").await.unwrap();
+        last_value(&mut two, "DELETE FROM shelf").await
+    };
+    let (deleted, ()) = tokio::join!(delete, later(&mut one, &["COMMIT"]));
+    assert_eq!(deleted, "23503");
 }
 
 #[test]
@@ -77,7 +66,7 @@ fn an_old_snapshot_does_not_miss_children_in_new_storage() {
             run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM unrelated").await.unwrap();
             run(&mut two, change).await.unwrap();
             run(&mut two, "INSERT INTO book VALUES (10)").await.unwrap();
-            assert_ne!(outcome(&mut one, "DELETE FROM shelf; COMMIT").await, "ok", "{change}");
+            assert_ne!(last_value(&mut one, "DELETE FROM shelf; COMMIT").await, "ok", "{change}");
         });
     }
 }
@@ -95,7 +84,7 @@ fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
         block_on(async {
             let (mut one, mut two) = sessions(SHELVES).await;
             run(&mut one, "BEGIN; DELETE FROM shelf WHERE id = 2").await.unwrap();
-            let (changed, ()) = tokio::join!(outcome(&mut two, change), later(&mut one, &["SELECT 1", "COMMIT"]));
+            let (changed, ()) = tokio::join!(last_value(&mut two, change), later(&mut one, &["SELECT 1", "COMMIT"]));
             assert_eq!(changed, "ok", "{change}");
         });
     }
@@ -121,7 +110,7 @@ fn an_old_snapshot_does_not_write_under_outdated_rules() {
                 run(&mut two, change).await.unwrap();
                 // This read rules out a commit before the change.
                 run(&mut two, "SELECT * FROM dial").await.unwrap();
-                assert_eq!(outcome(&mut one, &format!("{write}; COMMIT")).await, "40001", "{level}: {change}");
+                assert_eq!(last_value(&mut one, &format!("{write}; COMMIT")).await, "40001", "{level}: {change}");
             });
         }
     }
@@ -138,7 +127,7 @@ fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
         block_on(async {
             let (mut one, mut two) = sessions(setup).await;
             let steps = [change, "INSERT INTO note VALUES (1, 5)"];
-            let (count, ()) = tokio::join!(outcome(&mut one, "SELECT count_later()"), later(&mut two, &steps));
+            let (count, ()) = tokio::join!(last_value(&mut one, "SELECT count_later()"), later(&mut two, &steps));
             assert_eq!(count, "2", "{change}");
         });
     }
@@ -164,22 +153,20 @@ fn only_an_update_that_changes_a_key_blocks_key_share() {
             let (mut one, mut two) = sessions(setup).await;
             run(&mut one, &format!("BEGIN; {write}")).await.unwrap();
             let lock = format!("SELECT id FROM {table} FOR KEY SHARE NOWAIT");
-            assert_eq!(outcome(&mut two, &lock).await, expected, "{write}");
+            assert_eq!(last_value(&mut two, &lock).await, expected, "{write}");
         });
     }
 }
 
-#[test]
-fn do_nothing_waits_for_a_deletion_and_leaves_an_existing_row_unlocked() {
-    block_on(async {
-        let (mut one, mut two) = sessions("CREATE TABLE word (id int PRIMARY KEY); INSERT INTO word VALUES (1)").await;
-        let insert = "INSERT INTO word VALUES (1) ON CONFLICT DO NOTHING RETURNING id";
-        assert_eq!(outcome(&mut one, &format!("BEGIN; {insert}")).await, "ok");
-        assert_eq!(outcome(&mut two, "BEGIN; DELETE FROM word").await, "ok");
-        let (inserted, ()) = tokio::join!(outcome(&mut one, insert), later(&mut two, &["COMMIT"]));
-        assert_eq!(inserted, "1");
-        assert_eq!(outcome(&mut one, "COMMIT").await, "ok");
-    });
+#[tokio::test(start_paused = true)]
+async fn do_nothing_waits_for_a_deletion_and_leaves_an_existing_row_unlocked() {
+    let (mut one, mut two) = sessions("CREATE TABLE word (id int PRIMARY KEY); INSERT INTO word VALUES (1)").await;
+    let insert = "INSERT INTO word VALUES (1) ON CONFLICT DO NOTHING RETURNING id";
+    assert_eq!(last_value(&mut one, &format!("BEGIN; {insert}")).await, "ok");
+    assert_eq!(last_value(&mut two, "BEGIN; DELETE FROM word").await, "ok");
+    let (inserted, ()) = tokio::join!(last_value(&mut one, insert), later(&mut two, &["COMMIT"]));
+    assert_eq!(inserted, "1");
+    assert_eq!(last_value(&mut one, "COMMIT").await, "ok");
 }
 
 #[test]
@@ -198,7 +185,7 @@ fn an_exclusion_check_waits_for_the_writer_of_the_conflicting_row() {
             let (mut one, mut two) = sessions(setup).await;
             run(&mut two, &format!("BEGIN; {write}")).await.unwrap();
             let (insert, steps) = ("INSERT INTO stay VALUES ('[3,4)', true)", [end]);
-            let (inserted, ()) = tokio::join!(outcome(&mut one, insert), later(&mut two, &steps));
+            let (inserted, ()) = tokio::join!(last_value(&mut one, insert), later(&mut two, &steps));
             assert_eq!(inserted, expected, "{write}; {end}");
         });
     }

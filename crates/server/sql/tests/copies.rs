@@ -1,6 +1,6 @@
 //! Statements that read a whole table beside its writers: which of them commit, and what a copy contains.
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, last_value, run, two_sessions};
 
 const SETUP: &str = "CREATE DOMAIN amount AS int; CREATE TABLE source (id int PRIMARY KEY, n amount);
     INSERT INTO source VALUES (1, 1), (2, 2); CREATE TABLE log (n int);
@@ -14,15 +14,11 @@ const COPY: &str = "CREATE TABLE copied AS TABLE source";
 /// Another session updates `source` and reads all tables between `before` and `after`. Returns the last value, or the SQLSTATE.
 fn beside_writer(level: &str, before: &str, after: &str) -> String {
     block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+        let (mut one, mut two) = two_sessions().await;
         run(&mut one, SETUP).await.unwrap();
         run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; {before}")).await.unwrap();
         run(&mut two, "UPDATE source SET n = 10 WHERE id = 1; TABLE source; TABLE log").await.unwrap();
-        match run(&mut one, after).await {
-            Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
-            Err(error) => error.state().to_owned(),
-        }
+        last_value(&mut one, after).await
     })
 }
 
@@ -67,36 +63,30 @@ fn writes_that_may_depend_on_a_copy_stay_serializable() {
     }
 }
 
-#[test]
-fn an_open_writer_that_has_read_the_old_view_fails() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (connect(&server).await, connect(&server).await);
-        run(&mut one, SETUP).await.unwrap();
-        run(&mut one, "BEGIN; REFRESH MATERIALIZED VIEW CONCURRENTLY total").await.unwrap();
-        run(&mut two, "BEGIN; INSERT INTO source SELECT 3, n FROM total").await.unwrap();
-        run(&mut one, "COMMIT").await.unwrap();
-        assert_eq!(run(&mut two, "COMMIT").await.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
-    });
+#[tokio::test(start_paused = true)]
+async fn an_open_writer_that_has_read_the_old_view_fails() {
+    let (mut one, mut two) = two_sessions().await;
+    run(&mut one, SETUP).await.unwrap();
+    run(&mut one, "BEGIN; REFRESH MATERIALIZED VIEW CONCURRENTLY total").await.unwrap();
+    run(&mut two, "BEGIN; INSERT INTO source SELECT 3, n FROM total").await.unwrap();
+    run(&mut one, "COMMIT").await.unwrap();
+    assert_eq!(run(&mut two, "COMMIT").await.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
 }
 
-#[test]
-fn a_large_statement_is_retried_once() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (connect(&server).await, connect(&server).await);
-        run(&mut one, &format!("{SETUP}; CREATE SEQUENCE attempts")).await.unwrap();
-        let copy = "CREATE TABLE copied AS SELECT repeat('x', 5000) FROM generate_series(1, 4000)
-            WHERE (SELECT logged(n) + nextval('attempts') FROM source, pg_sleep(2) WHERE id = 1) > 0";
-        let updates = async {
-            for _ in 0..10 {
-                run(&mut two, "SELECT pg_sleep(1)").await.unwrap();
-                run(&mut two, "UPDATE source SET n = n + 1").await.unwrap();
-            }
-        };
-        let (copied, ()) = tokio::join!(run(&mut one, copy), updates);
-        assert_eq!(copied.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
-        let attempts = run(&mut one, "SELECT last_value FROM attempts").await.unwrap();
-        assert_eq!(attempts.rows[0][0].as_deref(), Some("2"));
-    });
+#[tokio::test(start_paused = true)]
+async fn a_large_statement_is_retried_once() {
+    let (mut one, mut two) = two_sessions().await;
+    run(&mut one, &format!("{SETUP}; CREATE SEQUENCE attempts")).await.unwrap();
+    let copy = "CREATE TABLE copied AS SELECT repeat('x', 5000) FROM generate_series(1, 4000)
+        WHERE (SELECT logged(n) + nextval('attempts') FROM source, pg_sleep(2) WHERE id = 1) > 0";
+    let updates = async {
+        for _ in 0..10 {
+            run(&mut two, "SELECT pg_sleep(1)").await.unwrap();
+            run(&mut two, "UPDATE source SET n = n + 1").await.unwrap();
+        }
+    };
+    let (copied, ()) = tokio::join!(run(&mut one, copy), updates);
+    assert_eq!(copied.err().map(|error| error.state().to_owned()).as_deref(), Some("40001"));
+    let attempts = run(&mut one, "SELECT last_value FROM attempts").await.unwrap();
+    assert_eq!(attempts.rows[0][0].as_deref(), Some("2"));
 }

@@ -1,6 +1,6 @@
 //! COPY FROM into relations other than plain tables, and the context of its errors.
 
-use crate::support::{Answer, block_on, connect, run, server};
+use crate::support::{Answer, block_on, connect, run, server, two_sessions};
 use sql::SqlResult;
 use sql::session::Session;
 
@@ -9,48 +9,42 @@ async fn copy_in(session: &mut Session, target: &str, data: &'static str) -> Sql
     session.simple(&format!("COPY {target} FROM STDIN"), &mut answer).await
 }
 
-#[test]
-fn a_view_takes_rows_only_through_a_trigger() {
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        run(&mut session, "CREATE TABLE t (a int); CREATE VIEW v AS TABLE t").await.unwrap();
-        assert_eq!(copy_in(&mut session, "v", "1\n").await.unwrap_err().state(), sqlstate::WRONG_OBJECT_TYPE);
-        let trigger = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS \
-                       'BEGIN INSERT INTO t VALUES (NEW.a * 10); RETURN NEW; END'; \
-                       CREATE TRIGGER f INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION f()";
-        run(&mut session, trigger).await.unwrap();
-        copy_in(&mut session, "v", "1\n2\n").await.unwrap();
-        assert_eq!(run(&mut session, "SELECT sum(a) FROM t").await.unwrap().rows, [[Some("30".to_owned())]]);
-    });
+#[tokio::test(start_paused = true)]
+async fn a_view_takes_rows_only_through_a_trigger() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    run(&mut session, "CREATE TABLE t (a int); CREATE VIEW v AS TABLE t").await.unwrap();
+    assert_eq!(copy_in(&mut session, "v", "1\n").await.unwrap_err().state(), sqlstate::WRONG_OBJECT_TYPE);
+    let trigger = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS \
+                   'BEGIN INSERT INTO t VALUES (NEW.a * 10); RETURN NEW; END'; \
+                   CREATE TRIGGER f INSTEAD OF INSERT ON v FOR EACH ROW EXECUTE FUNCTION f()";
+    run(&mut session, trigger).await.unwrap();
+    copy_in(&mut session, "v", "1\n2\n").await.unwrap();
+    assert_eq!(run(&mut session, "SELECT sum(a) FROM t").await.unwrap().rows, [[Some("30".to_owned())]]);
 }
 
-#[test]
-fn a_violated_constraint_names_the_lines_of_its_batch() {
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        run(&mut session, "CREATE TABLE t (a int CHECK (a > 0))").await.unwrap();
-        for (data, context) in [("0\n", "COPY t, line 1"), ("1\n0\n2\n", "COPY t, lines 1 to 3")] {
-            let error = copy_in(&mut session, "t", data).await.unwrap_err();
-            assert_eq!(error.0.context.as_deref(), Some(context), "{error}");
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_violated_constraint_names_the_lines_of_its_batch() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    run(&mut session, "CREATE TABLE t (a int CHECK (a > 0))").await.unwrap();
+    for (data, context) in [("0\n", "COPY t, line 1"), ("1\n0\n2\n", "COPY t, lines 1 to 3")] {
+        let error = copy_in(&mut session, "t", data).await.unwrap_err();
+        assert_eq!(error.0.context.as_deref(), Some(context), "{error}");
+    }
 }
 
-#[test]
-fn the_domain_of_a_field_can_call_a_routine() {
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        // A volatile check makes COPY read single lines.
-        let schema = "CREATE FUNCTION ok(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN $1 > 0; END'; \
-                      CREATE DOMAIN positive AS int CHECK (ok(VALUE)); CREATE TYPE item AS (n positive); \
-                      CREATE TABLE batched (a item); CREATE TABLE single (a item CHECK (ok(1)))";
-        run(&mut session, schema).await.unwrap();
-        for table in ["batched", "single"] {
-            copy_in(&mut session, table, "(1)\n(2)\n").await.unwrap();
-            let error = copy_in(&mut session, table, "(1)\n(0)\n").await.unwrap_err();
-            assert_eq!(error.state(), sqlstate::CHECK_VIOLATION);
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn the_domain_of_a_field_can_call_a_routine() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    // A volatile check makes COPY read single lines.
+    let schema = "CREATE FUNCTION ok(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN $1 > 0; END'; \
+                  CREATE DOMAIN positive AS int CHECK (ok(VALUE)); CREATE TYPE item AS (n positive); \
+                  CREATE TABLE batched (a item); CREATE TABLE single (a item CHECK (ok(1)))";
+    run(&mut session, schema).await.unwrap();
+    for table in ["batched", "single"] {
+        copy_in(&mut session, table, "(1)\n(2)\n").await.unwrap();
+        let error = copy_in(&mut session, table, "(1)\n(0)\n").await.unwrap_err();
+        assert_eq!(error.state(), sqlstate::CHECK_VIOLATION);
+    }
 }
 
 /// Sends `data` in messages of `size` bytes.
@@ -90,78 +84,71 @@ fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
     });
 }
 
-#[test]
-fn invalid_lines_are_skipped_and_markers_take_defaults() {
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        run(&mut session, "CREATE DOMAIN d AS int NOT NULL; CREATE TABLE t (a serial, b d, c varchar(1) DEFAULT 'z')")
-            .await
-            .unwrap();
-        let mixed = "x,1,a\n7,,a\n7,1,long\n7,1,\"\"\n";
-        // The options, the data, and the number of notices or the error.
-        for (options, data, expected) in [
-            ("ON_ERROR ignore, FORCE_NULL *", mixed, Ok(1)),
-            ("ON_ERROR ignore, LOG_VERBOSITY verbose, REJECT_LIMIT 3", mixed, Ok(4)),
-            ("ON_ERROR ignore, LOG_VERBOSITY silent", "x,1,a\n", Ok(0)),
-            ("ON_ERROR ignore, REJECT_LIMIT 2", mixed, Err("22P02")),
-            ("ON_ERROR stop", mixed, Err("22P02")),
-            ("REJECT_LIMIT 2", "", Err("22023")),
-            ("ON_ERROR ignore", "1,1\n", Err("22P04")),
-            ("ON_ERROR ignore", ",1,a\n", Err("23502")),
-            ("DEFAULT 'D'", "D,2,D\nD,3,\"D\"\n", Ok(0)),
-            ("DEFAULT 'D'", "1,D,a\n", Err("22P04")),
-        ] {
-            let mut answer = Answer { copy_in: vec![data.into()], ..Answer::default() };
-            let outcome = session.simple(&format!("COPY t FROM STDIN (FORMAT csv, {options})"), &mut answer).await;
-            assert_eq!(
-                outcome.as_ref().map(|_| answer.notices.len()).map_err(|error| error.state()),
-                expected,
-                "{options}"
-            );
-        }
-        let rows = run(&mut session, "SELECT string_agg(t::text, '' ORDER BY a, c) FROM t").await.unwrap().rows;
-        assert_eq!(rows, [[Some("(1,2,z)(2,3,D)(7,1,\"\")(7,1,)".to_owned())]]);
-    });
+#[tokio::test(start_paused = true)]
+async fn invalid_lines_are_skipped_and_markers_take_defaults() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    run(&mut session, "CREATE DOMAIN d AS int NOT NULL; CREATE TABLE t (a serial, b d, c varchar(1) DEFAULT 'z')")
+        .await
+        .unwrap();
+    let mixed = "x,1,a\n7,,a\n7,1,long\n7,1,\"\"\n";
+    // The options, the data, and the number of notices or the error.
+    for (options, data, expected) in [
+        ("ON_ERROR ignore, FORCE_NULL *", mixed, Ok(1)),
+        ("ON_ERROR ignore, LOG_VERBOSITY verbose, REJECT_LIMIT 3", mixed, Ok(4)),
+        ("ON_ERROR ignore, LOG_VERBOSITY silent", "x,1,a\n", Ok(0)),
+        ("ON_ERROR ignore, REJECT_LIMIT 2", mixed, Err("22P02")),
+        ("ON_ERROR stop", mixed, Err("22P02")),
+        ("REJECT_LIMIT 2", "", Err("22023")),
+        ("ON_ERROR ignore", "1,1\n", Err("22P04")),
+        ("ON_ERROR ignore", ",1,a\n", Err("23502")),
+        ("DEFAULT 'D'", "D,2,D\nD,3,\"D\"\n", Ok(0)),
+        ("DEFAULT 'D'", "1,D,a\n", Err("22P04")),
+    ] {
+        let mut answer = Answer { copy_in: vec![data.into()], ..Answer::default() };
+        let outcome = session.simple(&format!("COPY t FROM STDIN (FORMAT csv, {options})"), &mut answer).await;
+        assert_eq!(
+            outcome.as_ref().map(|_| answer.notices.len()).map_err(|error| error.state()),
+            expected,
+            "{options}"
+        );
+    }
+    let rows = run(&mut session, "SELECT string_agg(t::text, '' ORDER BY a, c) FROM t").await.unwrap().rows;
+    assert_eq!(rows, [[Some("(1,2,z)(2,3,D)(7,1,\"\")(7,1,)".to_owned())]]);
 }
 
-#[test]
-fn a_trigger_continues_after_it_has_waited_for_a_row() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut loader, mut other) = (connect(&server).await, connect(&server).await);
-        let schema = "SET default_transaction_isolation = 'read committed'; CREATE TABLE t (a int); CREATE TABLE total AS SELECT 0 n;
-            CREATE FUNCTION tally() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
-            CREATE TRIGGER tally AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION tally()";
-        run(&mut loader, schema).await.unwrap();
-        run(&mut other, "BEGIN; UPDATE total SET n = 10").await.unwrap();
-        let (copied, committed) =
-            tokio::join!(copy_in(&mut loader, "t", "1\n2\n"), run(&mut other, "SELECT pg_sleep(1); COMMIT"));
-        copied.and(committed).unwrap();
-        assert_eq!(run(&mut loader, "TABLE total").await.unwrap().rows[0][0].as_deref(), Some("12"));
-    });
+#[tokio::test(start_paused = true)]
+async fn a_trigger_continues_after_it_has_waited_for_a_row() {
+    let (mut loader, mut other) = two_sessions().await;
+    let schema = "SET default_transaction_isolation = 'read committed'; CREATE TABLE t (a int); CREATE TABLE total AS SELECT 0 n;
+        CREATE FUNCTION tally() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE total SET n = n + 1; RETURN NULL; END';
+        CREATE TRIGGER tally AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION tally()";
+    run(&mut loader, schema).await.unwrap();
+    run(&mut other, "BEGIN; UPDATE total SET n = 10").await.unwrap();
+    let (copied, committed) =
+        tokio::join!(copy_in(&mut loader, "t", "1\n2\n"), run(&mut other, "SELECT pg_sleep(1); COMMIT"));
+    copied.and(committed).unwrap();
+    assert_eq!(run(&mut loader, "TABLE total").await.unwrap().rows[0][0].as_deref(), Some("12"));
 }
 
-#[test]
-fn a_line_is_read_under_the_settings_that_the_trigger_of_the_last_has_left() {
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        let schema = "SET TimeZone = 'UTC';
-            CREATE TABLE t (zone text PRIMARY KEY, at timestamptz, seen text DEFAULT current_setting('TimeZone'));
-            CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS
-              $$ BEGIN PERFORM set_config('TimeZone', NEW.zone, true); RETURN NEW; END $$;
-            CREATE TRIGGER enter BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION enter()";
-        run(&mut session, schema).await.unwrap();
-        let data = "Asia/Tokyo\t2020-01-01 12:00\nEurope/Oslo\t2020-01-01 12:00\nUTC\t2020-01-01 12:00";
-        copy_in(&mut session, "t (zone, at)", data).await.unwrap();
-        let seen = "SELECT string_agg(seen || ' ' || at::time::text, ', ' ORDER BY zone) FROM t";
-        let rows = run(&mut session, seen).await.unwrap().rows;
-        assert_eq!(rows, [[Some("UTC 12:00:00, Asia/Tokyo 03:00:00, Europe/Oslo 11:00:00".to_owned())]]);
+#[tokio::test(start_paused = true)]
+async fn a_line_is_read_under_the_settings_that_the_trigger_of_the_last_has_left() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    let schema = "SET TimeZone = 'UTC';
+        CREATE TABLE t (zone text PRIMARY KEY, at timestamptz, seen text DEFAULT current_setting('TimeZone'));
+        CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS
+          $$ BEGIN PERFORM set_config('TimeZone', NEW.zone, true); RETURN NEW; END $$;
+        CREATE TRIGGER enter BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION enter()";
+    run(&mut session, schema).await.unwrap();
+    let data = "Asia/Tokyo\t2020-01-01 12:00\nEurope/Oslo\t2020-01-01 12:00\nUTC\t2020-01-01 12:00";
+    copy_in(&mut session, "t (zone, at)", data).await.unwrap();
+    let seen = "SELECT string_agg(seen || ' ' || at::time::text, ', ' ORDER BY zone) FROM t";
+    let rows = run(&mut session, seen).await.unwrap().rows;
+    assert_eq!(rows, [[Some("UTC 12:00:00, Asia/Tokyo 03:00:00, Europe/Oslo 11:00:00".to_owned())]]);
 
-        // A duplicate precedes a later line that cannot be parsed.
-        let data = "Asia/Seoul\t\\N\nEurope/Rome\t\\N\nUTC\t\\N\nAsia/Baku\tx\n";
-        let error = copy_in(&mut session, "t (zone, at)", data).await.unwrap_err();
-        assert_eq!(error.state(), sqlstate::UNIQUE_VIOLATION);
-    });
+    // A duplicate precedes a later line that cannot be parsed.
+    let data = "Asia/Seoul\t\\N\nEurope/Rome\t\\N\nUTC\t\\N\nAsia/Baku\tx\n";
+    let error = copy_in(&mut session, "t (zone, at)", data).await.unwrap_err();
+    assert_eq!(error.state(), sqlstate::UNIQUE_VIOLATION);
 }
 
 #[test]

@@ -52,53 +52,48 @@ fn scripts() {
     }
 }
 
-#[test]
-fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
-    support::block_on(async {
-        let crashed = support::server(Vec::new()).await;
-        let mut session = support::connect(&crashed).await;
-        let tables = "CREATE TEMP TABLE a AS SELECT 1; CREATE TEMP TABLE b (id serial); CREATE TABLE kept (id int)";
-        support::run(&mut session, tables).await.unwrap();
-        // A crash ends a session without running any of its code.
-        std::mem::forget(session);
+#[tokio::test(start_paused = true)]
+async fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
+    let crashed = support::server(Vec::new()).await;
+    let mut session = support::connect(&crashed).await;
+    let tables = "CREATE TEMP TABLE a AS SELECT 1; CREATE TEMP TABLE b (id serial); CREATE TABLE kept (id int)";
+    support::run(&mut session, tables).await.unwrap();
+    // A crash ends a session without running any of its code.
+    std::mem::forget(session);
 
-        let restarted = support::server_of(fake::env(), crashed.catalogs().client().clone()).await;
-        assert_eq!(count_dropped(&restarted).await, 0);
-        restarted.prepare_for_sessions().await.unwrap();
-        assert_eq!(count_dropped(&restarted).await, 3, "two tables and a sequence");
-    });
+    let restarted = support::server_of(fake::env(), crashed.catalogs().client().clone()).await;
+    assert_eq!(count_dropped(&restarted).await, 0);
+    restarted.prepare_for_sessions().await.unwrap();
+    assert_eq!(count_dropped(&restarted).await, 3, "two tables and a sequence");
 }
 
-#[test]
-fn a_validated_check_saves_the_scan() {
-    support::block_on(async {
-        let (server, cluster) = support::cluster(Vec::new()).await;
-        let mut session = support::connect(&server).await;
-        for statement in [
-            "CREATE TABLE whole (n int) PARTITION BY RANGE (n)",
-            "CREATE TABLE proved AS SELECT n FROM generate_series(1, 1000) n",
-            "CREATE TABLE unproved AS SELECT n FROM generate_series(1, 1000) n",
-            "ALTER TABLE proved ADD CHECK (n IS NOT NULL AND n >= 0 AND n < 5000)",
-            "ALTER TABLE unproved ADD CHECK (n IS NOT NULL AND n >= 0 AND n < 5000) NOT VALID",
-        ] {
-            support::run(&mut session, statement).await.unwrap();
+#[tokio::test(start_paused = true)]
+async fn a_validated_check_saves_the_scan() {
+    let (server, cluster) = support::cluster(Vec::new()).await;
+    let mut session = support::connect(&server).await;
+    for statement in [
+        "CREATE TABLE whole (n int) PARTITION BY RANGE (n)",
+        "CREATE TABLE proved AS SELECT n FROM generate_series(1, 1000) n",
+        "CREATE TABLE unproved AS SELECT n FROM generate_series(1, 1000) n",
+        "ALTER TABLE proved ADD CHECK (n IS NOT NULL AND n >= 0 AND n < 5000)",
+        "ALTER TABLE unproved ADD CHECK (n IS NOT NULL AND n >= 0 AND n < 5000) NOT VALID",
+    ] {
+        support::run(&mut session, statement).await.unwrap();
+    }
+    for statement in
+        ["ALTER TABLE $1 ALTER n SET NOT NULL", "ALTER TABLE whole ATTACH PARTITION $1 FOR VALUES FROM (0) TO (5000)"]
+    {
+        let mut reads = Vec::new();
+        // The first two runs fill the caches.
+        for table in ["proved", "unproved", "proved", "unproved"] {
+            support::run(&mut session, "BEGIN").await.unwrap();
+            cluster.take_traffic();
+            support::run(&mut session, &statement.replace("$1", table)).await.unwrap();
+            reads.push(cluster.take_traffic().iter().filter(|line| line.starts_with("Read ")).count());
+            support::run(&mut session, "ROLLBACK").await.unwrap();
         }
-        for statement in [
-            "ALTER TABLE $1 ALTER n SET NOT NULL",
-            "ALTER TABLE whole ATTACH PARTITION $1 FOR VALUES FROM (0) TO (5000)",
-        ] {
-            let mut reads = Vec::new();
-            // The first two runs fill the caches.
-            for table in ["proved", "unproved", "proved", "unproved"] {
-                support::run(&mut session, "BEGIN").await.unwrap();
-                cluster.take_traffic();
-                support::run(&mut session, &statement.replace("$1", table)).await.unwrap();
-                reads.push(cluster.take_traffic().iter().filter(|line| line.starts_with("Read ")).count());
-                support::run(&mut session, "ROLLBACK").await.unwrap();
-            }
-            assert!(reads[2] < reads[3], "{statement}: {reads:?}");
-        }
-    });
+        assert!(reads[2] < reads[3], "{statement}: {reads:?}");
+    }
 }
 
 /// The number of storage ids and indexes that await garbage collection.

@@ -3,7 +3,7 @@
 use sql::session::Session;
 
 use crate::pair::pair;
-use crate::support::{block_on, connect, run};
+use crate::support::{block_on, connect, last_value, must};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
@@ -37,18 +37,6 @@ async fn sessions() -> [Session; 3] {
     [admin, connect(&second).await, connect(&second).await]
 }
 
-async fn must(session: &mut Session, text: &str) {
-    run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
-}
-
-/// The first value of the last row, "ok" without rows, or the SQLSTATE.
-async fn outcome(session: &mut Session, text: &str) -> String {
-    match run(session, text).await {
-        Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
-        Err(error) => error.state().to_owned(),
-    }
-}
-
 async fn take_snapshot(session: &mut Session, level: &str) {
     must(session, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await;
 }
@@ -63,15 +51,15 @@ fn an_online_change_neither_blocks_nor_fails_writers() {
                 must(&mut other, "SET lock_timeout = 1").await;
                 for _ in 0..3 {
                     must(&mut other, "SELECT pg_sleep(30)").await;
-                    assert_eq!(outcome(&mut other, WRITE).await, "ok", "{level}: {change}");
+                    assert_eq!(last_value(&mut other, WRITE).await, "ok", "{level}: {change}");
                 }
                 // This read rules out a commit at the snapshot.
                 must(&mut other, "TABLE trip").await;
-                assert_eq!(outcome(&mut open, "COMMIT").await, "ok", "{level}: {change}");
+                assert_eq!(last_value(&mut open, "COMMIT").await, "ok", "{level}: {change}");
             };
             tokio::join!(must(&mut admin, change), writers);
             must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
-            assert_eq!(outcome(&mut admin, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
+            assert_eq!(last_value(&mut admin, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
         });
     }
 }
@@ -83,21 +71,19 @@ fn a_serializable_writer_moves_past_an_online_change() {
             let [mut admin, mut old, _] = sessions().await;
             take_snapshot(&mut old, "SERIALIZABLE").await;
             must(&mut admin, change).await;
-            assert_eq!(outcome(&mut old, &format!("{WRITE}; COMMIT")).await, "ok", "{change}");
+            assert_eq!(last_value(&mut old, &format!("{WRITE}; COMMIT")).await, "ok", "{change}");
             must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
         });
     }
 }
 
-#[test]
-fn a_serializable_read_conflicts_with_a_new_partition() {
-    block_on(async {
-        let [mut admin, mut old, _] = sessions().await;
-        must(&mut old, "BEGIN; INSERT INTO trip SELECT 1, count(*) FROM trip WHERE day = 3").await;
-        must(&mut admin, "ALTER TABLE trip ATTACH PARTITION trip_3 FOR VALUES IN (3)").await;
-        must(&mut admin, "TABLE trip").await;
-        assert_eq!(outcome(&mut old, "COMMIT").await, "40001");
-    });
+#[tokio::test(start_paused = true)]
+async fn a_serializable_read_conflicts_with_a_new_partition() {
+    let [mut admin, mut old, _] = sessions().await;
+    must(&mut old, "BEGIN; INSERT INTO trip SELECT 1, count(*) FROM trip WHERE day = 3").await;
+    must(&mut admin, "ALTER TABLE trip ATTACH PARTITION trip_3 FOR VALUES IN (3)").await;
+    must(&mut admin, "TABLE trip").await;
+    assert_eq!(last_value(&mut old, "COMMIT").await, "40001");
 }
 
 #[test]
@@ -120,7 +106,7 @@ fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
             take_snapshot(&mut old, level).await;
             must(&mut admin, change).await;
             assert_eq!(
-                outcome(&mut old, "INSERT INTO parcel DEFAULT VALUES; COMMIT").await,
+                last_value(&mut old, "INSERT INTO parcel DEFAULT VALUES; COMMIT").await,
                 expected,
                 "{level}: {change}"
             );
@@ -128,15 +114,13 @@ fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
     }
 }
 
-#[test]
-fn a_change_that_was_rolled_back_leaves_its_table_guarded() {
-    block_on(async {
-        let [mut admin, mut old, _] = sessions().await;
-        take_snapshot(&mut old, "REPEATABLE READ").await;
-        must(&mut admin, "CREATE INDEX ON trip_3 (n)").await;
-        must(&mut old, "SAVEPOINT s; ALTER TABLE trip_3 ADD extra int; ROLLBACK TO s").await;
-        assert_eq!(outcome(&mut old, "INSERT INTO trip_3 VALUES (3, 1); COMMIT").await, "40001");
-    });
+#[tokio::test(start_paused = true)]
+async fn a_change_that_was_rolled_back_leaves_its_table_guarded() {
+    let [mut admin, mut old, _] = sessions().await;
+    take_snapshot(&mut old, "REPEATABLE READ").await;
+    must(&mut admin, "CREATE INDEX ON trip_3 (n)").await;
+    must(&mut old, "SAVEPOINT s; ALTER TABLE trip_3 ADD extra int; ROLLBACK TO s").await;
+    assert_eq!(last_value(&mut old, "INSERT INTO trip_3 VALUES (3, 1); COMMIT").await, "40001");
 }
 
 #[test]
@@ -150,7 +134,7 @@ fn a_new_label_is_usable_at_an_older_snapshot() {
             old.bind("", "paint", vec![Some("blue".into())], &[]).await.unwrap();
             must(&mut admin, "ALTER TYPE colour ADD VALUE 'green'").await;
             must(&mut old, "INSERT INTO parcel (c) VALUES ('green'), (lower('BLUE')::colour); COMMIT").await;
-            assert_eq!(outcome(&mut admin, "SELECT array_agg(c ORDER BY c) FROM parcel").await, "{blue,green}");
+            assert_eq!(last_value(&mut admin, "SELECT array_agg(c ORDER BY c) FROM parcel").await, "{blue,green}");
         });
     }
 }
@@ -167,26 +151,22 @@ fn a_change_waits_for_the_writers_of_tables_that_it_does_not_name() {
     }
 }
 
-#[test]
-fn a_change_of_partitions_does_not_deadlock_with_a_writer() {
-    block_on(async {
-        let [mut admin, mut open, _] = sessions().await;
-        must(&mut open, "BEGIN; INSERT INTO trip_2 VALUES (2)").await;
-        let rest = must(&mut open, "SELECT pg_sleep(1); INSERT INTO trip VALUES (1); COMMIT");
-        tokio::join!(must(&mut admin, "ALTER TABLE trip DETACH PARTITION trip_2"), rest);
-    });
+#[tokio::test(start_paused = true)]
+async fn a_change_of_partitions_does_not_deadlock_with_a_writer() {
+    let [mut admin, mut open, _] = sessions().await;
+    must(&mut open, "BEGIN; INSERT INTO trip_2 VALUES (2)").await;
+    let rest = must(&mut open, "SELECT pg_sleep(1); INSERT INTO trip VALUES (1); COMMIT");
+    tokio::join!(must(&mut admin, "ALTER TABLE trip DETACH PARTITION trip_2"), rest);
 }
 
-#[test]
-fn writers_do_not_fail_a_change_of_options() {
-    block_on(async {
-        let [mut admin, mut writer, _] = sessions().await;
-        must(&mut admin, "BEGIN; ALTER TABLE parcel SET (fillfactor = 70), ALTER size SET STATISTICS 5").await;
-        must(&mut admin, "ALTER INDEX by_size RENAME TO sizes").await;
-        must(&mut writer, "SET lock_timeout = 1").await;
-        must(&mut writer, WRITE).await;
-        assert_eq!(outcome(&mut admin, "COMMIT").await, "ok");
-    });
+#[tokio::test(start_paused = true)]
+async fn writers_do_not_fail_a_change_of_options() {
+    let [mut admin, mut writer, _] = sessions().await;
+    must(&mut admin, "BEGIN; ALTER TABLE parcel SET (fillfactor = 70), ALTER size SET STATISTICS 5").await;
+    must(&mut admin, "ALTER INDEX by_size RENAME TO sizes").await;
+    must(&mut writer, "SET lock_timeout = 1").await;
+    must(&mut writer, WRITE).await;
+    assert_eq!(last_value(&mut admin, "COMMIT").await, "ok");
 }
 
 #[test]
@@ -198,7 +178,7 @@ fn nextval_waits_for_a_restart() {
             must(&mut admin, "ALTER SEQUENCE parcel_id_seq CACHE 10").await;
             must(&mut user, next).await;
             must(&mut admin, &format!("BEGIN; {restart}")).await;
-            let (value, ()) = tokio::join!(outcome(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+            let (value, ()) = tokio::join!(last_value(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
             assert_eq!(value, "1", "{restart}");
         });
     }
@@ -214,38 +194,36 @@ fn a_change_of_an_identity_sees_the_values_that_were_allocated_while_it_waited()
             must(&mut user, &format!("BEGIN; {next}")).await;
             let alter = format!("ALTER TABLE ticket ALTER id {change}");
             let allocate = format!("SELECT pg_sleep(0.3); {next}; {next}; COMMIT");
-            let (altered, ()) = tokio::join!(outcome(&mut admin, &alter), must(&mut user, &allocate));
+            let (altered, ()) = tokio::join!(last_value(&mut admin, &alter), must(&mut user, &allocate));
             assert_eq!(altered, expected, "{change}");
-            assert_eq!(outcome(&mut user, next).await, "4", "{change}");
+            assert_eq!(last_value(&mut user, next).await, "4", "{change}");
         });
     }
 }
 
-#[test]
-fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
-    block_on(async {
-        let [mut admin, mut owner, _] = sessions().await;
-        must(&mut admin, "CREATE DOMAIN side AS int; CREATE TYPE crate AS (width side)").await;
-        must(&mut owner, "CREATE TEMP TABLE stack (c crate[]); CREATE TEMP VIEW peek AS TABLE unrelated").await;
-        must(&mut owner, "CREATE TEMP TABLE load (n int CHECK ((ROW(0, n)::trip_3)::text <> ''))").await;
-        for (change, expected) in [
-            ("DROP TYPE crate", "2BP01"),
-            ("DROP TABLE unrelated", "2BP01"),
-            ("DROP TYPE crate CASCADE", "0A000"),
-            ("ALTER TYPE crate ALTER ATTRIBUTE width TYPE text", "0A000"),
-            ("ALTER TABLE unrelated ALTER n TYPE text", "0A000"),
-            ("ALTER TABLE unrelated ADD m int", "ok"),
-            ("ALTER TABLE trip_3 DROP day", "0A000"),
-            ("ALTER DOMAIN side SET NOT NULL", "0A000"),
-            ("ALTER TYPE crate ADD ATTRIBUTE height int", "ok"),
-        ] {
-            assert_eq!(outcome(&mut admin, change).await, expected, "{change}");
-        }
-        must(&mut owner, "DROP VIEW peek").await;
-        must(&mut admin, "DROP TABLE unrelated").await;
-        drop(owner);
-        must(&mut admin, "DROP TYPE crate").await;
-    });
+#[tokio::test(start_paused = true)]
+async fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
+    let [mut admin, mut owner, _] = sessions().await;
+    must(&mut admin, "CREATE DOMAIN side AS int; CREATE TYPE crate AS (width side)").await;
+    must(&mut owner, "CREATE TEMP TABLE stack (c crate[]); CREATE TEMP VIEW peek AS TABLE unrelated").await;
+    must(&mut owner, "CREATE TEMP TABLE load (n int CHECK ((ROW(0, n)::trip_3)::text <> ''))").await;
+    for (change, expected) in [
+        ("DROP TYPE crate", "2BP01"),
+        ("DROP TABLE unrelated", "2BP01"),
+        ("DROP TYPE crate CASCADE", "0A000"),
+        ("ALTER TYPE crate ALTER ATTRIBUTE width TYPE text", "0A000"),
+        ("ALTER TABLE unrelated ALTER n TYPE text", "0A000"),
+        ("ALTER TABLE unrelated ADD m int", "ok"),
+        ("ALTER TABLE trip_3 DROP day", "0A000"),
+        ("ALTER DOMAIN side SET NOT NULL", "0A000"),
+        ("ALTER TYPE crate ADD ATTRIBUTE height int", "ok"),
+    ] {
+        assert_eq!(last_value(&mut admin, change).await, expected, "{change}");
+    }
+    must(&mut owner, "DROP VIEW peek").await;
+    must(&mut admin, "DROP TABLE unrelated").await;
+    drop(owner);
+    must(&mut admin, "DROP TYPE crate").await;
 }
 
 #[test]
@@ -268,18 +246,16 @@ fn a_running_cascade_keeps_new_fields_and_labels() {
                 }
             };
             tokio::join!(must(&mut writer, slow), meanwhile);
-            assert_eq!(outcome(&mut admin, "SELECT concat_ws(' ', code, s, c) FROM tag").await, expected);
+            assert_eq!(last_value(&mut admin, "SELECT concat_ws(' ', code, s, c) FROM tag").await, expected);
         });
     }
 }
 
-#[test]
-fn the_query_of_create_table_as_waits_for_table_locks() {
-    block_on(async {
-        let [mut admin, mut copier, _] = sessions().await;
-        must(&mut admin, "BEGIN; LOCK unrelated; INSERT INTO unrelated VALUES (1)").await;
-        let copy = must(&mut copier, "CREATE TABLE copied AS TABLE unrelated");
-        tokio::join!(copy, must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
-        assert_eq!(outcome(&mut copier, "TABLE copied").await, "1");
-    });
+#[tokio::test(start_paused = true)]
+async fn the_query_of_create_table_as_waits_for_table_locks() {
+    let [mut admin, mut copier, _] = sessions().await;
+    must(&mut admin, "BEGIN; LOCK unrelated; INSERT INTO unrelated VALUES (1)").await;
+    let copy = must(&mut copier, "CREATE TABLE copied AS TABLE unrelated");
+    tokio::join!(copy, must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+    assert_eq!(last_value(&mut copier, "TABLE copied").await, "1");
 }

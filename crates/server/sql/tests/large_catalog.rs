@@ -51,27 +51,23 @@ fn create_table_costs_about_the_same_with_100_and_10000_tables() {
     assert!(many_bytes <= 2 * few_bytes, "{many_bytes} bytes against {few_bytes}");
 }
 
-#[test]
-fn changes_without_a_record_are_loaded_and_converted() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let other = crate::support::server_of(txn::fake::env(), server.catalogs().client().clone()).await;
-        let (mut writer, mut reader) = (connect(&server).await, connect(&other).await);
-        // The reader's node misses three versions, and only the one in the middle has no record.
-        run(&mut writer, "CREATE TABLE before (a int)").await.unwrap();
-        create_without_record(&server, 0..1).await;
-        run(&mut writer, "CREATE TABLE after (a int)").await.unwrap();
-        let inserted =
-            run(&mut reader, "TABLE before; TABLE after; INSERT INTO old0 DEFAULT VALUES RETURNING a").await.unwrap();
-        assert_eq!(inserted.rows, [[Some("2".to_owned())]]);
+#[tokio::test(start_paused = true)]
+async fn changes_without_a_record_are_loaded_and_converted() {
+    let server = server(Vec::new()).await;
+    let other = crate::support::server_of(txn::fake::env(), server.catalogs().client().clone()).await;
+    let (mut writer, mut reader) = (connect(&server).await, connect(&other).await);
+    // The reader's node misses three versions, and only the one in the middle has no record.
+    run(&mut writer, "CREATE TABLE before (a int)").await.unwrap();
+    create_without_record(&server, 0..1).await;
+    run(&mut writer, "CREATE TABLE after (a int)").await.unwrap();
+    let inserted =
+        run(&mut reader, "TABLE before; TABLE after; INSERT INTO old0 DEFAULT VALUES RETURNING a").await.unwrap();
+    assert_eq!(inserted.rows, [[Some("2".to_owned())]]);
 
-        // With records it reads only what has changed, over several versions.
-        let read = other.catalogs().rows_read();
-        run(&mut writer, "DROP TABLE before").await.unwrap();
-        run(&mut writer, "BEGIN; ALTER TABLE after RENAME TO before; CREATE TABLE after (b int); COMMIT")
-            .await
-            .unwrap();
-        run(&mut reader, "SELECT a FROM before; SELECT b FROM after").await.unwrap();
-        assert_eq!(other.catalogs().rows_read() - read, 3);
-    });
+    // With records it reads only what has changed, over several versions.
+    let read = other.catalogs().rows_read();
+    run(&mut writer, "DROP TABLE before").await.unwrap();
+    run(&mut writer, "BEGIN; ALTER TABLE after RENAME TO before; CREATE TABLE after (b int); COMMIT").await.unwrap();
+    run(&mut reader, "SELECT a FROM before; SELECT b FROM after").await.unwrap();
+    assert_eq!(other.catalogs().rows_read() - read, 3);
 }

@@ -1,12 +1,11 @@
 //! Statements whose size would show exponential planning or unbounded recursion.
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, new_session, run};
 
 /// The first value that a query over `link`, in which 1 and 2 refer to each other, returns; or its SQLSTATE.
 fn outcome(query: &str) -> String {
     block_on(async {
-        let server = server(Vec::new()).await;
-        let mut session = connect(&server).await;
+        let mut session = new_session().await;
         let setup = "CREATE TABLE link (id int PRIMARY KEY, next int); INSERT INTO link VALUES (1, 2), (2, 1)";
         run(&mut session, setup).await.expect("the table is created");
         match run(&mut session, query).await {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Answer, block_on, cluster, connect, run};
+use crate::support::{Answer, cluster, connect, run};
 use bytes::Bytes;
 use keyspace::{FIRST_USER_TABLE, Key, encoding};
 use sql::session::Session;
@@ -64,41 +64,39 @@ async fn count(session: &mut Session, table: &str) -> Option<[usize; 2]> {
     Some(counts)
 }
 
-#[test]
-fn a_load_is_done_or_undone() {
-    block_on(async {
-        let (server, below) = cluster(split_keys()).await;
-        let mut session = connect(&server).await;
-        // Lets background work finish too.
-        let settle = || below.env().sleep(Duration::from_millis(50));
-        for (kind, Load { prepare, load, before, after }) in LOADS.iter().enumerate() {
-            for request in 1.. {
-                let table = format!("load_{kind}_{request}");
-                for text in *prepare {
-                    run(&mut session, &text.replace("{t}", &table)).await.unwrap();
+#[tokio::test(start_paused = true)]
+async fn a_load_is_done_or_undone() {
+    let (server, below) = cluster(split_keys()).await;
+    let mut session = connect(&server).await;
+    // Lets background work finish too.
+    let settle = || below.env().sleep(Duration::from_millis(50));
+    for (kind, Load { prepare, load, before, after }) in LOADS.iter().enumerate() {
+        for request in 1.. {
+            let table = format!("load_{kind}_{request}");
+            for text in *prepare {
+                run(&mut session, &text.replace("{t}", &table)).await.unwrap();
+            }
+            settle().await;
+            below.fail_at(Some(request));
+            let lines: String = (1..=*after).map(|id| format!("{id}\t{id}\n")).collect();
+            let mut answer = Answer { copy_in: vec![Bytes::from(lines)], ..Answer::default() };
+            let outcome = session.simple(&load.replace("{t}", &table), &mut answer).await;
+            settle().await;
+            let has_failed = below.fail_at(None).is_none();
+            let found = count(&mut session, &table).await;
+            let (nothing, all) = (before.map(|rows| [rows; 2]), Some([*after; 2]));
+            match outcome {
+                Ok(()) => assert_eq!(found, all, "{load}: reported as done, without request {request}"),
+                // The outcome is unknown, but the load must be atomic.
+                Err(error) if error.state() == "40003" => {
+                    assert!(found == nothing || found == all, "{load}: {found:?} without request {request}");
                 }
-                settle().await;
-                below.fail_at(Some(request));
-                let lines: String = (1..=*after).map(|id| format!("{id}\t{id}\n")).collect();
-                let mut answer = Answer { copy_in: vec![Bytes::from(lines)], ..Answer::default() };
-                let outcome = session.simple(&load.replace("{t}", &table), &mut answer).await;
-                settle().await;
-                let has_failed = below.fail_at(None).is_none();
-                let found = count(&mut session, &table).await;
-                let (nothing, all) = (before.map(|rows| [rows; 2]), Some([*after; 2]));
-                match outcome {
-                    Ok(()) => assert_eq!(found, all, "{load}: reported as done, without request {request}"),
-                    // The outcome is unknown, but the load must be atomic.
-                    Err(error) if error.state() == "40003" => {
-                        assert!(found == nothing || found == all, "{load}: {found:?} without request {request}");
-                    }
-                    Err(_) => assert_eq!(found, nothing, "{load}: failed at request {request}"),
-                }
-                if !has_failed {
-                    assert!(request > 3, "{load} makes {request} requests at most");
-                    break;
-                }
+                Err(_) => assert_eq!(found, nothing, "{load}: failed at request {request}"),
+            }
+            if !has_failed {
+                assert!(request > 3, "{load} makes {request} requests at most");
+                break;
             }
         }
-    });
+    }
 }

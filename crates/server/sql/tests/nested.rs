@@ -2,10 +2,10 @@
 
 use sql::session::Session;
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, must, run, two_sessions};
 
 async fn value(session: &mut Session, text: &str) -> String {
-    let result = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+    let result = must(session, text).await;
     result.rows.iter().flatten().flatten().cloned().collect::<Vec<_>>().join(" ")
 }
 
@@ -39,8 +39,7 @@ fn a_restart_undoes_all_that_a_function_did() {
     for begin in ["BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL SERIALIZABLE", "SELECT"] {
         for call in ["SELECT bump()", "DO $$ BEGIN PERFORM bump(); END $$"] {
             block_on(async {
-                let server = server(Vec::new()).await;
-                let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+                let (mut caller, mut other) = two_sessions().await;
                 value(&mut caller, BUMP).await;
                 value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
                 value(&mut caller, begin).await;
@@ -61,22 +60,19 @@ fn a_restart_undoes_all_that_a_function_did() {
     }
 }
 
-#[test]
-fn a_procedure_that_has_committed_restarts_only_its_statement() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
-        value(&mut caller, BUMP).await;
-        value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
-        let call = "DO $$ BEGIN INSERT INTO log VALUES ('once'); COMMIT; UPDATE counter SET n = n + 1; END $$";
-        let commit = async {
-            value(&mut other, "SELECT pg_sleep(1)").await;
-            value(&mut other, "COMMIT").await
-        };
-        let (called, _) = tokio::join!(run(&mut caller, call), commit);
-        called.unwrap();
-        assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "11 1");
-    });
+#[tokio::test(start_paused = true)]
+async fn a_procedure_that_has_committed_restarts_only_its_statement() {
+    let (mut caller, mut other) = two_sessions().await;
+    value(&mut caller, BUMP).await;
+    value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+    let call = "DO $$ BEGIN INSERT INTO log VALUES ('once'); COMMIT; UPDATE counter SET n = n + 1; END $$";
+    let commit = async {
+        value(&mut other, "SELECT pg_sleep(1)").await;
+        value(&mut other, "COMMIT").await
+    };
+    let (called, _) = tokio::join!(run(&mut caller, call), commit);
+    called.unwrap();
+    assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "11 1");
 }
 
 #[test]
@@ -106,8 +102,7 @@ fn a_restart_restores_cursors_prepared_statements_and_currval() {
         "DECLARE c CURSOR FOR SELECT 1",
     ];
     block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+        let (mut caller, mut other) = two_sessions().await;
         for text in [BUMP, function].into_iter().chain(begin) {
             value(&mut caller, text).await;
         }
@@ -144,8 +139,7 @@ fn a_retry_restores_random_discarded_sequences_and_constraint_modes() {
     // The statement restarts in the first case, and the whole transaction in the second.
     for (level, call) in [("read committed", "SELECT forget()"), ("repeatable read", "SELECT 1; SELECT forget()")] {
         block_on(async {
-            let server = server(Vec::new()).await;
-            let (mut caller, mut other) = (connect(&server).await, connect(&server).await);
+            let (mut caller, mut other) = two_sessions().await;
             let isolation = format!("SET default_transaction_isolation = '{level}'");
             for text in [BUMP, FORGET, isolation.as_str(), "SELECT nextval('attempts'), setseed(0.5)"] {
                 value(&mut caller, text).await;

@@ -16,16 +16,14 @@ async fn write_catalog_row(server: &Server, key: Key, value: Vec<u8>) {
     txn.commit().await.unwrap();
 }
 
-#[test]
-fn a_descriptor_of_an_unknown_kind_is_skipped() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut key = descriptor_span().start.to_vec();
-        put_uint(&mut key, 99);
-        put_uint(&mut key, 20_000);
-        write_catalog_row(&server, key.into(), vec![1, 99]).await;
-        run(&mut connect(&server).await, "CREATE TABLE t (a int); SELECT * FROM t").await.unwrap();
-    });
+#[tokio::test(start_paused = true)]
+async fn a_descriptor_of_an_unknown_kind_is_skipped() {
+    let server = server(Vec::new()).await;
+    let mut key = descriptor_span().start.to_vec();
+    put_uint(&mut key, 99);
+    put_uint(&mut key, 20_000);
+    write_catalog_row(&server, key.into(), vec![1, 99]).await;
+    run(&mut connect(&server).await, "CREATE TABLE t (a int); SELECT * FROM t").await.unwrap();
 }
 
 #[test]
@@ -59,30 +57,26 @@ fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
     }
 }
 
-#[test]
-fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_locks() {
-    block_on(async {
-        let (server, _fake) = crate::support::cluster(Vec::new()).await;
-        let (mut session, client) = (crate::support::connect(&server).await, server.catalogs().client());
-        run(&mut session, "SELECT pg_advisory_lock(1)").await.unwrap();
-        let internal = client.begin(txn::TxnOptions::default()).await.unwrap();
-        let now = client.advance_read_horizon().await.unwrap();
-        let second_report = || [client.report_oldest_read(), client.report_oldest_read()][1];
-        assert_eq!(second_report(), internal.id().start());
-        internal.rollback().await;
-        assert_eq!(second_report(), now);
-    });
+#[tokio::test(start_paused = true)]
+async fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_locks() {
+    let (server, _fake) = crate::support::cluster(Vec::new()).await;
+    let (mut session, client) = (crate::support::connect(&server).await, server.catalogs().client());
+    run(&mut session, "SELECT pg_advisory_lock(1)").await.unwrap();
+    let internal = client.begin(txn::TxnOptions::default()).await.unwrap();
+    let now = client.advance_read_horizon().await.unwrap();
+    let second_report = || [client.report_oldest_read(), client.report_oldest_read()][1];
+    assert_eq!(second_report(), internal.id().start());
+    internal.rollback().await;
+    assert_eq!(second_report(), now);
 }
 
-#[test]
-fn a_read_that_loses_its_protection_is_a_serialization_failure() {
-    block_on(async {
-        let (_server, fake) = crate::support::cluster(Vec::new()).await;
-        let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
-        for expected in ["72000", "40001"] {
-            fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld);
-            assert_eq!(sql::SqlError::from(catalogs.latest(None).await.err().unwrap()).state(), expected);
-            catalogs.client().advance_read_horizon().await.unwrap();
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_read_that_loses_its_protection_is_a_serialization_failure() {
+    let (_server, fake) = crate::support::cluster(Vec::new()).await;
+    let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
+    for expected in ["72000", "40001"] {
+        fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld);
+        assert_eq!(sql::SqlError::from(catalogs.latest(None).await.err().unwrap()).state(), expected);
+        catalogs.client().advance_read_horizon().await.unwrap();
+    }
 }

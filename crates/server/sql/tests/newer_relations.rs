@@ -2,7 +2,7 @@
 
 use sql::session::Session;
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, run, two_sessions};
 
 const LEVELS: [&str; 2] = ["SERIALIZABLE", "REPEATABLE READ"];
 
@@ -16,8 +16,7 @@ async fn value(session: &mut Session, text: &str) -> String {
 
 /// A session whose snapshot has the table `old` with one row, and a second session that has run `changes` since.
 async fn after(level: &str, changes: &str) -> (Session, Session) {
-    let server = server(Vec::new()).await;
-    let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+    let (mut one, mut two) = two_sessions().await;
     run(&mut two, "CREATE TABLE old (a int PRIMARY KEY); INSERT INTO old VALUES (1)").await.unwrap();
     run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await.unwrap();
     run(&mut two, changes).await.unwrap();
@@ -107,12 +106,10 @@ fn a_rewritten_table_is_never_read_as_empty() {
     }
 }
 
-#[test]
-fn write_skew_over_a_new_table_is_refused() {
-    block_on(async {
-        let (mut one, mut two) = after("SERIALIZABLE", "CREATE TABLE late (a int PRIMARY KEY)").await;
-        run(&mut two, "INSERT INTO late SELECT count(*) FROM old").await.unwrap();
-        let text = "INSERT INTO old SELECT 10 + count(*) FROM late; COMMIT";
-        assert_eq!(value(&mut one, text).await, "40001");
-    });
+#[tokio::test(start_paused = true)]
+async fn write_skew_over_a_new_table_is_refused() {
+    let (mut one, mut two) = after("SERIALIZABLE", "CREATE TABLE late (a int PRIMARY KEY)").await;
+    run(&mut two, "INSERT INTO late SELECT count(*) FROM old").await.unwrap();
+    let text = "INSERT INTO old SELECT 10 + count(*) FROM late; COMMIT";
+    assert_eq!(value(&mut one, text).await, "40001");
 }

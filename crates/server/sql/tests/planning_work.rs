@@ -1,13 +1,12 @@
 //! The work of planning grows in proportion to the statement.
 
 use crate::allocations::allocated_bytes;
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, new_session, run};
 
 /// The bytes by which 60 partial indexes increase the allocations for planning a scan with this condition.
 fn work_of_partial_indexes(condition: &str) -> usize {
     block_on(async {
-        let server = server(Vec::new()).await;
-        let mut session = connect(&server).await;
+        let mut session = new_session().await;
         run(&mut session, "CREATE TABLE plain (a int, b int, c int); CREATE TABLE indexed (LIKE plain)").await.unwrap();
         for n in 0..30 {
             for column in ["a", "b"] {

@@ -4,11 +4,11 @@
 use catalog::{Acl, Descriptor};
 use catalog_store::rows::descriptor_key;
 use keyspace::Timestamp;
-use sql::session::{Session, Startup};
+use sql::session::Session;
 use txn::TxnOptions;
 
 use crate::pair::pair;
-use crate::support::{block_on, cluster, connect, run, server};
+use crate::support::{block_on, cluster, connect, connect_as, must, new_session, run, server, two_sessions};
 
 /// The values of the result, or the SQLSTATE.
 async fn outcome(session: &mut Session, text: &str) -> String {
@@ -18,74 +18,59 @@ async fn outcome(session: &mut Session, text: &str) -> String {
     }
 }
 
-async fn execute(session: &mut Session, text: &str) {
-    run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
-}
-
-async fn log_in(server: &std::sync::Arc<gateway::Server>, user: &str) -> Session {
-    let startup = Startup { user: user.to_owned(), database: "cairn".to_owned(), ..Startup::default() };
-    Session::connect(server, startup).await.expect("the role may log in")
-}
-
 const SETUP: &str =
     "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO ann";
 
-#[test]
-fn a_revocation_binds_the_next_statement_on_another_node() {
-    block_on(async {
-        let [here, there] = pair().await;
-        let mut root = connect(&here).await;
-        execute(&mut root, SETUP).await;
-        let mut ann = log_in(&there, "ann").await;
-        execute(&mut ann, "PREPARE one AS SELECT id FROM t WHERE id = 1").await;
-        for begin in ["", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ", "BEGIN ISOLATION LEVEL READ COMMITTED"] {
-            for statement in ["EXECUTE one", "SELECT id FROM t WHERE id = 1", "INSERT INTO t SELECT 3 WHERE false"] {
-                execute(&mut root, "GRANT ALL ON t TO ann").await;
-                execute(&mut ann, begin).await;
-                execute(&mut ann, statement).await;
-                execute(&mut root, "REVOKE ALL ON t FROM ann").await;
-                assert_eq!(outcome(&mut ann, statement).await, "42501", "{begin}; {statement}");
-                execute(&mut ann, "ROLLBACK").await;
-            }
+#[tokio::test(start_paused = true)]
+async fn a_revocation_binds_the_next_statement_on_another_node() {
+    let [here, there] = pair().await;
+    let mut root = connect(&here).await;
+    must(&mut root, SETUP).await;
+    let mut ann = connect_as(&there, "ann").await;
+    must(&mut ann, "PREPARE one AS SELECT id FROM t WHERE id = 1").await;
+    for begin in ["", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ", "BEGIN ISOLATION LEVEL READ COMMITTED"] {
+        for statement in ["EXECUTE one", "SELECT id FROM t WHERE id = 1", "INSERT INTO t SELECT 3 WHERE false"] {
+            must(&mut root, "GRANT ALL ON t TO ann").await;
+            must(&mut ann, begin).await;
+            must(&mut ann, statement).await;
+            must(&mut root, "REVOKE ALL ON t FROM ann").await;
+            assert_eq!(outcome(&mut ann, statement).await, "42501", "{begin}; {statement}");
+            must(&mut ann, "ROLLBACK").await;
         }
-    });
+    }
 }
 
-#[test]
-fn the_past_is_read_under_todays_privileges_and_policies() {
-    block_on(async {
-        const START_MS: u64 = 1_795_233_600_000;
-        let (server, cluster) = cluster(Vec::new()).await;
-        let mut root = connect(&server).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
-        execute(&mut root, SETUP).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
-        let (mut ann, past) = (log_in(&server, "ann").await, "SELECT id FROM t AS OF SYSTEM TIME '-5s'");
-        assert_eq!(outcome(&mut ann, past).await, "1 2");
-        execute(&mut root, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id = 2)").await;
-        assert_eq!(outcome(&mut ann, past).await, "2");
-        execute(&mut root, "REVOKE ALL ON t FROM ann").await;
-        assert_eq!(outcome(&mut ann, past).await, "42501");
-    });
+#[tokio::test(start_paused = true)]
+async fn the_past_is_read_under_todays_privileges_and_policies() {
+    const START_MS: u64 = 1_795_233_600_000;
+    let (server, cluster) = cluster(Vec::new()).await;
+    let mut root = connect(&server).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    must(&mut root, SETUP).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    let (mut ann, past) = (connect_as(&server, "ann").await, "SELECT id FROM t AS OF SYSTEM TIME '-5s'");
+    assert_eq!(outcome(&mut ann, past).await, "1 2");
+    must(&mut root, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id = 2)").await;
+    assert_eq!(outcome(&mut ann, past).await, "2");
+    must(&mut root, "REVOKE ALL ON t FROM ann").await;
+    assert_eq!(outcome(&mut ann, past).await, "42501");
 }
 
-#[test]
-fn a_new_grant_does_not_open_the_past() {
-    block_on(async {
-        const START_MS: u64 = 1_795_233_600_000;
-        let (server, cluster) = cluster(Vec::new()).await;
-        let mut root = connect(&server).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
-        execute(&mut root, SETUP).await;
-        execute(&mut root, "CREATE TABLE u (id int, secret int); INSERT INTO u VALUES (1, 7)").await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
-        execute(&mut root, "ALTER TABLE u DROP secret; GRANT SELECT ON u TO ann").await;
-        execute(&mut root, "REVOKE ALL ON t FROM ann; DROP TABLE t").await;
-        let mut ann = log_in(&server, "ann").await;
-        assert_eq!(outcome(&mut ann, "SELECT * FROM u").await, "1");
-        assert_eq!(outcome(&mut ann, "SELECT * FROM u AS OF SYSTEM TIME '-5s'").await, "42501");
-        assert_eq!(outcome(&mut ann, "SELECT * FROM t AS OF SYSTEM TIME '-5s'").await, "42501");
-    });
+#[tokio::test(start_paused = true)]
+async fn a_new_grant_does_not_open_the_past() {
+    const START_MS: u64 = 1_795_233_600_000;
+    let (server, cluster) = cluster(Vec::new()).await;
+    let mut root = connect(&server).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    must(&mut root, SETUP).await;
+    must(&mut root, "CREATE TABLE u (id int, secret int); INSERT INTO u VALUES (1, 7)").await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    must(&mut root, "ALTER TABLE u DROP secret; GRANT SELECT ON u TO ann").await;
+    must(&mut root, "REVOKE ALL ON t FROM ann; DROP TABLE t").await;
+    let mut ann = connect_as(&server, "ann").await;
+    assert_eq!(outcome(&mut ann, "SELECT * FROM u").await, "1");
+    assert_eq!(outcome(&mut ann, "SELECT * FROM u AS OF SYSTEM TIME '-5s'").await, "42501");
+    assert_eq!(outcome(&mut ann, "SELECT * FROM t AS OF SYSTEM TIME '-5s'").await, "42501");
 }
 
 /// The outcome of ann's `query` AS OF a time between `before` and `after`. `t` has the rows 1 and 2, and she may read it.
@@ -96,17 +81,17 @@ fn outcome_in_the_past(before: &str, after: &str, query: &str) -> String {
         let (server, cluster) = cluster(Vec::new()).await;
         let mut root = connect(&server).await;
         cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
-        execute(&mut root, SETUP).await;
-        execute(&mut root, "CREATE TABLE other (n int); GRANT SELECT ON other TO ann; CREATE SCHEMA closed").await;
-        execute(&mut root, before).await;
+        must(&mut root, SETUP).await;
+        must(&mut root, "CREATE TABLE other (n int); GRANT SELECT ON other TO ann; CREATE SCHEMA closed").await;
+        must(&mut root, before).await;
         cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
-        let mut ann = log_in(&server, "ann").await;
-        execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class").await;
-        execute(&mut root, after).await;
-        execute(&mut ann, "SELECT FROM pg_class; COMMIT").await;
+        let mut ann = connect_as(&server, "ann").await;
+        must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class").await;
+        must(&mut root, after).await;
+        must(&mut ann, "SELECT FROM pg_class; COMMIT").await;
         let past = format!("{query} AS OF SYSTEM TIME '-5s'");
         let seen = outcome(&mut ann, &past).await;
-        assert_eq!(outcome(&mut log_in(&server, "ann").await, &past).await, seen, "{after}");
+        assert_eq!(outcome(&mut connect_as(&server, "ann").await, &past).await, seen, "{after}");
         seen
     })
 }
@@ -155,28 +140,25 @@ fn the_past_needs_execute_on_a_definer_of_then_and_now() {
     }
 }
 
-#[test]
-fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
-    block_on(async {
-        const START_MS: u64 = 1_795_233_600_000;
-        let (server, cluster) = cluster(Vec::new()).await;
-        let mut root = connect(&server).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
-        execute(&mut root, SETUP).await;
-        execute(&mut root, "CREATE TABLE u AS TABLE t").await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
-        execute(&mut root, "DELETE FROM t; DELETE FROM u; GRANT SELECT ON u TO ann").await;
-        let (mut exporter, mut importer) = (log_in(&server, "ann").await, log_in(&server, "ann").await);
-        execute(&mut exporter, "BEGIN AS OF SYSTEM TIME '-5s'").await;
-        let id = outcome(&mut exporter, "SELECT pg_export_snapshot()").await;
-        execute(&mut importer, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{id}'"))
-            .await;
-        assert_eq!(outcome(&mut importer, "SELECT id FROM t").await, "1 2");
-        assert_eq!(outcome(&mut importer, "SELECT id FROM u").await, "42501");
-        execute(&mut importer, "ROLLBACK AND CHAIN").await;
-        assert_eq!(outcome(&mut importer, "SELECT count(*) FROM u").await, "0");
-        assert_eq!(outcome(&mut importer, "SHOW transaction_read_only").await, "off");
-    });
+#[tokio::test(start_paused = true)]
+async fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
+    const START_MS: u64 = 1_795_233_600_000;
+    let (server, cluster) = cluster(Vec::new()).await;
+    let mut root = connect(&server).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    must(&mut root, SETUP).await;
+    must(&mut root, "CREATE TABLE u AS TABLE t").await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    must(&mut root, "DELETE FROM t; DELETE FROM u; GRANT SELECT ON u TO ann").await;
+    let (mut exporter, mut importer) = (connect_as(&server, "ann").await, connect_as(&server, "ann").await);
+    must(&mut exporter, "BEGIN AS OF SYSTEM TIME '-5s'").await;
+    let id = outcome(&mut exporter, "SELECT pg_export_snapshot()").await;
+    must(&mut importer, &format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{id}'")).await;
+    assert_eq!(outcome(&mut importer, "SELECT id FROM t").await, "1 2");
+    assert_eq!(outcome(&mut importer, "SELECT id FROM u").await, "42501");
+    must(&mut importer, "ROLLBACK AND CHAIN").await;
+    assert_eq!(outcome(&mut importer, "SELECT count(*) FROM u").await, "0");
+    assert_eq!(outcome(&mut importer, "SHOW transaction_read_only").await, "off");
 }
 
 #[test]
@@ -187,76 +169,66 @@ fn a_function_in_a_closed_schema_is_not_found_by_its_old_name() {
     assert_eq!(outcome_in_the_past(before, close, "SELECT f FROM v"), "7");
 }
 
-#[test]
-fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
-    block_on(async {
-        const START_MS: u64 = 1_795_233_600_000;
-        let (server, cluster) = cluster(Vec::new()).await;
-        let mut root = connect(&server).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
-        execute(&mut root, SETUP).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
-        let mut ann = log_in(&server, "ann").await;
-        for (change, expected) in [("REVOKE ALL ON t FROM ann", "42501"), ("GRANT ALL ON t TO ann", "1 2")] {
-            execute(&mut root, change).await;
-            assert_eq!(outcome(&mut ann, "SELECT id FROM t AS OF SYSTEM TIME '-5s'").await, expected);
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
+    const START_MS: u64 = 1_795_233_600_000;
+    let (server, cluster) = cluster(Vec::new()).await;
+    let mut root = connect(&server).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    must(&mut root, SETUP).await;
+    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    let mut ann = connect_as(&server, "ann").await;
+    for (change, expected) in [("REVOKE ALL ON t FROM ann", "42501"), ("GRANT ALL ON t TO ann", "1 2")] {
+        must(&mut root, change).await;
+        assert_eq!(outcome(&mut ann, "SELECT id FROM t AS OF SYSTEM TIME '-5s'").await, expected);
+    }
 }
 
-#[test]
-fn a_schema_change_within_a_statement_does_not_undo_a_revocation() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        execute(&mut root, SETUP).await;
-        let definer = "CREATE PROCEDURE p() LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN CREATE TEMP TABLE x (); END'";
-        execute(&mut root, definer).await;
-        let mut ann = log_in(&server, "ann").await;
-        for change in ["CREATE TEMP TABLE x ()", "CALL p()"] {
-            execute(&mut root, "GRANT ALL ON t TO ann").await;
-            execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t").await;
-            execute(&mut root, "REVOKE ALL ON t FROM ann").await;
-            assert_eq!(outcome(&mut ann, &format!("DO 'BEGIN {change}; PERFORM FROM t; END'")).await, "42501");
-            execute(&mut ann, "ROLLBACK").await;
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_schema_change_within_a_statement_does_not_undo_a_revocation() {
+    let server = server(Vec::new()).await;
+    let mut root = connect(&server).await;
+    must(&mut root, SETUP).await;
+    let definer = "CREATE PROCEDURE p() LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN CREATE TEMP TABLE x (); END'";
+    must(&mut root, definer).await;
+    let mut ann = connect_as(&server, "ann").await;
+    for change in ["CREATE TEMP TABLE x ()", "CALL p()"] {
+        must(&mut root, "GRANT ALL ON t TO ann").await;
+        must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM t").await;
+        must(&mut root, "REVOKE ALL ON t FROM ann").await;
+        assert_eq!(outcome(&mut ann, &format!("DO 'BEGIN {change}; PERFORM FROM t; END'")).await, "42501");
+        must(&mut ann, "ROLLBACK").await;
+    }
 }
 
-#[test]
-fn a_very_long_statement_is_shown_only_up_to_its_first_literal() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        let dynamic = |start: &str| format!("DO $$ BEGIN EXECUTE '{start}, ''a'' ' || repeat(' ', 1 << 20); END $$");
-        let Err(error) = run(&mut root, &dynamic("SELECT 1 / 0")).await else { panic!("it divides by zero") };
-        assert!(error.0.context.is_some_and(|context| context.starts_with("SQL statement \"SELECT 1 / 0, ...\"")));
-        let Err(error) = run(&mut root, &dynamic("SELECT missing")).await else { panic!("it has no such column") };
-        assert!(error.0.internal_query.is_some_and(|query| query == "SELECT missing, ..."));
-        let start = "SELECT query FROM pg_stat_activity WHERE pid = pg_backend_pid() AND state <> ";
-        assert_eq!(outcome(&mut root, &format!("{start}'{}'", " ".repeat(1 << 20))).await, format!("{start}..."));
-    });
+#[tokio::test(start_paused = true)]
+async fn a_very_long_statement_is_shown_only_up_to_its_first_literal() {
+    let mut root = new_session().await;
+    let dynamic = |start: &str| format!("DO $$ BEGIN EXECUTE '{start}, ''a'' ' || repeat(' ', 1 << 20); END $$");
+    let Err(error) = run(&mut root, &dynamic("SELECT 1 / 0")).await else { panic!("it divides by zero") };
+    assert!(error.0.context.is_some_and(|context| context.starts_with("SQL statement \"SELECT 1 / 0, ...\"")));
+    let Err(error) = run(&mut root, &dynamic("SELECT missing")).await else { panic!("it has no such column") };
+    assert!(error.0.internal_query.is_some_and(|query| query == "SELECT missing, ..."));
+    let start = "SELECT query FROM pg_stat_activity WHERE pid = pg_backend_pid() AND state <> ";
+    assert_eq!(outcome(&mut root, &format!("{start}'{}'", " ".repeat(1 << 20))).await, format!("{start}..."));
 }
 
-#[test]
-fn an_open_transaction_uses_todays_views_and_functions() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        execute(&mut root, SETUP).await;
-        let objects = "CREATE VIEW v AS SELECT 1 AS n; GRANT SELECT ON v TO ann;
-            CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'";
-        execute(&mut root, objects).await;
-        let mut ann = log_in(&server, "ann").await;
-        execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-        assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "1 1");
-        execute(&mut root, "CREATE OR REPLACE VIEW v AS SELECT 2 AS n").await;
-        execute(&mut root, "CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 2'")
-            .await;
-        assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "2 2");
-        execute(&mut root, "DROP FUNCTION f").await;
-        assert_eq!(outcome(&mut ann, "SELECT f()").await, "42883");
-    });
+#[tokio::test(start_paused = true)]
+async fn an_open_transaction_uses_todays_views_and_functions() {
+    let server = server(Vec::new()).await;
+    let mut root = connect(&server).await;
+    must(&mut root, SETUP).await;
+    let objects = "CREATE VIEW v AS SELECT 1 AS n; GRANT SELECT ON v TO ann;
+        CREATE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'";
+    must(&mut root, objects).await;
+    let mut ann = connect_as(&server, "ann").await;
+    must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "1 1");
+    must(&mut root, "CREATE OR REPLACE VIEW v AS SELECT 2 AS n").await;
+    must(&mut root, "CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 2'").await;
+    assert_eq!(outcome(&mut ann, "SELECT n, f() FROM v").await, "2 2");
+    must(&mut root, "DROP FUNCTION f").await;
+    assert_eq!(outcome(&mut ann, "SELECT f()").await, "42883");
 }
 
 #[test]
@@ -296,133 +268,114 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
         block_on(async move {
             let server = server(Vec::new()).await;
             let mut root = connect(&server).await;
-            execute(&mut root, SETUP).await;
-            execute(&mut root, OBJECTS).await;
-            let mut ann = log_in(&server, "ann").await;
-            execute(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t").await;
-            execute(&mut root, change).await;
+            must(&mut root, SETUP).await;
+            must(&mut root, OBJECTS).await;
+            let mut ann = connect_as(&server, "ann").await;
+            must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t").await;
+            must(&mut root, change).await;
             assert_eq!(outcome(&mut ann, statement).await, expected, "{change}");
         });
     }
 }
 
-#[test]
-fn operating_the_cluster_needs_privileges() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        execute(&mut root, SETUP).await;
-        let mut ann = log_in(&server, "ann").await;
-        let monitoring =
-            ["SELECT * FROM cairn.ranges", "SELECT * FROM cairn.locks", "SELECT * FROM cairn.transactions"];
-        let others = [
-            "ALTER RANGE 1 MOVE LEADER TO 1",
-            "CALL cairn.drain_node(1)",
-            "CHECK TABLE t",
-            "ALTER TABLE t SPLIT AT VALUES (2)",
-            "SET SESSION AUTHORIZATION root",
-            &format!("SELECT pg_terminate_backend({})", root.id()),
-        ];
-        for statement in monitoring.into_iter().chain(others) {
-            assert_eq!(outcome(&mut ann, statement).await, "42501", "{statement}");
-        }
-        execute(&mut root, "GRANT pg_monitor TO ann").await;
-        for statement in monitoring {
-            execute(&mut ann, statement).await;
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn operating_the_cluster_needs_privileges() {
+    let server = server(Vec::new()).await;
+    let mut root = connect(&server).await;
+    must(&mut root, SETUP).await;
+    let mut ann = connect_as(&server, "ann").await;
+    let monitoring = ["SELECT * FROM cairn.ranges", "SELECT * FROM cairn.locks", "SELECT * FROM cairn.transactions"];
+    let others = [
+        "ALTER RANGE 1 MOVE LEADER TO 1",
+        "CALL cairn.drain_node(1)",
+        "CHECK TABLE t",
+        "ALTER TABLE t SPLIT AT VALUES (2)",
+        "SET SESSION AUTHORIZATION root",
+        &format!("SELECT pg_terminate_backend({})", root.id()),
+    ];
+    for statement in monitoring.into_iter().chain(others) {
+        assert_eq!(outcome(&mut ann, statement).await, "42501", "{statement}");
+    }
+    must(&mut root, "GRANT pg_monitor TO ann").await;
+    for statement in monitoring {
+        must(&mut ann, statement).await;
+    }
 }
 
-#[test]
-fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        execute(&mut root, "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY)").await;
-        let mut ann = log_in(&server, "ann").await;
-        assert_eq!(outcome(&mut ann, "SELECT * FROM t").await, "42501");
+#[tokio::test(start_paused = true)]
+async fn a_table_of_an_earlier_release_is_open_until_it_is_revoked() {
+    let server = server(Vec::new()).await;
+    let mut root = connect(&server).await;
+    must(&mut root, "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY)").await;
+    let mut ann = connect_as(&server, "ann").await;
+    assert_eq!(outcome(&mut ann, "SELECT * FROM t").await, "42501");
 
-        let newest = || server.catalogs().newest().expect("a catalog is loaded");
-        let is_table = |descriptor: &&Descriptor| matches!(descriptor, Descriptor::Relation(_));
-        let mut table = newest().descriptors().find(is_table).expect("the table exists").clone();
-        table.set_acl(Acl::LEGACY);
-        let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
-        txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
-        catalog_store::record_changes(&txn, [table.id()]).await.unwrap();
-        txn.commit().await.unwrap();
+    let newest = || server.catalogs().newest().expect("a catalog is loaded");
+    let is_table = |descriptor: &&Descriptor| matches!(descriptor, Descriptor::Relation(_));
+    let mut table = newest().descriptors().find(is_table).expect("the table exists").clone();
+    table.set_acl(Acl::LEGACY);
+    let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
+    txn.put(descriptor_key(table.kind(), table.oid()), Some(table.encode().into()), false).unwrap();
+    catalog_store::record_changes(&txn, [table.id()]).await.unwrap();
+    txn.commit().await.unwrap();
 
-        assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (1) RETURNING id").await, "1");
-        execute(&mut root, "GRANT SELECT ON t TO ann").await;
-        let acl = outcome(&mut root, "SELECT relacl FROM pg_class WHERE relname = 't'").await;
-        assert_eq!(
-            (acl.as_str(), newest().legacy_objects().count()),
-            ("{root=arwdDxt/root,=arwdDxt/root,ann=r/root}", 1)
-        );
-        execute(&mut root, "REVOKE ALL ON t FROM PUBLIC").await;
-        assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (2)").await, "42501");
-        assert_eq!((outcome(&mut ann, "SELECT * FROM t").await.as_str(), newest().legacy_objects().count()), ("1", 0));
-    });
+    assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (1) RETURNING id").await, "1");
+    must(&mut root, "GRANT SELECT ON t TO ann").await;
+    let acl = outcome(&mut root, "SELECT relacl FROM pg_class WHERE relname = 't'").await;
+    assert_eq!((acl.as_str(), newest().legacy_objects().count()), ("{root=arwdDxt/root,=arwdDxt/root,ann=r/root}", 1));
+    must(&mut root, "REVOKE ALL ON t FROM PUBLIC").await;
+    assert_eq!(outcome(&mut ann, "INSERT INTO t VALUES (2)").await, "42501");
+    assert_eq!((outcome(&mut ann, "SELECT * FROM t").await.as_str(), newest().legacy_objects().count()), ("1", 0));
 }
 
-#[test]
-fn drop_role_finds_what_a_concurrent_transaction_gave_the_role() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut granting, mut dropping) = (connect(&server).await, connect(&server).await);
-        execute(&mut granting, "CREATE ROLE ann; CREATE TABLE t (id int)").await;
-        execute(&mut granting, "BEGIN; GRANT SELECT ON t TO ann").await;
-        let (dropped, ()) = futures::join!(outcome(&mut dropping, "DROP ROLE ann"), async {
-            execute(&mut granting, "SELECT pg_sleep(0.1)").await;
-            execute(&mut granting, "COMMIT").await;
-        });
-        assert_eq!(dropped, "2BP01");
+#[tokio::test(start_paused = true)]
+async fn drop_role_finds_what_a_concurrent_transaction_gave_the_role() {
+    let (mut granting, mut dropping) = two_sessions().await;
+    must(&mut granting, "CREATE ROLE ann; CREATE TABLE t (id int)").await;
+    must(&mut granting, "BEGIN; GRANT SELECT ON t TO ann").await;
+    let (dropped, ()) = futures::join!(outcome(&mut dropping, "DROP ROLE ann"), async {
+        must(&mut granting, "SELECT pg_sleep(0.1)").await;
+        must(&mut granting, "COMMIT").await;
     });
+    assert_eq!(dropped, "2BP01");
 }
 
-#[test]
-fn maintenance_by_a_superuser_runs_functions_as_the_owner() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut root = connect(&server).await;
-        let setup = "
-            CREATE ROLE ann; GRANT CREATE ON SCHEMA public TO ann; SET ROLE ann;
-            CREATE FUNCTION checked(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE
-                AS $$ BEGIN ASSERT current_user = 'ann'; RETURN n; END $$;
-            CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM checked(1); RETURN NULL; END $$;
-            CREATE TABLE t (n int);
-            CREATE INDEX ON t (checked(n));
-            CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fired();
-            CREATE FUNCTION add_row() RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (1) RETURNING n';
-            CREATE MATERIALIZED VIEW m AS SELECT add_row() WITH NO DATA;
-            RESET ROLE";
-        execute(&mut root, setup).await;
-        for statement in ["REFRESH MATERIALIZED VIEW m", "CHECK TABLE t", "ANALYZE t", "REINDEX DATABASE cairn"] {
-            execute(&mut root, statement).await;
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn maintenance_by_a_superuser_runs_functions_as_the_owner() {
+    let mut root = new_session().await;
+    let setup = "
+        CREATE ROLE ann; GRANT CREATE ON SCHEMA public TO ann; SET ROLE ann;
+        CREATE FUNCTION checked(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE
+            AS $$ BEGIN ASSERT current_user = 'ann'; RETURN n; END $$;
+        CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM checked(1); RETURN NULL; END $$;
+        CREATE TABLE t (n int);
+        CREATE INDEX ON t (checked(n));
+        CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION fired();
+        CREATE FUNCTION add_row() RETURNS int LANGUAGE sql AS 'INSERT INTO t VALUES (1) RETURNING n';
+        CREATE MATERIALIZED VIEW m AS SELECT add_row() WITH NO DATA;
+        RESET ROLE";
+    must(&mut root, setup).await;
+    for statement in ["REFRESH MATERIALIZED VIEW m", "CHECK TABLE t", "ANALYZE t", "REINDEX DATABASE cairn"] {
+        must(&mut root, statement).await;
+    }
 }
 
-#[test]
-fn a_password_is_in_no_error_and_no_view() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut root, mut observer) = (connect(&server).await, connect(&server).await);
-        for statement in [
-            "CREATE ROLE ann PASSWORD 'hunter2",
-            "CREATE ROLE ann PASSWORD hunter2",
-            "CREATE ROLE ann PASSWORD = 'x' 'hunter2'",
-            "DO $$ BEGIN CREATE ROLE root PASSWORD 'hunter2'; END $$",
-            "DO $$ BEGIN EXECUTE format('ALTER ROLE root PASSWORD %L %L', 'hunter2', 'hunter2'); END $$",
-        ] {
-            let error = run(&mut root, statement).await.err().expect(statement);
-            assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
-        }
-        execute(&mut root, "BEGIN; CREATE ROLE ann PASSWORD 'hunter2'").await;
-        let shown = outcome(
-            &mut observer,
-            "SELECT query FROM pg_stat_activity UNION ALL SELECT statement FROM cairn.transactions",
-        )
-        .await;
-        assert!(shown.contains("CREATE ROLE ann PASSWORD '[redacted]'") && !shown.contains("hunter2"), "{shown}");
-    });
+#[tokio::test(start_paused = true)]
+async fn a_password_is_in_no_error_and_no_view() {
+    let (mut root, mut observer) = two_sessions().await;
+    for statement in [
+        "CREATE ROLE ann PASSWORD 'hunter2",
+        "CREATE ROLE ann PASSWORD hunter2",
+        "CREATE ROLE ann PASSWORD = 'x' 'hunter2'",
+        "DO $$ BEGIN CREATE ROLE root PASSWORD 'hunter2'; END $$",
+        "DO $$ BEGIN EXECUTE format('ALTER ROLE root PASSWORD %L %L', 'hunter2', 'hunter2'); END $$",
+    ] {
+        let error = run(&mut root, statement).await.err().expect(statement);
+        assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
+    }
+    must(&mut root, "BEGIN; CREATE ROLE ann PASSWORD 'hunter2'").await;
+    let shown =
+        outcome(&mut observer, "SELECT query FROM pg_stat_activity UNION ALL SELECT statement FROM cairn.transactions")
+            .await;
+    assert!(shown.contains("CREATE ROLE ann PASSWORD '[redacted]'") && !shown.contains("hunter2"), "{shown}");
 }

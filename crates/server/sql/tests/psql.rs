@@ -4,7 +4,7 @@
 //! [`TABLES`] in PostgreSQL 15. Under each query are its rows, `-- => value|value`; `{part}` is the OID of `part`, `*`
 //! alone is a value that is not compared. Sizes, owners and the list of databases are Cairn's.
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{block_on, new_session, run};
 use sql::session::Session;
 
 const TABLES: &str = "
@@ -81,8 +81,7 @@ fn is_same(ours: &str, expected: &str) -> bool {
 fn backslash_commands_are_answered_as_by_postgresql() {
     let mut differences = Vec::new();
     block_on(async {
-        let server = server(Vec::new()).await;
-        let mut session = connect(&server).await;
+        let mut session = new_session().await;
         run(&mut session, TABLES).await.expect("the tables can be made");
         let oids = oids(&mut session).await;
         let mut scripts: Vec<_> = std::fs::read_dir("tests/psql").unwrap().map(|entry| entry.unwrap().path()).collect();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use gateway::Server;
 use sql::session::Session;
 
-use crate::support::{Answer, block_on, cluster, connect, run, server};
+use crate::support::{Answer, block_on, cluster, commit_later, connect, must, run, server};
 
 async fn session(server: &Arc<Server>) -> Session {
     let mut session = connect(server).await;
@@ -22,13 +22,7 @@ fn lines(answer: &Answer) -> Vec<String> {
 }
 
 async fn ask(session: &mut Session, text: &str) -> Vec<String> {
-    lines(&run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}")))
-}
-
-/// Commits the session's transaction once all other sessions are waiting.
-async fn commit_later(session: &mut Session) {
-    ask(session, "SELECT pg_sleep(1)").await;
-    ask(session, "COMMIT").await;
+    lines(&must(session, text).await)
 }
 
 fn restarts(plan: &[String]) -> u32 {
@@ -87,134 +81,120 @@ fn a_long_statement_does_not_restart_for_each_batch() {
 
 /// Jobs are added and completed continuously. At any read timestamp, one of the statement's rows is new, and changes before the
 /// statement reaches it.
-#[test]
-fn a_statement_ends_although_there_are_always_new_rows_that_change() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut long, mut worker) = (session(&server).await, session(&server).await);
-        ask(&mut long, "CREATE TABLE job (id int PRIMARY KEY, state text, n int); CREATE INDEX ON job (state)").await;
-        ask(&mut long, "INSERT INTO job VALUES (0, 'new', 0)").await;
-        let is_done = Cell::new(false);
-        let update = async {
-            let slow =
-                "UPDATE job SET n = n + 100 WHERE state = 'new' AND (id > 0 OR pg_sleep(1) IS NOT NULL) RETURNING *";
-            ask(&mut long, "SELECT pg_sleep(0.15)").await;
-            let rows = ask(&mut long, slow).await;
-            is_done.set(true);
-            rows
-        };
-        let work = async {
-            let mut id = 1;
-            while !is_done.get() {
-                let (done, touched, gone) = (id, id + 1, id + 2);
-                let add =
-                    format!("INSERT INTO job VALUES ({done}, 'new', 0), ({touched}, 'new', 0), ({gone}, 'new', 0)");
-                ask(&mut worker, &format!("BEGIN; {add}; COMMIT; SELECT pg_sleep(0.3)")).await;
-                // The statement may have locked them meanwhile.
-                let change = format!(
-                    "SET LOCAL lock_timeout = 1; UPDATE job SET state = 'done' WHERE id = {done};
-                    UPDATE job SET n = n + 1 WHERE id = {touched}; DELETE FROM job WHERE id = {gone}"
-                );
-                if let Err(error) = run(&mut worker, &change).await {
-                    assert_eq!(error.state(), "55P03");
-                }
-                id += 3;
+#[tokio::test(start_paused = true)]
+async fn a_statement_ends_although_there_are_always_new_rows_that_change() {
+    let server = server(Vec::new()).await;
+    let (mut long, mut worker) = (session(&server).await, session(&server).await);
+    ask(&mut long, "CREATE TABLE job (id int PRIMARY KEY, state text, n int); CREATE INDEX ON job (state)").await;
+    ask(&mut long, "INSERT INTO job VALUES (0, 'new', 0)").await;
+    let is_done = Cell::new(false);
+    let update = async {
+        let slow = "UPDATE job SET n = n + 100 WHERE state = 'new' AND (id > 0 OR pg_sleep(1) IS NOT NULL) RETURNING *";
+        ask(&mut long, "SELECT pg_sleep(0.15)").await;
+        let rows = ask(&mut long, slow).await;
+        is_done.set(true);
+        rows
+    };
+    let work = async {
+        let mut id = 1;
+        while !is_done.get() {
+            let (done, touched, gone) = (id, id + 1, id + 2);
+            let add = format!("INSERT INTO job VALUES ({done}, 'new', 0), ({touched}, 'new', 0), ({gone}, 'new', 0)");
+            ask(&mut worker, &format!("BEGIN; {add}; COMMIT; SELECT pg_sleep(0.3)")).await;
+            // The statement may have locked them meanwhile.
+            let change = format!(
+                "SET LOCAL lock_timeout = 1; UPDATE job SET state = 'done' WHERE id = {done};
+                UPDATE job SET n = n + 1 WHERE id = {touched}; DELETE FROM job WHERE id = {gone}"
+            );
+            if let Err(error) = run(&mut worker, &change).await {
+                assert_eq!(error.state(), "55P03");
             }
-        };
-        let (rows, ()) = tokio::join!(update, work);
-        assert!(rows.len() > 4, "{rows:?}");
-        assert!(rows[1..].iter().all(|row| row.ends_with(" new 101")), "only those that are still new: {rows:?}");
-        assert_eq!(ask(&mut long, "SELECT count(*) FROM job WHERE state = 'done' AND n > 0").await, ["0"]);
-    });
+            id += 3;
+        }
+    };
+    let (rows, ()) = tokio::join!(update, work);
+    assert!(rows.len() > 4, "{rows:?}");
+    assert!(rows[1..].iter().all(|row| row.ends_with(" new 101")), "only those that are still new: {rows:?}");
+    assert_eq!(ask(&mut long, "SELECT count(*) FROM job WHERE state = 'done' AND n > 0").await, ["0"]);
 }
 
 /// More rows than are held in memory, and then one that was changed.
-#[test]
-fn no_row_leaves_before_the_last_lock() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int)").await;
-        ask(&mut one, "INSERT INTO item SELECT g, 0 FROM generate_series(1, 3000) g").await;
-        ask(&mut two, "BEGIN; UPDATE item SET n = 1 WHERE id = 3000").await;
-        let wide = "SELECT id, n, repeat('x', 5000) FROM item FOR UPDATE";
-        let (rows, ()) = tokio::join!(ask(&mut one, wide), commit_later(&mut two));
-        let expected = (1..=3000).map(|id| format!("{id} {} {}", id / 3000, "x".repeat(5000)));
-        assert!(rows.into_iter().eq(expected));
-    });
+#[tokio::test(start_paused = true)]
+async fn no_row_leaves_before_the_last_lock() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int)").await;
+    ask(&mut one, "INSERT INTO item SELECT g, 0 FROM generate_series(1, 3000) g").await;
+    ask(&mut two, "BEGIN; UPDATE item SET n = 1 WHERE id = 3000").await;
+    let wide = "SELECT id, n, repeat('x', 5000) FROM item FOR UPDATE";
+    let (rows, ()) = tokio::join!(ask(&mut one, wide), commit_later(&mut two));
+    let expected = (1..=3000).map(|id| format!("{id} {} {}", id / 3000, "x".repeat(5000)));
+    assert!(rows.into_iter().eq(expected));
 }
 
 /// Execute with a limit on rows, as asyncpg's `fetchrow` sends it.
-#[test]
-fn the_first_row_of_a_portal_waits_for_its_writer() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0)").await;
-        let mut n = 0;
-        for level in ["READ COMMITTED", "SERIALIZABLE"] {
-            for from in ["item WHERE id = 1", "item JOIN generate_series(1, 1) id USING (id)"] {
-                n += 1;
-                ask(&mut two, "BEGIN; UPDATE item SET n = n + 1").await;
-                ask(&mut one, &format!("BEGIN ISOLATION LEVEL {level}")).await;
-                one.parse("", &format!("SELECT n FROM {from} FOR UPDATE OF item"), &[]).await.unwrap();
-                one.bind("", "", Vec::new(), &[]).await.unwrap();
-                let mut answer = Answer::default();
-                let (executed, ()) = tokio::join!(one.execute("", 1, &mut answer), commit_later(&mut two));
-                executed.unwrap_or_else(|error| panic!("{level}, {from}: {error}"));
-                assert_eq!(lines(&answer), [n.to_string()]);
-                ask(&mut one, "COMMIT").await;
-            }
+#[tokio::test(start_paused = true)]
+async fn the_first_row_of_a_portal_waits_for_its_writer() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0)").await;
+    let mut n = 0;
+    for level in ["READ COMMITTED", "SERIALIZABLE"] {
+        for from in ["item WHERE id = 1", "item JOIN generate_series(1, 1) id USING (id)"] {
+            n += 1;
+            ask(&mut two, "BEGIN; UPDATE item SET n = n + 1").await;
+            ask(&mut one, &format!("BEGIN ISOLATION LEVEL {level}")).await;
+            one.parse("", &format!("SELECT n FROM {from} FOR UPDATE OF item"), &[]).await.unwrap();
+            one.bind("", "", Vec::new(), &[]).await.unwrap();
+            let mut answer = Answer::default();
+            let (executed, ()) = tokio::join!(one.execute("", 1, &mut answer), commit_later(&mut two));
+            executed.unwrap_or_else(|error| panic!("{level}, {from}: {error}"));
+            assert_eq!(lines(&answer), [n.to_string()]);
+            ask(&mut one, "COMMIT").await;
         }
-    });
+    }
 }
 
-#[test]
-fn copy_of_a_statement_that_writes_waits_for_others() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0)").await;
-        ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
-        let copy = run(&mut one, "COPY (UPDATE item SET n = n + 1 RETURNING n) TO STDOUT");
-        let (answer, ()) = tokio::join!(copy, commit_later(&mut two));
-        assert_eq!(answer.unwrap().copied, b"2\n");
-    });
+#[tokio::test(start_paused = true)]
+async fn copy_of_a_statement_that_writes_waits_for_others() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0)").await;
+    ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
+    let copy = run(&mut one, "COPY (UPDATE item SET n = n + 1 RETURNING n) TO STDOUT");
+    let (answer, ()) = tokio::join!(copy, commit_later(&mut two));
+    assert_eq!(answer.unwrap().copied, b"2\n");
 }
 
 /// PostgreSQL 15 returns the same results.
-#[test]
-fn a_cursor_rechecks_rows_that_have_changed_since_it_was_opened() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE job (id int PRIMARY KEY, state text, n int); CREATE INDEX ON job (state)").await;
-        for condition in ["state = 'new' AND n < 10", "state || '' = 'new' AND n < 10"] {
-            ask(&mut one, "DELETE FROM job; INSERT INTO job SELECT g, 'new', 0 FROM generate_series(1, 7) g").await;
-            let query = format!("SELECT id, n * 2 FROM job WHERE {condition} ORDER BY id + 0 LIMIT 3 FOR UPDATE");
-            assert_eq!(ask(&mut one, &format!("BEGIN; DECLARE c CURSOR FOR {query}; FETCH c")).await, ["1 0"]);
-            let changes = "UPDATE job SET state = 'done' WHERE id = 2; UPDATE job SET n = 10 WHERE id = 3;
-                DELETE FROM job WHERE id = 4; UPDATE job SET n = 4 WHERE id = 5";
-            ask(&mut two, changes).await;
-            assert_eq!(ask(&mut one, "FETCH ALL c").await, ["5 8", "6 0"], "{condition}");
-            ask(&mut one, "UPDATE job SET n = n + 1 WHERE id = 5; COMMIT").await;
-            assert_eq!(ask(&mut two, "SELECT n FROM job WHERE id = 5").await, ["5"]);
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_cursor_rechecks_rows_that_have_changed_since_it_was_opened() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE job (id int PRIMARY KEY, state text, n int); CREATE INDEX ON job (state)").await;
+    for condition in ["state = 'new' AND n < 10", "state || '' = 'new' AND n < 10"] {
+        ask(&mut one, "DELETE FROM job; INSERT INTO job SELECT g, 'new', 0 FROM generate_series(1, 7) g").await;
+        let query = format!("SELECT id, n * 2 FROM job WHERE {condition} ORDER BY id + 0 LIMIT 3 FOR UPDATE");
+        assert_eq!(ask(&mut one, &format!("BEGIN; DECLARE c CURSOR FOR {query}; FETCH c")).await, ["1 0"]);
+        let changes = "UPDATE job SET state = 'done' WHERE id = 2; UPDATE job SET n = 10 WHERE id = 3;
+            DELETE FROM job WHERE id = 4; UPDATE job SET n = 4 WHERE id = 5";
+        ask(&mut two, changes).await;
+        assert_eq!(ask(&mut one, "FETCH ALL c").await, ["5 8", "6 0"], "{condition}");
+        ask(&mut one, "UPDATE job SET n = n + 1 WHERE id = 5; COMMIT").await;
+        assert_eq!(ask(&mut two, "SELECT n FROM job WHERE id = 5").await, ["5"]);
+    }
 }
 
-#[test]
-fn a_cursor_over_a_join_locks_its_rows_when_it_is_opened() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0), (2, 0)").await;
-        ask(&mut two, "BEGIN; UPDATE item SET n = 1 WHERE id = 2").await;
-        let query = "SELECT a.id, b.n FROM item a JOIN item b USING (id) ORDER BY 1 FOR UPDATE";
-        let fetch = format!("BEGIN; DECLARE c CURSOR FOR {query}; FETCH c; FETCH c; COMMIT");
-        let (rows, ()) = tokio::join!(ask(&mut one, &fetch), commit_later(&mut two));
-        assert_eq!(rows, ["1 0", "2 1"]);
-    });
+#[tokio::test(start_paused = true)]
+async fn a_cursor_over_a_join_locks_its_rows_when_it_is_opened() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0), (2, 0)").await;
+    ask(&mut two, "BEGIN; UPDATE item SET n = 1 WHERE id = 2").await;
+    let query = "SELECT a.id, b.n FROM item a JOIN item b USING (id) ORDER BY 1 FOR UPDATE";
+    let fetch = format!("BEGIN; DECLARE c CURSOR FOR {query}; FETCH c; FETCH c; COMMIT");
+    let (rows, ()) = tokio::join!(ask(&mut one, &fetch), commit_later(&mut two));
+    assert_eq!(rows, ["1 0", "2 1"]);
 }
 
 const FAMILY: &str = "CREATE SCHEMA s; CREATE TABLE s.parent (id int PRIMARY KEY); CREATE TABLE s.other (a int);
@@ -250,16 +230,14 @@ fn a_writer_outlives_schema_changes() {
 }
 
 /// The old plan would read the rows that the table had before.
-#[test]
-fn a_restarted_statement_uses_the_schema_of_its_new_timestamp() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let (mut one, mut two) = (session(&server).await, session(&server).await);
-        ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); CREATE TABLE price (p int)").await;
-        ask(&mut one, "INSERT INTO item VALUES (1, 0); INSERT INTO price VALUES (10)").await;
-        ask(&mut two, "BEGIN; UPDATE item SET n = 1; TRUNCATE price; INSERT INTO price VALUES (20)").await;
-        let update = "UPDATE item SET n = n + (SELECT p FROM price) RETURNING n";
-        let (rows, ()) = tokio::join!(ask(&mut one, update), commit_later(&mut two));
-        assert_eq!(rows, ["21"]);
-    });
+#[tokio::test(start_paused = true)]
+async fn a_restarted_statement_uses_the_schema_of_its_new_timestamp() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); CREATE TABLE price (p int)").await;
+    ask(&mut one, "INSERT INTO item VALUES (1, 0); INSERT INTO price VALUES (10)").await;
+    ask(&mut two, "BEGIN; UPDATE item SET n = 1; TRUNCATE price; INSERT INTO price VALUES (20)").await;
+    let update = "UPDATE item SET n = n + (SELECT p FROM price) RETURNING n";
+    let (rows, ()) = tokio::join!(ask(&mut one, update), commit_later(&mut two));
+    assert_eq!(rows, ["21"]);
 }

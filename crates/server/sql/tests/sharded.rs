@@ -11,7 +11,7 @@ use sql::SqlResult;
 use sql::session::Session;
 use txn::fake::Fake;
 
-use crate::support::{Answer, block_on, cluster, connect, run, server};
+use crate::support::{Answer, block_on, cluster, connect, new_session, run, server, two_sessions};
 
 const PLAIN: &str = "CREATE TABLE plain (a int, b int, c int, PRIMARY KEY (a, b), UNIQUE (c));
     CREATE INDEX ON plain (b DESC, c)";
@@ -82,8 +82,7 @@ proptest! {
     #[test]
     fn a_sharded_table_answers_as_its_twin_does(statements in prop::collection::vec(statement(), 1..80)) {
         block_on(async {
-            let server = server(Vec::new()).await;
-            let (mut one, mut two) = (connect(&server).await, connect(&server).await);
+            let (mut one, mut two) = two_sessions().await;
             run(&mut one, PLAIN).await.unwrap();
             run(&mut two, SHARDED).await.unwrap();
             for statement in &statements {
@@ -96,45 +95,39 @@ proptest! {
 }
 
 /// Scans in both directions, with more rows than one request reads from each shard.
-#[test]
-fn many_rows_come_in_order() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut session = connect(&server).await;
-        run(&mut session, "CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = 3), b text)").await.unwrap();
-        for first in (1..40000).step_by(1000) {
-            let rows = format!("INSERT INTO t SELECT g, 'x' FROM generate_series({first}, {}) g", first + 999);
-            run(&mut session, &rows).await.unwrap();
-        }
-        for (order, first) in [("ASC", 1), ("DESC", 40000)] {
-            let rows = run(&mut session, &format!("SELECT a FROM t ORDER BY a {order}")).await.unwrap().rows;
-            let numbers: Vec<i32> = rows.iter().map(|row| row[0].as_ref().unwrap().parse().unwrap()).collect();
-            assert_eq!((numbers.len(), numbers[0]), (40000, first));
-            assert!(numbers.windows(2).all(|pair| pair[0].abs_diff(pair[1]) == 1), "{order}");
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn many_rows_come_in_order() {
+    let mut session = new_session().await;
+    run(&mut session, "CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = 3), b text)").await.unwrap();
+    for first in (1..40000).step_by(1000) {
+        let rows = format!("INSERT INTO t SELECT g, 'x' FROM generate_series({first}, {}) g", first + 999);
+        run(&mut session, &rows).await.unwrap();
+    }
+    for (order, first) in [("ASC", 1), ("DESC", 40000)] {
+        let rows = run(&mut session, &format!("SELECT a FROM t ORDER BY a {order}")).await.unwrap().rows;
+        let numbers: Vec<i32> = rows.iter().map(|row| row[0].as_ref().unwrap().parse().unwrap()).collect();
+        assert_eq!((numbers.len(), numbers[0]), (40000, first));
+        assert!(numbers.windows(2).all(|pair| pair[0].abs_diff(pair[1]) == 1), "{order}");
+    }
 }
 
 /// A prepared query for one row, alone in its transaction, takes a fast path.
-#[test]
-fn a_row_is_found_by_its_whole_key() {
-    block_on(async {
-        let server = server(Vec::new()).await;
-        let mut session = connect(&server).await;
-        let table = "CREATE TABLE t (a int, b text, PRIMARY KEY (a, b) WITH (hash_shards = 16))";
-        run(&mut session, table).await.unwrap();
-        run(&mut session, "INSERT INTO t SELECT g, 'x' FROM generate_series(1, 50) g").await.unwrap();
-        session.parse("q", "SELECT a FROM t WHERE b = 'x' AND a = $1", &[]).await.unwrap();
-        for number in 1..=50 {
-            let number = number.to_string();
-            session.bind("", "q", vec![Some(Bytes::from(number.clone()))], &[]).await.unwrap();
-            session.sync_follows();
-            let mut answer = Answer::default();
-            session.execute("", 0, &mut answer).await.unwrap();
-            session.sync(&mut answer).await.unwrap();
-            assert_eq!(answer.rows, [[Some(number)]]);
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_row_is_found_by_its_whole_key() {
+    let mut session = new_session().await;
+    let table = "CREATE TABLE t (a int, b text, PRIMARY KEY (a, b) WITH (hash_shards = 16))";
+    run(&mut session, table).await.unwrap();
+    run(&mut session, "INSERT INTO t SELECT g, 'x' FROM generate_series(1, 50) g").await.unwrap();
+    session.parse("q", "SELECT a FROM t WHERE b = 'x' AND a = $1", &[]).await.unwrap();
+    for number in 1..=50 {
+        let number = number.to_string();
+        session.bind("", "q", vec![Some(Bytes::from(number.clone()))], &[]).await.unwrap();
+        session.sync_follows();
+        let mut answer = Answer::default();
+        session.execute("", 0, &mut answer).await.unwrap();
+        session.sync(&mut answer).await.unwrap();
+        assert_eq!(answer.rows, [[Some(number)]]);
+    }
 }
 
 /// A cluster view with this many live nodes.
@@ -196,23 +189,21 @@ fn shards_are_ranges_where_several_nodes_can_serve_them() {
     }
 }
 
-#[test]
-fn constraints_that_no_node_satisfies_give_one_warning() {
-    block_on(async {
-        let (server, _) = cluster(Vec::new()).await;
-        // The node has no locality.
-        server.register_cluster(Arc::new(View { nodes: 1 }));
-        let mut session = connect(&server).await;
-        for (statement, expected) in [
-            ("CREATE TABLE t (a int) WITH (constraints = 'regoin=eu')", Some("constraints \"regoin=eu\"")),
-            ("ALTER TABLE t ADD COLUMN b int", None),
-            ("ALTER TABLE t SET (constraints = '-zone=b')", None),
-            ("ALTER TABLE t SET (leader_preference = 'zone=a')", Some("leader_preference \"zone=a\"")),
-        ] {
-            let notices = run(&mut session, statement).await.unwrap().notices;
-            let warnings: Vec<String> = notices.iter().map(|notice| notice.error.0.message.clone()).collect();
-            let expected = expected.map(|rule| format!("no node satisfies {rule} of table \"t\""));
-            assert_eq!(warnings, Vec::from_iter(expected), "{statement}");
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn constraints_that_no_node_satisfies_give_one_warning() {
+    let (server, _) = cluster(Vec::new()).await;
+    // The node has no locality.
+    server.register_cluster(Arc::new(View { nodes: 1 }));
+    let mut session = connect(&server).await;
+    for (statement, expected) in [
+        ("CREATE TABLE t (a int) WITH (constraints = 'regoin=eu')", Some("constraints \"regoin=eu\"")),
+        ("ALTER TABLE t ADD COLUMN b int", None),
+        ("ALTER TABLE t SET (constraints = '-zone=b')", None),
+        ("ALTER TABLE t SET (leader_preference = 'zone=a')", Some("leader_preference \"zone=a\"")),
+    ] {
+        let notices = run(&mut session, statement).await.unwrap().notices;
+        let warnings: Vec<String> = notices.iter().map(|notice| notice.error.0.message.clone()).collect();
+        let expected = expected.map(|rule| format!("no node satisfies {rule} of table \"t\""));
+        assert_eq!(warnings, Vec::from_iter(expected), "{statement}");
+    }
 }

@@ -3,10 +3,10 @@
 use sql::session::{Session, Startup};
 
 use crate::pair::pair;
-use crate::support::{block_on, connect, run};
+use crate::support::{block_on, connect, must, run};
 
 async fn texts(session: &mut Session, text: &str) -> Vec<String> {
-    let answer = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+    let answer = must(session, text).await;
     answer.rows.into_iter().map(|row| row.into_iter().map(Option::unwrap_or_default).collect()).collect()
 }
 
@@ -19,40 +19,38 @@ async fn export(session: &mut Session) -> String {
     texts(session, "SELECT pg_catalog.pg_export_snapshot()").await.remove(0)
 }
 
-#[test]
-fn an_exported_snapshot_can_be_imported_on_any_node() {
-    block_on(async {
-        let [first, second] = pair().await;
-        let (mut one, mut near, mut far) = (connect(&first).await, connect(&first).await, connect(&second).await);
-        run(&mut one, "CREATE TABLE t (a int PRIMARY KEY, b text)").await.unwrap();
-        let rows = "SELECT a, b FROM t ORDER BY a";
-        for level in ["REPEATABLE READ", "SERIALIZABLE"] {
-            run(&mut one, "DELETE FROM t; INSERT INTO t VALUES (1, 'old'), (2, 'old')").await.unwrap();
-            run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}")).await.unwrap();
-            let id = export(&mut one).await;
-            let import = format!("BEGIN ISOLATION LEVEL {level}; SET TRANSACTION SNAPSHOT '{id}'");
-            run(&mut one, "UPDATE t SET b = 'mine' WHERE a = 2").await.unwrap();
-            run(&mut near, "UPDATE t SET b = 'new' WHERE a = 1").await.unwrap();
-            // A row that no other transaction has changed since the snapshot can be written.
-            run(&mut far, &format!("{import}; INSERT INTO t VALUES (3, 'more'); COMMIT")).await.unwrap();
-            for session in [&mut near, &mut far] {
-                run(session, &import).await.unwrap();
-                assert_eq!(texts(session, rows).await, ["1old", "2old"], "{level}");
-            }
-            run(&mut one, "COMMIT").await.unwrap();
-            assert_eq!(texts(&mut one, rows).await, ["1new", "2mine", "3more"], "{level}");
-            for session in [&mut near, &mut far] {
-                assert_eq!(texts(session, rows).await, ["1old", "2old"], "{level}: it is theirs, too");
-                let (state, _) = refusal(session, "UPDATE t SET b = b || '!' WHERE a = 1").await;
-                assert_eq!(state, "40001", "{level}: somebody has changed the row since");
-                run(session, "ROLLBACK").await.unwrap();
-                let (state, message) = refusal(session, &import).await;
-                assert_eq!(state, "22023", "{level}: the transaction that exported it is over");
-                assert!(message.starts_with("invalid snapshot identifier: \""), "{message}");
-                run(session, "ROLLBACK").await.unwrap();
-            }
+#[tokio::test(start_paused = true)]
+async fn an_exported_snapshot_can_be_imported_on_any_node() {
+    let [first, second] = pair().await;
+    let (mut one, mut near, mut far) = (connect(&first).await, connect(&first).await, connect(&second).await);
+    run(&mut one, "CREATE TABLE t (a int PRIMARY KEY, b text)").await.unwrap();
+    let rows = "SELECT a, b FROM t ORDER BY a";
+    for level in ["REPEATABLE READ", "SERIALIZABLE"] {
+        run(&mut one, "DELETE FROM t; INSERT INTO t VALUES (1, 'old'), (2, 'old')").await.unwrap();
+        run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}")).await.unwrap();
+        let id = export(&mut one).await;
+        let import = format!("BEGIN ISOLATION LEVEL {level}; SET TRANSACTION SNAPSHOT '{id}'");
+        run(&mut one, "UPDATE t SET b = 'mine' WHERE a = 2").await.unwrap();
+        run(&mut near, "UPDATE t SET b = 'new' WHERE a = 1").await.unwrap();
+        // A row that no other transaction has changed since the snapshot can be written.
+        run(&mut far, &format!("{import}; INSERT INTO t VALUES (3, 'more'); COMMIT")).await.unwrap();
+        for session in [&mut near, &mut far] {
+            run(session, &import).await.unwrap();
+            assert_eq!(texts(session, rows).await, ["1old", "2old"], "{level}");
         }
-    });
+        run(&mut one, "COMMIT").await.unwrap();
+        assert_eq!(texts(&mut one, rows).await, ["1new", "2mine", "3more"], "{level}");
+        for session in [&mut near, &mut far] {
+            assert_eq!(texts(session, rows).await, ["1old", "2old"], "{level}: it is theirs, too");
+            let (state, _) = refusal(session, "UPDATE t SET b = b || '!' WHERE a = 1").await;
+            assert_eq!(state, "40001", "{level}: somebody has changed the row since");
+            run(session, "ROLLBACK").await.unwrap();
+            let (state, message) = refusal(session, &import).await;
+            assert_eq!(state, "22023", "{level}: the transaction that exported it is over");
+            assert!(message.starts_with("invalid snapshot identifier: \""), "{message}");
+            run(session, "ROLLBACK").await.unwrap();
+        }
+    }
 }
 
 #[test]
@@ -109,19 +107,17 @@ fn postgresqls_rules() {
 }
 
 /// The exporter's node protects the snapshot until the importer's node has reported its reader.
-#[test]
-fn garbage_collection_stays_below_an_imported_snapshot() {
-    block_on(async {
-        let [first, second] = pair().await;
-        let (mut one, mut far) = (connect(&first).await, connect(&second).await);
-        run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ").await.unwrap();
-        let id = export(&mut one).await;
-        let oldest = first.oldest_read().expect("a transaction is open");
-        let import = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{id}'");
-        run(&mut far, &import).await.unwrap();
-        run(&mut one, "COMMIT").await.unwrap();
-        assert_eq!((first.oldest_read(), second.oldest_read()), (Some(oldest), Some(oldest)));
-        run(&mut one, "SELECT pg_sleep(3600)").await.unwrap();
-        assert_eq!((first.oldest_read(), second.oldest_read()), (None, Some(oldest)));
-    });
+#[tokio::test(start_paused = true)]
+async fn garbage_collection_stays_below_an_imported_snapshot() {
+    let [first, second] = pair().await;
+    let (mut one, mut far) = (connect(&first).await, connect(&second).await);
+    run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ").await.unwrap();
+    let id = export(&mut one).await;
+    let oldest = first.oldest_read().expect("a transaction is open");
+    let import = format!("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '{id}'");
+    run(&mut far, &import).await.unwrap();
+    run(&mut one, "COMMIT").await.unwrap();
+    assert_eq!((first.oldest_read(), second.oldest_read()), (Some(oldest), Some(oldest)));
+    run(&mut one, "SELECT pg_sleep(3600)").await.unwrap();
+    assert_eq!((first.oldest_read(), second.oldest_read()), (None, Some(oldest)));
 }

@@ -3,7 +3,6 @@
 use external::ExternalDir;
 
 use crate::backup::Cluster;
-use crate::support::block_on;
 
 const CONTENT: &str = "
     CREATE ROLE clerk LOGIN CREATEDB;
@@ -33,91 +32,84 @@ async fn check_and_change(cluster: &mut Cluster, database: &str) {
     cluster.run("DELETE FROM items; SELECT lo_unlink(700); CHECK TABLE").await;
 }
 
-#[test]
-fn a_copy_has_the_content_of_its_template_and_is_independent() {
-    block_on(async {
-        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
-        cluster.connect("root", "template1").await;
-        cluster.run(CONTENT).await;
-        cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
-        cluster.run("COMMENT ON LANGUAGE sql IS 'queries'").await;
-        // The fake cluster has no branches, so the strategy asks for copies.
-        for create in ["first", "second TEMPLATE first STRATEGY wal_log", "empty TEMPLATE template0"] {
-            cluster.run(&format!("CREATE DATABASE {create}")).await;
-        }
-        for database in ["template1", "first", "second"] {
-            check_and_change(&mut cluster, database).await;
-            assert_eq!(cluster.run("SELECT nextval('items_id_seq')").await, "2");
-            let of_language = "SELECT obj_description(oid, 'pg_language') FROM pg_language WHERE lanname = 'sql'";
-            assert_eq!(cluster.run(of_language).await, "queries");
-        }
-        let own =
-            "SELECT current_setting('work_mem') = '9MB', datistemplate, datacl, shobj_description(oid, 'pg_database')
-            FROM pg_database WHERE datname = 'first'";
-        assert_eq!(cluster.run(own).await, "f|f||");
-        cluster.connect("clerk", "empty").await;
-        assert_eq!(cluster.run("SELECT to_regclass('items'), count(*) FROM pg_largeobject_metadata").await, "|0");
-        assert!(cluster.fails("CREATE DATABASE third TEMPLATE first").await.starts_with("42501"));
-        cluster.connect("root", "empty").await;
-        cluster.run("ALTER DATABASE first IS_TEMPLATE true").await;
-        cluster.connect("clerk", "empty").await;
-        cluster.run("CREATE DATABASE third TEMPLATE first STRATEGY wal_log").await;
-        cluster.connect("clerk", "third").await;
-        cluster.run("CREATE TABLE own (n int)").await;
-        assert!(cluster.fails("TABLE items").await.starts_with("42501"));
-    });
+#[tokio::test(start_paused = true)]
+async fn a_copy_has_the_content_of_its_template_and_is_independent() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    cluster.connect("root", "template1").await;
+    cluster.run(CONTENT).await;
+    cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
+    cluster.run("COMMENT ON LANGUAGE sql IS 'queries'").await;
+    // The fake cluster has no branches, so the strategy asks for copies.
+    for create in ["first", "second TEMPLATE first STRATEGY wal_log", "empty TEMPLATE template0"] {
+        cluster.run(&format!("CREATE DATABASE {create}")).await;
+    }
+    for database in ["template1", "first", "second"] {
+        check_and_change(&mut cluster, database).await;
+        assert_eq!(cluster.run("SELECT nextval('items_id_seq')").await, "2");
+        let of_language = "SELECT obj_description(oid, 'pg_language') FROM pg_language WHERE lanname = 'sql'";
+        assert_eq!(cluster.run(of_language).await, "queries");
+    }
+    let own = "SELECT current_setting('work_mem') = '9MB', datistemplate, datacl, shobj_description(oid, 'pg_database')
+        FROM pg_database WHERE datname = 'first'";
+    assert_eq!(cluster.run(own).await, "f|f||");
+    cluster.connect("clerk", "empty").await;
+    assert_eq!(cluster.run("SELECT to_regclass('items'), count(*) FROM pg_largeobject_metadata").await, "|0");
+    assert!(cluster.fails("CREATE DATABASE third TEMPLATE first").await.starts_with("42501"));
+    cluster.connect("root", "empty").await;
+    cluster.run("ALTER DATABASE first IS_TEMPLATE true").await;
+    cluster.connect("clerk", "empty").await;
+    cluster.run("CREATE DATABASE third TEMPLATE first STRATEGY wal_log").await;
+    cluster.connect("clerk", "third").await;
+    cluster.run("CREATE TABLE own (n int)").await;
+    assert!(cluster.fails("TABLE items").await.starts_with("42501"));
 }
 
-#[test]
-fn an_oid_does_not_reach_an_object_of_another_database() {
-    block_on(async {
-        let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
-        let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
-            CREATE VIEW v AS SELECT 'secret' AS a; CREATE FUNCTION f() RETURNS text RETURN 'secret';
-            CREATE TABLE o AS SELECT 's'::regclass::oid AS s, 'e'::regtype::oid AS e, 't'::regclass::oid AS t,
-                't_pkey'::regclass::oid AS i, 'v'::regclass::oid AS v, 'f'::regproc::oid AS f,
-                (SELECT oid FROM pg_rewrite WHERE ev_class = 'v'::regclass) AS r";
-        let probes = [
-            "t::regclass::text <> t::text",
-            "e::regtype::text <> e::text",
-            "f::regproc::text <> f::text",
-            "pg_get_viewdef(v) IS NOT NULL",
-            "pg_get_functiondef(f) IS NOT NULL",
-            "pg_get_indexdef(i) IS NOT NULL",
-            "pg_describe_object(1259, t, 0) IS NOT NULL",
-            "pg_describe_object(2618, r, 0) IS NOT NULL",
-            "(pg_identify_object(2618, r, 0)).identity IS NOT NULL",
-            "pg_relation_size(t) IS NOT NULL",
-            "has_table_privilege(t, 'SELECT') IS NOT NULL",
-            "EXISTS (SELECT FROM pg_attribute WHERE attrelid = t)",
-            "EXISTS (SELECT FROM pg_index WHERE indexrelid = i)",
-            "EXISTS (SELECT FROM pg_enum WHERE enumtypid = e)",
-        ];
-        cluster.run(objects).await;
-        cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
-        for (database, is_found) in [("cairn", "t"), ("copy", "f")] {
-            cluster.connect("root", database).await;
-            for probe in probes {
-                assert_eq!(cluster.run(&format!("SELECT {probe} FROM o")).await, is_found, "{database}: {probe}");
-            }
+#[tokio::test(start_paused = true)]
+async fn an_oid_does_not_reach_an_object_of_another_database() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
+        CREATE VIEW v AS SELECT 'secret' AS a; CREATE FUNCTION f() RETURNS text RETURN 'secret';
+        CREATE TABLE o AS SELECT 's'::regclass::oid AS s, 'e'::regtype::oid AS e, 't'::regclass::oid AS t,
+            't_pkey'::regclass::oid AS i, 'v'::regclass::oid AS v, 'f'::regproc::oid AS f,
+            (SELECT oid FROM pg_rewrite WHERE ev_class = 'v'::regclass) AS r";
+    let probes = [
+        "t::regclass::text <> t::text",
+        "e::regtype::text <> e::text",
+        "f::regproc::text <> f::text",
+        "pg_get_viewdef(v) IS NOT NULL",
+        "pg_get_functiondef(f) IS NOT NULL",
+        "pg_get_indexdef(i) IS NOT NULL",
+        "pg_describe_object(1259, t, 0) IS NOT NULL",
+        "pg_describe_object(2618, r, 0) IS NOT NULL",
+        "(pg_identify_object(2618, r, 0)).identity IS NOT NULL",
+        "pg_relation_size(t) IS NOT NULL",
+        "has_table_privilege(t, 'SELECT') IS NOT NULL",
+        "EXISTS (SELECT FROM pg_attribute WHERE attrelid = t)",
+        "EXISTS (SELECT FROM pg_index WHERE indexrelid = i)",
+        "EXISTS (SELECT FROM pg_enum WHERE enumtypid = e)",
+    ];
+    cluster.run(objects).await;
+    cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+    for (database, is_found) in [("cairn", "t"), ("copy", "f")] {
+        cluster.connect("root", database).await;
+        for probe in probes {
+            assert_eq!(cluster.run(&format!("SELECT {probe} FROM o")).await, is_found, "{database}: {probe}");
         }
-        for call in ["nextval(s)", "setval(s, 5)", "currval(s)", "pg_sequence_last_value(s)"] {
-            assert!(cluster.fails(&format!("SELECT {call} FROM o")).await.starts_with("42P01"), "{call}");
-        }
-    });
+    }
+    for call in ["nextval(s)", "setval(s, 5)", "currval(s)", "pg_sequence_last_value(s)"] {
+        assert!(cluster.fails(&format!("SELECT {call} FROM o")).await.starts_with("42P01"), "{call}");
+    }
 }
 
-#[test]
-fn a_restore_translates_the_types_of_large_values_and_the_owners_of_large_objects() {
-    block_on(async {
-        let files = ExternalDir::in_memory();
-        let (mut source, mut whole) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
-        source.run(CONTENT).await;
-        source.run("BACKUP TO 'file:a'").await;
-        whole.run("RESTORE FROM 'file:a'").await;
-        check_and_change(&mut whole, "cairn").await;
-        whole.run("DROP ROLE clerk; CREATE ROLE clerk").await;
-        whole.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
-        check_and_change(&mut whole, "copy").await;
-    });
+#[tokio::test(start_paused = true)]
+async fn a_restore_translates_the_types_of_large_values_and_the_owners_of_large_objects() {
+    let files = ExternalDir::in_memory();
+    let (mut source, mut whole) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
+    source.run(CONTENT).await;
+    source.run("BACKUP TO 'file:a'").await;
+    whole.run("RESTORE FROM 'file:a'").await;
+    check_and_change(&mut whole, "cairn").await;
+    whole.run("DROP ROLE clerk; CREATE ROLE clerk").await;
+    whole.run("RESTORE DATABASE cairn AS copy FROM 'file:a'").await;
+    check_and_change(&mut whole, "copy").await;
 }

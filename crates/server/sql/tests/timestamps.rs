@@ -7,7 +7,7 @@ use sql::session::Session;
 use txn::fake::Fake;
 use types::SqlType;
 
-use crate::support::{Answer, block_on, cluster, connect, run};
+use crate::support::{Answer, cluster, connect, run};
 
 async fn session_with_table() -> (Arc<Fake>, Session) {
     let (server, below) = cluster(Vec::new()).await;
@@ -33,31 +33,27 @@ async fn execute(session: &mut Session, statement: &str) -> Vec<Vec<Option<Strin
     answer.rows
 }
 
-#[test]
-fn a_prepared_point_read_stays_on_its_fast_path() {
-    block_on(async {
-        let (below, mut session) = session_with_table().await;
-        session.parse("point", "SELECT b FROM t WHERE a = $1", &[]).await.unwrap();
-        for change in ["CREATE TABLE other (a int)", "SET TimeZone = 'Asia/Tokyo'", "ALTER TABLE t ADD c int"] {
-            run(&mut session, change).await.unwrap();
-            run(&mut session, "SELECT FROM t").await.unwrap();
-            let before = fetched(&below);
-            assert_eq!(execute(&mut session, "point").await, [[Some("one".to_owned())]]);
-            assert_eq!(fetched(&below) - before, 1, "after {change}");
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn a_prepared_point_read_stays_on_its_fast_path() {
+    let (below, mut session) = session_with_table().await;
+    session.parse("point", "SELECT b FROM t WHERE a = $1", &[]).await.unwrap();
+    for change in ["CREATE TABLE other (a int)", "SET TimeZone = 'Asia/Tokyo'", "ALTER TABLE t ADD c int"] {
+        run(&mut session, change).await.unwrap();
+        run(&mut session, "SELECT FROM t").await.unwrap();
+        let before = fetched(&below);
+        assert_eq!(execute(&mut session, "point").await, [[Some("one".to_owned())]]);
+        assert_eq!(fetched(&below) - before, 1, "after {change}");
+    }
 }
 
-#[test]
-fn parse_and_the_execute_behind_it_share_one_timestamp() {
-    block_on(async {
-        let (below, mut session) = session_with_table().await;
-        for text in ["SELECT b FROM t WHERE a = $1", "SELECT b FROM t WHERE a >= $1"] {
-            let before = fetched(&below);
-            session.execute_follows();
-            session.parse("", text, &[SqlType::INT4.oid]).await.unwrap();
-            assert_eq!(execute(&mut session, "").await, [[Some("one".to_owned())]]);
-            assert_eq!(fetched(&below) - before, 1, "{text}");
-        }
-    });
+#[tokio::test(start_paused = true)]
+async fn parse_and_the_execute_behind_it_share_one_timestamp() {
+    let (below, mut session) = session_with_table().await;
+    for text in ["SELECT b FROM t WHERE a = $1", "SELECT b FROM t WHERE a >= $1"] {
+        let before = fetched(&below);
+        session.execute_follows();
+        session.parse("", text, &[SqlType::INT4.oid]).await.unwrap();
+        assert_eq!(execute(&mut session, "").await, [[Some("one".to_owned())]]);
+        assert_eq!(fetched(&below) - before, 1, "{text}");
+    }
 }

@@ -3,7 +3,7 @@
 use sql::SqlResult;
 use sql::session::Session;
 
-use crate::support::{Answer, block_on, connect, run, server};
+use crate::support::{Answer, block_on, commit_later, must, run, two_sessions};
 
 #[derive(Clone, Copy, Debug)]
 enum Way {
@@ -46,20 +46,13 @@ impl Way {
 }
 
 async fn ask(session: &mut Session, text: &str) -> Vec<String> {
-    let answer = run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"));
+    let answer = must(session, text).await;
     answer.rows.into_iter().flatten().flatten().collect()
-}
-
-/// Commits the session's transaction once all other sessions are waiting.
-async fn commit_later(session: &mut Session) {
-    ask(session, "SELECT pg_sleep(1)").await;
-    ask(session, "COMMIT").await;
 }
 
 /// Two sessions, and a table with one row.
 async fn pair() -> (Session, Session) {
-    let server = server(Vec::new()).await;
-    let (mut one, two) = (connect(&server).await, connect(&server).await);
+    let (mut one, two) = two_sessions().await;
     ask(&mut one, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item VALUES (1, 0)").await;
     (one, two)
 }
@@ -148,62 +141,56 @@ fn a_later_statement_does_not_and_its_error_names_the_row() {
     }
 }
 
-#[test]
-fn explain_analyze_does_what_its_statement_does() {
-    block_on(async {
-        let (mut one, _) = pair().await;
-        ask(&mut one, "PREPARE add (int, int) AS UPDATE item SET n = n + $2 WHERE id = $1").await;
-        ask(&mut one, "EXPLAIN EXECUTE add (1, 100); EXPLAIN ANALYZE EXECUTE add (1, 2 + 3)").await;
-        assert_eq!(ask(&mut one, "SELECT n FROM item").await, ["5"]);
-        assert_eq!(run(&mut one, "EXPLAIN EXECUTE add (1)").await.map(drop).unwrap_err().state(), "42601");
+#[tokio::test(start_paused = true)]
+async fn explain_analyze_does_what_its_statement_does() {
+    let (mut one, _) = pair().await;
+    ask(&mut one, "PREPARE add (int, int) AS UPDATE item SET n = n + $2 WHERE id = $1").await;
+    ask(&mut one, "EXPLAIN EXECUTE add (1, 100); EXPLAIN ANALYZE EXECUTE add (1, 2 + 3)").await;
+    assert_eq!(ask(&mut one, "SELECT n FROM item").await, ["5"]);
+    assert_eq!(run(&mut one, "EXPLAIN EXECUTE add (1)").await.map(drop).unwrap_err().state(), "42601");
 
-        let create = "CREATE TABLE twin AS SELECT n FROM item";
-        ask(&mut one, &format!("EXPLAIN {create}")).await;
-        let plan = ask(&mut one, &format!("EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF, SUMMARY OFF) {create}")).await;
-        assert_eq!(plan, ["Seq Scan on item (actual rows=1 loops=1)"]);
-        assert_eq!(ask(&mut one, "SELECT n FROM twin").await, ["5"]);
+    let create = "CREATE TABLE twin AS SELECT n FROM item";
+    ask(&mut one, &format!("EXPLAIN {create}")).await;
+    let plan = ask(&mut one, &format!("EXPLAIN (ANALYZE, COSTS OFF, TIMING OFF, SUMMARY OFF) {create}")).await;
+    assert_eq!(plan, ["Seq Scan on item (actual rows=1 loops=1)"]);
+    assert_eq!(ask(&mut one, "SELECT n FROM twin").await, ["5"]);
 
-        let unstarted = "BEGIN; DECLARE c CURSOR FOR SELECT n FROM item; EXPLAIN ANALYZE DELETE FROM item";
-        ask(&mut one, unstarted).await;
-        assert_eq!(ask(&mut one, "FETCH ALL c; SELECT count(*) FROM item; COMMIT").await, ["5", "0"]);
-    });
+    let unstarted = "BEGIN; DECLARE c CURSOR FOR SELECT n FROM item; EXPLAIN ANALYZE DELETE FROM item";
+    ask(&mut one, unstarted).await;
+    assert_eq!(ask(&mut one, "FETCH ALL c; SELECT count(*) FROM item; COMMIT").await, ["5", "0"]);
 }
 
 /// The old plan would read the rows that the table had before.
-#[test]
-fn explain_analyze_replans_after_a_restart() {
-    block_on(async {
-        let (mut one, mut two) = pair().await;
-        ask(&mut one, "CREATE TABLE price (p int); INSERT INTO price VALUES (10)").await;
-        ask(&mut two, "BEGIN; UPDATE item SET n = 1; TRUNCATE price; INSERT INTO price VALUES (20)").await;
-        ask(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
-        let update = "EXPLAIN ANALYZE UPDATE item SET n = n + (SELECT p FROM price)";
-        tokio::join!(ask(&mut one, update), commit_later(&mut two));
-        assert_eq!(ask(&mut one, "SELECT n FROM item").await, ["21"]);
-    });
+#[tokio::test(start_paused = true)]
+async fn explain_analyze_replans_after_a_restart() {
+    let (mut one, mut two) = pair().await;
+    ask(&mut one, "CREATE TABLE price (p int); INSERT INTO price VALUES (10)").await;
+    ask(&mut two, "BEGIN; UPDATE item SET n = 1; TRUNCATE price; INSERT INTO price VALUES (20)").await;
+    ask(&mut one, "BEGIN ISOLATION LEVEL READ COMMITTED").await;
+    let update = "EXPLAIN ANALYZE UPDATE item SET n = n + (SELECT p FROM price)";
+    tokio::join!(ask(&mut one, update), commit_later(&mut two));
+    assert_eq!(ask(&mut one, "SELECT n FROM item").await, ["21"]);
 }
 
 /// JDBC, pgx and psycopg 3 send their values apart, whatever the statement.
-#[test]
-fn explain_and_declare_take_parameters() {
-    block_on(async {
-        let (mut one, _) = pair().await;
-        ask(&mut one, "BEGIN").await;
-        let texts = [
-            "EXPLAIN UPDATE item SET n = n + $1",
-            "EXPLAIN ANALYZE UPDATE item SET n = n + $1",
-            "DECLARE c CURSOR FOR SELECT n * $1 FROM item",
-            "CREATE TABLE twin AS SELECT n + $1 AS n FROM item",
-        ];
-        for text in texts {
-            one.parse("", text, &[]).await.unwrap();
-            assert_eq!(one.describe_statement("").await.unwrap().0, [types::SqlType::INT4.oid], "{text}");
-            one.bind("", "", vec![Some("3".into())], &[]).await.unwrap();
-            one.execute("", 0, &mut Answer::default()).await.unwrap();
-        }
-        assert_eq!(ask(&mut one, "FETCH c").await, ["9"]);
-        assert_eq!(ask(&mut one, "SELECT n FROM twin").await, ["6"]);
-    });
+#[tokio::test(start_paused = true)]
+async fn explain_and_declare_take_parameters() {
+    let (mut one, _) = pair().await;
+    ask(&mut one, "BEGIN").await;
+    let texts = [
+        "EXPLAIN UPDATE item SET n = n + $1",
+        "EXPLAIN ANALYZE UPDATE item SET n = n + $1",
+        "DECLARE c CURSOR FOR SELECT n * $1 FROM item",
+        "CREATE TABLE twin AS SELECT n + $1 AS n FROM item",
+    ];
+    for text in texts {
+        one.parse("", text, &[]).await.unwrap();
+        assert_eq!(one.describe_statement("").await.unwrap().0, [types::SqlType::INT4.oid], "{text}");
+        one.bind("", "", vec![Some("3".into())], &[]).await.unwrap();
+        one.execute("", 0, &mut Answer::default()).await.unwrap();
+    }
+    assert_eq!(ask(&mut one, "FETCH c").await, ["9"]);
+    assert_eq!(ask(&mut one, "SELECT n FROM twin").await, ["6"]);
 }
 
 /// In PostgreSQL's words it "cannot be run". The rows that it has not given are not to look like none.
@@ -227,26 +214,24 @@ fn a_cursor_that_has_failed_is_not_at_its_end() {
     }
 }
 
-#[test]
-fn the_modes_of_a_transaction_are_the_same_however_they_are_asked_for() {
-    block_on(async {
-        let (mut one, _) = pair().await;
-        let blocks = [
-            ("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY", ["read committed", "on"]),
-            ("BEGIN", ["serializable", "off"]),
-            ("SET default_transaction_isolation = 'repeatable read'", ["repeatable read", "off"]),
-        ];
-        for (begin, values) in blocks {
-            ask(&mut one, begin).await;
-            for (name, value) in ["transaction_isolation", "transaction_read_only"].into_iter().zip(values) {
-                let questions = format!(
-                    "SHOW {name}; SELECT current_setting('{name}'); SELECT setting FROM pg_settings WHERE name = '{name}'"
-                );
-                assert_eq!(ask(&mut one, &questions).await, [value; 3], "{begin}");
-            }
-            ask(&mut one, "ROLLBACK").await;
+#[tokio::test(start_paused = true)]
+async fn the_modes_of_a_transaction_are_the_same_however_they_are_asked_for() {
+    let (mut one, _) = pair().await;
+    let blocks = [
+        ("BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY", ["read committed", "on"]),
+        ("BEGIN", ["serializable", "off"]),
+        ("SET default_transaction_isolation = 'repeatable read'", ["repeatable read", "off"]),
+    ];
+    for (begin, values) in blocks {
+        ask(&mut one, begin).await;
+        for (name, value) in ["transaction_isolation", "transaction_read_only"].into_iter().zip(values) {
+            let questions = format!(
+                "SHOW {name}; SELECT current_setting('{name}'); SELECT setting FROM pg_settings WHERE name = '{name}'"
+            );
+            assert_eq!(ask(&mut one, &questions).await, [value; 3], "{begin}");
         }
-        let change = run(&mut one, "SELECT set_config('transaction_read_only', 'on', true)").await;
-        assert_eq!(change.map(drop).unwrap_err().state(), "0A000");
-    });
+        ask(&mut one, "ROLLBACK").await;
+    }
+    let change = run(&mut one, "SELECT set_config('transaction_read_only', 'on', true)").await;
+    assert_eq!(change.map(drop).unwrap_err().state(), "0A000");
 }

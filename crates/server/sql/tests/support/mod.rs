@@ -14,12 +14,22 @@ use txn::{KeyValue, TxnClient, fake};
 use types::{EvalContext, Row};
 
 /// A new cluster whose ranges begin at `split_keys`, with the catalog's first rows.
-#[allow(dead_code, reason = "a test that looks below the server makes its cluster itself")]
 pub async fn server(split_keys: Vec<Key>) -> Arc<Server> {
     cluster(split_keys).await.0
 }
 
-/// The same, with what is below the server.
+/// A session of a new cluster.
+pub async fn new_session() -> Session {
+    connect(&server(Vec::new()).await).await
+}
+
+/// Two sessions of a new cluster.
+pub async fn two_sessions() -> (Session, Session) {
+    let server = server(Vec::new()).await;
+    (connect(&server).await, connect(&server).await)
+}
+
+/// A new cluster, with what is below the server.
 pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<fake::Fake>) {
     let env = fake::env();
     let cluster = fake::Fake::new(env.clone(), 1, split_keys);
@@ -88,8 +98,12 @@ pub async fn server_of(env: Env, txn: TxnClient) -> Arc<Server> {
 }
 
 pub async fn connect(server: &Arc<Server>) -> Session {
-    let startup = Startup { user: "root".into(), database: "cairn".into(), ..Startup::default() };
-    Session::connect(server, startup).await.expect("root connects")
+    connect_as(server, "root").await
+}
+
+pub async fn connect_as(server: &Arc<Server>, user: &str) -> Session {
+    let startup = Startup { user: user.into(), database: "cairn".into(), ..Startup::default() };
+    Session::connect(server, startup).await.expect("the role connects")
 }
 
 /// What a client sees of one message.
@@ -196,7 +210,31 @@ pub async fn run(session: &mut Session, text: &str) -> Result<Answer, SqlError> 
     session.simple(text, &mut answer).await.map(|()| answer)
 }
 
-/// Runs `work` on a runtime whose time passes only when nothing else is to be done.
+/// One simple message, which must succeed.
+pub async fn must(session: &mut Session, text: &str) -> Answer {
+    run(session, text).await.unwrap_or_else(|error| panic!("{text}: {error}"))
+}
+
+/// The SQLSTATE of a message, which must fail.
+pub async fn refused(session: &mut Session, text: &str) -> String {
+    run(session, text).await.err().unwrap_or_else(|| panic!("{text} is refused")).state().to_owned()
+}
+
+/// The first value of the last row, or else "ok" or the SQLSTATE.
+pub async fn last_value(session: &mut Session, text: &str) -> String {
+    match run(session, text).await {
+        Ok(answer) => answer.rows.last().and_then(|row| row[0].clone()).unwrap_or_else(|| "ok".to_owned()),
+        Err(error) => error.state().to_owned(),
+    }
+}
+
+/// Commits after a second, in which another session can come to wait for this one.
+pub async fn commit_later(session: &mut Session) {
+    must(session, "SELECT pg_sleep(1)").await;
+    must(session, "COMMIT").await;
+}
+
+/// Runs `work` with a large stack, on a runtime whose time passes only when nothing else is to be done.
 pub fn block_on<T>(work: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
