@@ -13,7 +13,7 @@ use keyspace::{Key, NodeId, Span};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
-use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
+use txn::{LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions};
 
 use crate::job::{Job, JobState, Lease, NewJob, abridged};
 use crate::rows::Index;
@@ -110,7 +110,7 @@ impl Jobs {
         let txn = self.client.begin(TxnOptions::default()).await?;
         let last = lock(&txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?;
         if new.subject.is_some() {
-            for row in scan(&txn, Index::Active.span()).await? {
+            for row in txn.scan_span(Index::Active.span()).await? {
                 let job: Job = decode(row.value)?;
                 if job.kind == new.kind && job.subject == new.subject {
                     return Ok(job);
@@ -122,7 +122,7 @@ impl Jobs {
         txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
         if id > HISTORY_MAX {
             let outdated = Span::new(Index::Finished.key(0), Index::Finished.key(id - HISTORY_MAX));
-            scan(&txn, outdated).await?.into_iter().try_for_each(|row| txn.put(row.key, None, true))?;
+            txn.scan_span(outdated).await?.into_iter().try_for_each(|row| txn.put(row.key, None, true))?;
         }
         let job = first_record(&txn, id, new);
         let mut update = JobUpdate { txn, job, wake: self.wake.clone() };
@@ -161,7 +161,7 @@ impl Jobs {
 
     async fn read(&self, span: Span) -> SqlResult<(Vec<Job>, u64)> {
         let txn = self.begin_read().await?;
-        let jobs = scan(&txn, span).await?.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
+        let jobs = txn.scan_span(span).await?.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
         Ok((jobs, txn.commit().await?.unix_ms()))
     }
 
@@ -427,18 +427,6 @@ fn wrong_state(job: &Job) -> SqlError {
 
 async fn lock(txn: &Transaction, key: Key) -> SqlResult<Option<Bytes>> {
     Ok(txn.get(txn.snapshot(), &[key], Some(LOCK)).await?.pop().flatten())
-}
-
-async fn scan(txn: &Transaction, span: Span) -> SqlResult<Vec<KeyValue>> {
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
-    let mut rows = Vec::new();
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(rows);
-        }
-        rows.extend(page);
-    }
 }
 
 fn decode<M: Message + Default>(row: Bytes) -> SqlResult<M> {

@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 
 use crate::lock_set::hull;
 use crate::resolve::record;
-use crate::{Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use crate::{Isolation, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 /// The most attempts to change a row. An attempt fails only if another transaction writes the same name, or a leader is
 /// lost.
@@ -200,13 +200,7 @@ impl TxnClient {
     /// The rows of a span, each with its timestamp.
     async fn prepared_rows(&self, span: Span, as_of: Option<Timestamp>) -> TxnResult<Vec<(PreparedTxn, Timestamp)>> {
         let txn = self.begin(TxnOptions { read_only: true, as_of, ..TxnOptions::default() }).await?;
-        let (mut scan, mut rows) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), Vec::new());
-        while let page @ [_, ..] = &scan.next_page().await?[..] {
-            for row in page {
-                rows.push((PreparedTxn::from_row(&row.value)?, row.at));
-            }
-        }
-        Ok(rows)
+        txn.scan_span(span).await?.iter().map(|row| Ok((PreparedTxn::from_row(&row.value)?, row.at))).collect()
     }
 
     /// Locks a row in a transaction of its own, and commits that if `change` returns true.

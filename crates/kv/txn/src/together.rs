@@ -24,6 +24,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use env::BoxFuture;
+use keyspace::Span;
 use rpc::range::KeyValue;
 
 use crate::read_group::{QueuedRead, ReadGroup};
@@ -77,7 +78,13 @@ impl Transaction {
         })
     }
 
-    async fn scan_to_end(&self, spec: ScanSpec) -> TxnResult<Vec<KeyValue>> {
+    /// All rows of a span at the current snapshot.
+    pub async fn scan_span(&self, span: Span) -> TxnResult<Vec<KeyValue>> {
+        self.scan_to_end(ScanSpec::new(self.snapshot(), span)).await
+    }
+
+    /// All rows of a scan, up to its limit.
+    pub async fn scan_to_end(&self, spec: ScanSpec) -> TxnResult<Vec<KeyValue>> {
         let mut scan = self.scan(spec);
         let mut rows = scan.next_page().await?;
         while !scan.has_ended() {

@@ -67,15 +67,8 @@ async fn transfers_keep_the_sum() {
             task.await.unwrap();
         }
         let check = client.begin(TxnOptions::default()).await.unwrap();
-        let mut scan = check.scan(everything(&check, true));
-        let mut sum = 0;
-        loop {
-            let page = scan.next_page().await.unwrap();
-            if page.is_empty() {
-                break;
-            }
-            sum += page.iter().map(|row| number(&row.value)).sum::<i64>();
-        }
+        let rows = check.scan_to_end(everything(&check, true)).await.unwrap();
+        let sum: i64 = rows.iter().map(|row| number(&row.value)).sum();
         assert_eq!(sum, 700, "{isolation:?}");
         tokio::time::sleep(Duration::from_secs(1)).await;
         let left = fake.describe().into_iter().filter(|line| line.contains("intent") || line.starts_with("lock"));

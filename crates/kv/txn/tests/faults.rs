@@ -13,7 +13,7 @@ use env::sync::Mutex;
 use env::{Env, Knobs};
 use keyspace::{Key, NodeId, Span};
 use txn::fake::{self, Fake, Fault, Step};
-use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 const ACCOUNTS: u64 = 12;
 const CLIENTS: u64 = 6;
@@ -216,13 +216,5 @@ async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
 }
 
 async fn scan(txn: &Transaction) -> BTreeMap<Key, Bytes> {
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), Span::all()));
-    let mut rows = BTreeMap::new();
-    loop {
-        let page = scan.next_page().await.unwrap();
-        if page.is_empty() {
-            return rows;
-        }
-        rows.extend(page.into_iter().map(|row| (row.key, row.value)));
-    }
+    txn.scan_span(Span::all()).await.unwrap().into_iter().map(|row| (row.key, row.value)).collect()
 }

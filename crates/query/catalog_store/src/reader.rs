@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind};
 use keyspace::encoding::take_uint;
 use keyspace::{Key, Span, Timestamp, TxnId, catalog_changes_key, catalog_version_key};
-use txn::{Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{Isolation, KeyValue, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::change_log;
 use crate::rows::{descriptor_key, descriptor_span, parse_descriptor_key};
@@ -78,37 +78,24 @@ impl Reader<'_> {
     async fn last_change(self) -> TxnResult<Change> {
         let (version_key, changes_key) = (catalog_version_key(), catalog_changes_key());
         let txn = self.begin().await?;
-        let rows = scan(&txn, Span::new(version_key.clone(), changes_key.successor())).await;
+        let rows = txn.scan_span(Span::new(version_key.clone(), changes_key.successor())).await;
         txn.rollback().await;
         let rows = rows?;
-        let find = |key: &Key| rows.iter().find(|(found, ..)| found == key);
+        let find = |key: &Key| rows.iter().find(|row| row.key == *key);
         let version = match find(&version_key) {
-            Some((_, value, _)) => {
+            Some(KeyValue { value, .. }) => {
                 Timestamp(u64::from_be_bytes(value[..].try_into().map_err(|_| corrupt(&version_key))?))
             }
             None => Timestamp::ZERO,
         };
-        let record = find(&changes_key).filter(|(.., committed)| *committed == version);
-        Ok(Change { version, descriptors: record.and_then(|(_, value, _)| change_log::decode(value)) })
+        let record = find(&changes_key).filter(|row| row.at == version);
+        Ok(Change { version, descriptors: record.and_then(|row| change_log::decode(&row.value)) })
     }
 
     async fn begin(self) -> TxnResult<Transaction> {
         let (isolation, as_of, reads_for) = (Isolation::RepeatableRead, Some(self.at), self.reads_for);
         let _while_it_begins = self.client.protect_reads(self.at);
         self.client.begin(TxnOptions { isolation, read_only: true, as_of, reads_for, ..TxnOptions::default() }).await
-    }
-}
-
-/// The key, value and commit timestamp of each row in a span.
-async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<(Key, bytes::Bytes, Timestamp)>> {
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
-    let mut rows = Vec::new();
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(rows);
-        }
-        rows.extend(page.into_iter().map(|row| (row.key, row.value, row.at)));
     }
 }
 
@@ -132,7 +119,7 @@ async fn read_listed(txn: &Transaction, changed: BTreeMap<DescriptorId, Timestam
 async fn read_all(txn: &Transaction, base: &Catalog) -> TxnResult<Difference> {
     let mut missing: BTreeSet<DescriptorId> = base.descriptors().map(Descriptor::id).collect();
     let mut difference = Difference::default();
-    for (key, value, committed) in scan(txn, descriptor_span()).await? {
+    for KeyValue { key, value, at: committed } in txn.scan_span(descriptor_span()).await? {
         difference.rows_read += 1;
         let (kind, oid) = match parse_descriptor_key(&key) {
             Some(id) => id,

@@ -5,10 +5,9 @@
 //!
 //! A descriptor that depends on permanent objects also has a stored copy, by which the DDL of other sessions finds it.
 
-use bytes::Bytes;
 use catalog::{Catalog, Descriptor, DescriptorId};
 use keyspace::{Key, NodeId, Span, TableId};
-use txn::{ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{KeyValue, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::rows::{
     dropped_key, dropped_value, parse_temporary_dependent_key, parse_temporary_key, temporary_dependent_key,
@@ -30,9 +29,9 @@ pub fn dependent_key(node: NodeId, session: u32, (kind, oid): DescriptorId) -> K
 /// The dependents that are committed at this moment.
 pub async fn dependents(client: &TxnClient) -> TxnResult<Vec<Dependent>> {
     let txn = client.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-    let rows = read_all(&txn, Span::prefix(temporary_dependent_key(&[]))).await?;
+    let rows = txn.scan_span(Span::prefix(temporary_dependent_key(&[]))).await?;
     txn.commit().await?;
-    let decode = |(key, value): (Key, Bytes)| match parse_temporary_dependent_key(&key).zip(Descriptor::decode(&value))
+    let decode = |KeyValue { key, value, .. }| match parse_temporary_dependent_key(&key).zip(Descriptor::decode(&value))
     {
         Some(((node, session), descriptor)) => Ok(Dependent { node, session, descriptor }),
         None => Err(TxnError::Corrupt { what: format!("catalog row {key} cannot be decoded") }),
@@ -66,26 +65,15 @@ pub async fn release_session(client: &TxnClient, node: NodeId, session: u32, cat
 pub async fn release_node(client: &TxnClient, node: NodeId) -> TxnResult<()> {
     let txn = client.begin(TxnOptions::default()).await?;
     delete_dependents(&txn, &[node.0]).await?;
-    read_all(&txn, temporary_span(node))
+    txn.scan_span(temporary_span(node))
         .await?
         .iter()
-        .filter_map(|(key, _)| parse_temporary_key(node, key))
+        .filter_map(|row| parse_temporary_key(node, &row.key))
         .try_for_each(|storage| release(&txn, node, storage))?;
     txn.commit().await.map(drop)
 }
 
 async fn delete_dependents(txn: &Transaction, prefix: &[u64]) -> TxnResult<()> {
-    let rows = read_all(txn, Span::prefix(temporary_dependent_key(prefix))).await?;
-    rows.into_iter().try_for_each(|(key, _)| txn.put(key, None, true))
-}
-
-async fn read_all(txn: &Transaction, span: Span) -> TxnResult<Vec<(Key, Bytes)>> {
-    let (mut scan, mut rows) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), Vec::new());
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(rows);
-        }
-        rows.extend(page.into_iter().map(|row| (row.key, row.value)));
-    }
+    let rows = txn.scan_span(Span::prefix(temporary_dependent_key(prefix))).await?;
+    rows.into_iter().try_for_each(|row| txn.put(row.key, None, true))
 }

@@ -20,7 +20,7 @@ use peers::proto::SettingsChanged;
 use peers::proto::broadcast::Event;
 use settings::ClusterValues;
 use sqlstate::{SqlError, SqlResult};
-use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions};
 
 use crate::Server;
 use crate::resource_groups::STORED_PREFIX;
@@ -171,11 +171,7 @@ impl Server {
 async fn stored_settings(txn: &Transaction) -> SqlResult<Vec<(String, String)>> {
     // Every name begins with a letter.
     let span = Span::new(setting_key(""), setting_key("~"));
-    let (mut scan, mut stored) = (txn.scan(ScanSpec::new(txn.snapshot(), span)), Vec::new());
-    while let page @ [_, ..] = &scan.next_page().await?[..] {
-        stored.extend(page.iter().filter_map(|row| parse_setting(&row.key, &row.value)));
-    }
-    Ok(stored)
+    Ok(txn.scan_span(span).await?.iter().filter_map(|row| parse_setting(&row.key, &row.value)).collect())
 }
 
 #[cfg(test)]

@@ -46,14 +46,7 @@ async fn fill(client: &TxnClient, table: u64, rows: usize) {
 async fn rows_and_versions(client: &TxnClient, span: Span) -> (usize, u64) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let spec = ScanSpec::new(txn.snapshot().with_own_writes(), span.clone());
-    let (mut scan, mut rows) = (txn.scan(spec), 0);
-    loop {
-        let page = scan.next_page().await.unwrap();
-        if page.is_empty() {
-            break;
-        }
-        rows += page.len();
-    }
+    let rows = txn.scan_to_end(spec).await.unwrap().len();
     let (mut from, mut versions) = (span.start, 0);
     while from < span.end {
         let RangeReply::Admin(AdminReply::Measured { versions: more, .. }) =

@@ -2,7 +2,7 @@
 
 use env::Knobs;
 use keyspace::{FIRST_USER_TABLE, Key, Span, table_span};
-use txn::{KeyValue, ScanSpec, TxnClient, TxnOptions};
+use txn::{KeyValue, TxnClient, TxnOptions};
 
 use crate::piped_client::{connect, run, single_node};
 
@@ -24,12 +24,7 @@ const BESIDE: [&str; 6] = [
 /// The row, followed by the chunks.
 async fn stored(client: &TxnClient) -> Vec<KeyValue> {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX)));
-    let mut entries = Vec::new();
-    while !scan.has_ended() {
-        entries.extend(scan.next_page().await.unwrap());
-    }
-    entries
+    txn.scan_span(Span::new(table_span(FIRST_USER_TABLE).start, Key::MAX)).await.unwrap()
 }
 
 async fn overwrite(client: &TxnClient, key: Key, value: Option<bytes::Bytes>) {

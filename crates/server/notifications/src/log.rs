@@ -13,7 +13,7 @@ use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, NodeId, Span, TableId, Timestamp, index_span};
 use peers::proto::{GatewayPosition, NotificationBatch, TrimmedPositions};
 use prost::Message;
-use txn::{Isolation, KeyValue, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{Isolation, KeyValue, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 const TABLE: TableId = TableId(9);
 /// Holds one row: the [`Cursor`] below which the log is trimmed.
@@ -131,17 +131,7 @@ pub(crate) async fn trim(client: &TxnClient) -> TxnResult<()> {
 }
 
 async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<Entry>> {
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
-    let mut entries = Vec::new();
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(entries);
-        }
-        for row in page {
-            entries.push(decode(&row).ok_or_else(|| corrupt(&row.key))?);
-        }
-    }
+    txn.scan_span(span).await?.iter().map(|row| decode(row).ok_or_else(|| corrupt(&row.key))).collect()
 }
 
 fn key(node: NodeId, position: Position) -> Key {

@@ -7,7 +7,7 @@ use keyspace::encoding::put_bytes;
 use keyspace::{IndexId, Key, Span, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnOptions};
+use txn::{LockMode, LockSpec, LockWait, Transaction, TxnOptions};
 use types::Oid;
 
 use super::plugin::PluginOptions;
@@ -207,14 +207,7 @@ fn decode(row: bytes::Bytes) -> SqlResult<Slot> {
 
 /// All rows, including those of defunct slots.
 pub(super) async fn read_all(txn: &Transaction) -> SqlResult<Vec<Slot>> {
-    let (mut scan, mut slots) = (txn.scan(ScanSpec::new(txn.snapshot(), span())), Vec::new());
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(slots);
-        }
-        slots.extend(page.into_iter().map(|row| decode(row.value)).collect::<SqlResult<Vec<Slot>>>()?);
-    }
+    txn.scan_span(span()).await?.into_iter().map(|row| decode(row.value)).collect()
 }
 
 /// Creates, changes or deletes a slot in a transaction. `change` gets the slot, unless it is defunct, and the transaction's

@@ -7,7 +7,7 @@ use keyspace::encoding::{put_uint, take_uint};
 use keyspace::{IndexId, Key, Span, TableId};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
+use txn::{LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions};
 use types::Oid;
 
 use crate::Lsn;
@@ -67,17 +67,11 @@ async fn replace(txn: &Transaction, key: Key, expected: Lsn, new: Lsn) -> SqlRes
 
 async fn rows(txn: &Transaction, subscription: Oid) -> SqlResult<BTreeMap<Oid, Lsn>> {
     let (prefix, mut rows) = (prefix(subscription), BTreeMap::new());
-    let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), Span::prefix(prefix.clone().into())));
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(rows);
-        }
-        for row in page {
-            let table = take_uint(&mut &row.key[prefix.len()..]).and_then(|oid| oid.try_into().ok()).map(Oid);
-            rows.insert(table.ok_or_else(corrupted)?, decode(row.value)?);
-        }
+    for row in txn.scan_span(Span::prefix(prefix.clone().into())).await? {
+        let table = take_uint(&mut &row.key[prefix.len()..]).and_then(|oid| oid.try_into().ok()).map(Oid);
+        rows.insert(table.ok_or_else(corrupted)?, decode(row.value)?);
     }
+    Ok(rows)
 }
 
 fn prefix(subscription: Oid) -> Vec<u8> {

@@ -228,22 +228,12 @@ impl Clearing {
         parse: fn(&[u8]) -> Option<(TableId, Option<IndexId>)>,
     ) -> TxnResult<Vec<Note>> {
         let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let mut scan = txn.scan(ScanSpec::new(txn.snapshot(), span));
+        let rows = txn.scan_span(span).await?;
         let note = |row: KeyValue| match parse(&row.key) {
             Some((storage, index)) => Ok(Note { key: row.key, at: row.at, storage, index }),
             None => Err(TxnError::Corrupt { what: format!("the key {} of a dropped table", row.key) }),
         };
-        let mut notes = Vec::new();
-        loop {
-            let page = scan.next_page().await?;
-            if page.is_empty() {
-                break;
-            }
-            for row in page.into_iter().filter(|row| row.at <= threshold) {
-                notes.push(note(row)?);
-            }
-        }
-        drop(scan);
+        let notes = rows.into_iter().filter(|row| row.at <= threshold).map(note).collect::<TxnResult<_>>()?;
         txn.rollback().await;
         Ok(notes)
     }

@@ -59,24 +59,12 @@ pub(super) async fn get(txn: &Transaction, key: &Key, lock: Option<LockSpec>) ->
 }
 
 pub(super) async fn scan(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValue>> {
-    all_rows(txn, span, false).await
+    txn.scan_span(span).await
 }
 
 /// Reads the latest state, as a constraint check does. The read is not validated at commit.
 pub(super) async fn check(txn: &Transaction, span: Span) -> TxnResult<Vec<KeyValue>> {
-    all_rows(txn, span, true).await
-}
-
-async fn all_rows(txn: &Transaction, span: Span, untracked: bool) -> TxnResult<Vec<KeyValue>> {
-    let mut scan = txn.scan(ScanSpec { untracked, ..ScanSpec::new(txn.snapshot(), span) });
-    let mut rows = Vec::new();
-    loop {
-        let page = scan.next_page().await?;
-        if page.is_empty() {
-            return Ok(rows);
-        }
-        rows.extend(page);
-    }
+    txn.scan_to_end(ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), span) }).await
 }
 
 /// Encodes numbers as the value of a row.
