@@ -20,7 +20,6 @@ use txn::{Isolation, KeyValue, LockMode, LockSpec, LockWait, Transaction, TxnErr
 use super::rows::{check_failure, row_key, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const ACCOUNTS: TableId = TableId(1000);
@@ -120,8 +119,7 @@ impl Bank {
     pub fn start_client(&self, number: i64, gateways: &Gateways, shift: &Shift) {
         let (bank, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
-        let working = shift.clock_in();
-        spawn(async move {
+        shift.clock_in().spawn(async move {
             for sequence in 0.. {
                 if shift.is_over() {
                     break;
@@ -136,7 +134,6 @@ impl Bank {
                 shift.turn().await;
                 bank.world.sleep(Duration::from_millis(random.below(50))).await;
             }
-            drop(working);
         });
     }
 

@@ -15,7 +15,6 @@ use super::rows::{check_failure, get, row_key};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 
 /// The location of this workload's descriptors, which are never read.
 const DESCRIPTORS: TableId = TableId(1003);
@@ -42,8 +41,7 @@ impl Catalog {
         for changes in [true, false] {
             let (catalog, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
             let mut random = self.world.split_random();
-            let working = shift.clock_in();
-            spawn(async move {
+            shift.clock_in().spawn(async move {
                 while !shift.is_over() {
                     let pause = match gateways.get(node) {
                         None => RETRY,
@@ -59,7 +57,6 @@ impl Catalog {
                     catalog.world.sleep(pause).await;
                     shift.turn().await;
                 }
-                drop(working);
             });
         }
     }

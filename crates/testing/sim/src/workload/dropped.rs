@@ -17,7 +17,6 @@ use super::rows::{check_failure, row_key, scan};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 
 /// Storage ids from here on are this workload's.
 const FIRST: u64 = 100_000;
@@ -40,8 +39,7 @@ impl Dropped {
     pub fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (dropped, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
-        let working = shift.clock_in();
-        spawn(async move {
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 match gateways.get(random.below(gateways.len() as u64) as usize) {
                     None => dropped.world.sleep(RETRY).await,
@@ -52,7 +50,6 @@ impl Dropped {
                 }
                 shift.turn().await;
             }
-            drop(working);
         });
     }
 

@@ -22,7 +22,6 @@ use super::rows::{check, check_failure, get, row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 
 const CHILDREN: TableId = TableId(1042);
 const PARENTS: TableId = TableId(1043);
@@ -242,8 +241,7 @@ impl Recorded for Families {
             state.clients += 1;
             state.clients % 4
         };
-        let working = shift.clock_in();
-        spawn(async move {
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 let Some(gateway) = gateways.get(random.below(gateways.len() as u64) as usize) else {
                     families.world.sleep(RETRY).await;
@@ -266,7 +264,6 @@ impl Recorded for Families {
                 // An attempt that fails at once must not spin without simulated time passing.
                 families.world.sleep(Duration::from_millis(random.between(1, 20))).await;
             }
-            drop(working);
         });
     }
 

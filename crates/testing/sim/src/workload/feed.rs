@@ -20,7 +20,6 @@ use super::recorder::Recorded;
 use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 use crate::{Random, World};
 
 /// How long the feed may take to catch up after the faults, in seconds.
@@ -198,14 +197,13 @@ impl Recorded for Feed {
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let (feed, gateways, mut random) = (self.clone(), gateways.clone(), self.world.split_random());
-        let (shift, working) = (shift.clone(), shift.clock_in());
-        spawn(async move {
+        let shift = shift.clone();
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 feed.step(&gateways, &mut random).await;
                 shift.turn().await;
                 feed.world.sleep(Duration::from_millis(random.between(20, 400))).await;
             }
-            drop(working);
         });
     }
 

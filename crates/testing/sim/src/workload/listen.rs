@@ -150,11 +150,7 @@ impl Recorded for Listen {
             }
         }
         let notifying = self.clone().keep_notifying(gateways.clone(), shift.clone(), self.world.split_random());
-        let working = shift.clock_in();
-        spawn(async move {
-            notifying.await;
-            drop(working);
-        });
+        shift.clock_in().spawn(notifying);
     }
 
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {

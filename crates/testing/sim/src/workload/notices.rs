@@ -19,7 +19,6 @@ use super::recorder::Recorded;
 use super::rows::{check_failure, get, row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 /// The notes sort below the board, so that the anchor of every transaction is its note.
@@ -178,11 +177,7 @@ impl Recorded for Notices {
             state.clients += 1;
             state.clients - 1
         };
-        let working = shift.clock_in();
-        spawn(async move {
-            notices.work(client, &gateways, &shift, random).await;
-            drop(working);
-        });
+        shift.clock_in().spawn(async move { notices.work(client, &gateways, &shift, random).await });
     }
 
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool> {

@@ -19,7 +19,6 @@ use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOpt
 use super::rows::{check_failure, get, row_key};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const DOCTORS: TableId = TableId(1002);
@@ -106,8 +105,7 @@ impl OnCall {
     pub fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (workload, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
-        let working = shift.clock_in();
-        spawn(async move {
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 let (pair, side) = (random.below(workload.pairs as u64) as i64, random.below(2) as i64);
                 match gateways.get(random.below(gateways.len() as u64) as usize) {
@@ -124,7 +122,6 @@ impl OnCall {
                 shift.turn().await;
                 workload.world.sleep(Duration::from_millis(random.below(30))).await;
             }
-            drop(working);
         });
     }
 

@@ -12,7 +12,6 @@ use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways};
 use crate::host::EPOCH_MS;
-use crate::world::spawn;
 
 /// Far more than the steps of a majority of the clocks add up to.
 const AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -44,8 +43,7 @@ impl OracleWatch {
     pub fn start_client(&self, node: usize, gateways: &Gateways, shift: &Shift) {
         let (watch, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
         let mut random = self.world.split_random();
-        let working = shift.clock_in();
-        spawn(async move {
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 match gateways.get(node) {
                     None => watch.world.sleep(RETRY).await,
@@ -56,7 +54,6 @@ impl OracleWatch {
                 shift.turn().await;
                 watch.world.sleep(Duration::from_millis(random.below(60))).await;
             }
-            drop(working);
         });
     }
 

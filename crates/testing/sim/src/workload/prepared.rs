@@ -19,7 +19,6 @@ use txn::{NotPrepared, Preparation, PreparedTxn, Transaction, TxnClient, TxnErro
 use super::rows::{check_failure, decode, decode_one, encode, row_key, rows_span, scan};
 use super::{RETRY, Recorded, Shift};
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const CELLS: TableId = TableId(1060);
@@ -199,8 +198,8 @@ impl Recorded for Prepared {
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (workload, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
-        let (mut random, working) = (self.world.split_random(), shift.clock_in());
-        spawn(async move {
+        let mut random = self.world.split_random();
+        shift.clock_in().spawn(async move {
             while !shift.is_over() {
                 match gateways.get(random.below(gateways.len() as u64) as usize) {
                     None => workload.world.sleep(RETRY).await,
@@ -211,7 +210,6 @@ impl Recorded for Prepared {
                 shift.turn().await;
                 workload.world.sleep(Duration::from_millis(1 + random.below(60))).await;
             }
-            drop(working);
         });
     }
 

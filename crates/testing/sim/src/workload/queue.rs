@@ -17,7 +17,6 @@ use super::recorder::Recorded;
 use super::rows::{check_failure, row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const JOBS: TableId = TableId(1044);
@@ -204,11 +203,8 @@ impl Recorded for Queue {
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (queue, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
-        let (random, working) = (self.world.split_random(), shift.clock_in());
-        spawn(async move {
-            queue.work(&gateways, &shift, random).await;
-            drop(working);
-        });
+        let random = self.world.split_random();
+        shift.clock_in().spawn(async move { queue.work(&gateways, &shift, random).await });
     }
 
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool> {

@@ -16,7 +16,6 @@ use keyspace::Key;
 use super::rows::check_failure;
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 /// The operations of one kind of client.
@@ -182,11 +181,7 @@ impl<W: Workload> Recorded for Recorder<W> {
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (inner, gateways, shift) = (self.inner.clone(), gateways.clone(), shift.clone());
         let random = inner.world.split_random();
-        let working = shift.clock_in();
-        spawn(async move {
-            inner.work(&gateways, &shift, random).await;
-            drop(working);
-        });
+        shift.clock_in().spawn(async move { inner.work(&gateways, &shift, random).await });
     }
 
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool> {

@@ -18,7 +18,6 @@ use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const ROWS: u64 = 6;
@@ -161,11 +160,7 @@ impl Recorded for Regions {
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let running = self.clone().keep_running(gateways.clone(), shift.clone(), self.world.split_random());
-        let working = shift.clock_in();
-        spawn(async move {
-            running.await;
-            drop(working);
-        });
+        shift.clock_in().spawn(running);
     }
 
     /// The clients go on reading after the faults have ended.

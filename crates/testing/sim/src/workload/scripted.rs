@@ -14,7 +14,6 @@ use super::rows::is_injected_damage;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::invariant::check_catalog_cache;
-use crate::world::spawn;
 use crate::{Random, World};
 
 /// The key-value workloads use the first storage ids without allocating them.
@@ -124,11 +123,7 @@ impl Recorded for Scripted {
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let running = self.clone().keep_running(gateways.clone(), shift.clone(), self.world.split_random());
-        let working = shift.clock_in();
-        spawn(async move {
-            running.await;
-            drop(working);
-        });
+        shift.clock_in().spawn(running);
     }
 
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {

@@ -16,7 +16,6 @@ use super::recorder::Recorded;
 use super::rows::{check_failure, exclusive, get, row_key, rows_span};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const TABLE: TableId = TableId(1046);
@@ -108,11 +107,8 @@ impl Recorded for Sequence {
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let (sequence, gateways, shift) = (self.clone(), gateways.clone(), shift.clone());
-        let (random, working) = (self.world.split_random(), shift.clock_in());
-        spawn(async move {
-            sequence.work(&gateways, &shift, random).await;
-            drop(working);
-        });
+        let random = self.world.split_random();
+        shift.clock_in().spawn(async move { sequence.work(&gateways, &shift, random).await });
     }
 
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool> {

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
+use crate::world::spawn;
+
 /// The signal to all clients of a run: work, pause until all resume together, or stop.
 #[derive(Clone, Default)]
 pub struct Shift {
@@ -73,6 +75,16 @@ impl Shift {
 
 pub(super) struct Working {
     shift: Shift,
+}
+
+impl Working {
+    /// Starts the task of the client, which counts as working until the task ends.
+    pub(super) fn spawn(self, work: impl Future<Output = ()> + Send + 'static) {
+        spawn(async move {
+            work.await;
+            drop(self);
+        });
+    }
 }
 
 impl Drop for Working {

@@ -21,7 +21,6 @@ use super::recorder::Recorded;
 use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS seats (id int PRIMARY KEY, place int UNIQUE, n int);
@@ -262,8 +261,8 @@ impl Recorded for Slot {
         let is_first = self.progress.lock().gateways.replace(gateways.clone()).is_none();
         for is_consumer in std::iter::once(false).chain(is_first.then_some(true)) {
             let (slot, gateways, mut random) = (self.clone(), gateways.clone(), self.world.split_random());
-            let (shift, working) = (shift.clone(), shift.clock_in());
-            spawn(async move {
+            let shift = shift.clone();
+            shift.clock_in().spawn(async move {
                 while !shift.is_over() {
                     match is_consumer {
                         true => slot.consume(&gateways, random.below(gateways.len() as u64) as usize, 0.05).await,
@@ -272,7 +271,6 @@ impl Recorded for Slot {
                     shift.turn().await;
                     slot.world.sleep(Duration::from_millis(random.between(20, 400))).await;
                 }
-                drop(working);
             });
         }
     }

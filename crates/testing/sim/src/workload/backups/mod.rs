@@ -25,7 +25,6 @@ use super::rows::is_injected_damage;
 use super::scripted::RAW_TABLE_IDS;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
-use crate::world::spawn;
 use crate::{Random, World};
 
 const SCHEMA: &str = "
@@ -241,11 +240,7 @@ impl Recorded for Backups {
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         self.state.lock().gateways = Some(gateways.clone());
         let work = self.clone().work(gateways.clone(), shift.clone(), self.world.split_random());
-        let working = shift.clock_in();
-        spawn(async move {
-            work.await;
-            drop(working);
-        });
+        shift.clock_in().spawn(work);
     }
 
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
