@@ -2,7 +2,7 @@
 //! that one began. Serializability alone allows the opposite order ("causal reverse").
 
 use crate::checked::Checked;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 use crate::{Call, Level, Map, Operation, Set, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,10 +26,7 @@ impl Operation for CausalOp {
             CausalOp::Insert { group, id } => out.push_str(&format!("insert {group} {id}")),
             CausalOp::Read { group, seen } => {
                 out.push_str(&format!("read {group}"));
-                if let Some(seen) = seen {
-                    out.push(' ');
-                    write_list(out, seen);
-                }
+                write_result(out, seen.as_deref());
             }
         }
     }

@@ -2,7 +2,7 @@
 //! there are none, each inserts one into a different table. At most one of them may succeed.
 
 use crate::checked::Checked;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 use crate::{Call, Level, Map, Operation, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,10 +21,7 @@ impl Operation for G2Op {
             G2Op::Insert { key, row } => out.push_str(&format!("insert {key} {row}")),
             G2Op::Read { key, rows } => {
                 out.push_str(&format!("read {key}"));
-                if let Some(rows) = rows {
-                    out.push(' ');
-                    write_list(out, rows);
-                }
+                write_result(out, rows.as_deref());
             }
         }
     }

@@ -2,7 +2,7 @@
 //! and another only write B, no single order of the transactions explains both.
 
 use crate::checked::Checked;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 use crate::{Call, Level, Map, Operation, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,10 +26,7 @@ impl Operation for ForkOp {
             ForkOp::Write { group, key } => out.push_str(&format!("write {group} {key}")),
             ForkOp::Read { group, seen } => {
                 out.push_str(&format!("read {group}"));
-                if let Some(seen) = seen {
-                    out.push(' ');
-                    write_list(out, seen);
-                }
+                write_result(out, seen.as_deref());
             }
         }
     }

@@ -2,7 +2,7 @@
 //! its own transaction. A reader that finds a part then finds every earlier one.
 
 use crate::checked::Checked;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 use crate::{Call, Level, Operation, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,10 +21,7 @@ impl Operation for SequentialOp {
             SequentialOp::Write { key, parts } => out.push_str(&format!("write {key} {parts}")),
             SequentialOp::Read { key, parts, seen } => {
                 out.push_str(&format!("read {key} {parts}"));
-                if let Some(seen) = seen {
-                    out.push(' ');
-                    write_list(out, seen);
-                }
+                write_result(out, seen.as_deref());
             }
         }
     }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::checked::Checked;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 use crate::{Call, Level, Map, Operation, Outcome, Set, Verdict};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +32,7 @@ impl Operation for SetOp {
             SetOp::Add { set, value } => out.push_str(&format!("add {set} {value}")),
             SetOp::Read { set, seen } => {
                 out.push_str(&format!("read {set}"));
-                if let Some(seen) = seen {
-                    out.push(' ');
-                    write_list(out, seen);
-                }
+                write_result(out, seen.as_deref());
             }
         }
     }

@@ -102,6 +102,14 @@ pub(crate) fn write_list<T: std::fmt::Display>(out: &mut String, items: &[T]) {
     out.push(']');
 }
 
+/// Appends the list that a read has returned, if it is known.
+pub(crate) fn write_result<T: std::fmt::Display>(out: &mut String, items: Option<&[T]>) {
+    if let Some(items) = items {
+        out.push(' ');
+        write_list(out, items);
+    }
+}
+
 /// The tokens of an operation. A list in brackets is one token.
 pub(crate) struct Words<'a> {
     rest: &'a str,

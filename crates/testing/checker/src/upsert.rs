@@ -2,7 +2,7 @@
 //! one client created it, and its count equals the acknowledged operations plus possibly some with an unknown outcome.
 
 use crate::checked::Checked;
-use crate::text::{Words, maybe, write_list};
+use crate::text::{Words, maybe, write_result};
 use crate::{Call, Level, Map, Operation, Outcome, Verdict};
 
 /// A row of the key, with its id and its count, which starts at 1.
@@ -40,10 +40,7 @@ impl Operation for UpsertOp {
             UpsertOp::Upsert { key, id, created } => out.push_str(&format!("upsert {key} {id} {}", maybe(*created))),
             UpsertOp::Read { key, rows } => {
                 out.push_str(&format!("read {key}"));
-                if let Some(rows) = rows {
-                    out.push(' ');
-                    write_list(out, rows);
-                }
+                write_result(out, rows.as_deref());
             }
         }
     }

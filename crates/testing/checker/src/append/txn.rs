@@ -1,7 +1,7 @@
 //! A transaction of reads and appends, and its text form.
 
 use crate::Operation;
-use crate::text::{Words, write_list};
+use crate::text::{Words, write_result};
 
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +32,7 @@ impl Operation for Txn {
                 Step::Append { key, value } => out.push_str(&format!("append {key} {value}")),
                 Step::Read { key, seen } => {
                     out.push_str(&format!("read {key}"));
-                    if let Some(seen) = seen {
-                        out.push(' ');
-                        write_list(out, seen);
-                    }
+                    write_result(out, seen.as_deref());
                 }
             }
         }
