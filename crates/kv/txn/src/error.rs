@@ -78,8 +78,6 @@ pub enum Conflict {
     Aborted,
     #[error("The transaction lost its locks when its node was declared dead.")]
     DeclaredDead,
-    #[error("The commit timestamp was pushed by concurrent reads too many times.")]
-    Attempts,
 }
 
 impl TxnError {

@@ -1,9 +1,7 @@
 //! `pg_class`, `pg_namespace`, `pg_sequence`.
 
 use catalog::virtual_relations::{self, VirtualRelation};
-use catalog::{
-    IndexDescriptor, Named, Persistence, RelationKind, ReplicaIdentity, SchemaDescriptor, Table, TableDescriptor,
-};
+use catalog::{IndexDescriptor, Named, Persistence, RelationKind, SchemaDescriptor, Table, TableDescriptor};
 use types::{Oid, Row, SqlType};
 
 use crate::node_tree::NodeTree;
@@ -116,7 +114,7 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relrowsecurity: table.row_security,
         relforcerowsecurity: table.force_row_security,
         relispopulated: is_populated(table),
-        relreplident: if matches!(kind, 'r' | 'm' | 'p') && builtin.is_none() { replica_identity(table) } else { 'n' },
+        relreplident: if matches!(kind, 'r' | 'm' | 'p') && builtin.is_none() { table.identity_letter() } else { 'n' },
         relispartition: table.partition_of.is_some(),
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
@@ -194,14 +192,5 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
     match equal.oid("seqrelid") {
         Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
         None => cx.own_relations().into_iter().filter_map(make).collect(),
-    }
-}
-
-fn replica_identity(table: &TableDescriptor) -> char {
-    match table.replica_identity {
-        None => 'd',
-        Some(ReplicaIdentity::Nothing) => 'n',
-        Some(ReplicaIdentity::Full) => 'f',
-        Some(ReplicaIdentity::Index) => 'i',
     }
 }

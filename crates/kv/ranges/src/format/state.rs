@@ -200,24 +200,32 @@ pub fn applied(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Appli
     }
 }
 
-/// All replicas of the store.
-pub fn identities(engine: &dyn Engine) -> storage::Result<Vec<Identity>> {
+/// The record of one kind of each range that has it.
+fn records_of_all_ranges<T>(
+    engine: &dyn Engine,
+    kind: u8,
+    decode: impl Fn(Bytes) -> storage::Result<T>,
+) -> storage::Result<Vec<T>> {
     let snapshot = engine.snapshot();
     let mut found = Vec::new();
     let (start, end) = ([b'r'], [b'r' + 1]);
     let mut iter = snapshot.iter(Family::Local, &start, &end);
     iter.seek(&start)?;
     while iter.valid() {
-        if iter.key().len() == 10 && iter.key()[9] == IDENTITY {
-            let bytes = Bytes::copy_from_slice(iter.value());
-            found.push(Identity::decode(&mut Reader::new("an identity", bytes))?);
+        if iter.key().len() == 10 && iter.key()[9] == kind {
+            found.push(decode(Bytes::copy_from_slice(iter.value()))?);
         }
         // Skip to the next range, past this one's metadata and chunks.
         let mut next = iter.key()[..9].to_vec();
-        next.push(if iter.key()[9] < IDENTITY { IDENTITY } else { 0xff });
+        next.push(if iter.key()[9] < kind { kind } else { 0xff });
         iter.seek(&next)?;
     }
     Ok(found)
+}
+
+/// All replicas of the store.
+pub fn identities(engine: &dyn Engine) -> storage::Result<Vec<Identity>> {
+    records_of_all_ranges(engine, IDENTITY, |bytes| Ok(Identity::decode(&mut Reader::new("an identity", bytes))?))
 }
 
 pub fn identity(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Option<Identity>> {
@@ -315,22 +323,11 @@ pub fn gone_descriptor(descriptor: &RangeDescriptor, version: u64) -> RangeDescr
 
 /// The ranges that were subsumed on this node.
 pub fn subsumed(engine: &dyn Engine) -> storage::Result<Vec<RangeDescriptor>> {
-    let snapshot = engine.snapshot();
-    let mut found = Vec::new();
-    let (start, end) = ([b'r'], [b'r' + 1]);
-    let mut iter = snapshot.iter(Family::Local, &start, &end);
-    iter.seek(&start)?;
-    while iter.valid() {
-        if iter.key().len() == 10 && iter.key()[9] == SUBSUMED {
-            let mut reader = Reader::new("a note of a range that was taken in", Bytes::copy_from_slice(iter.value()));
-            reader.version(VERSION)?;
-            found.push(reader.descriptor()?);
-        }
-        let mut next = iter.key()[..9].to_vec();
-        next.push(if iter.key()[9] < SUBSUMED { SUBSUMED } else { 0xff });
-        iter.seek(&next)?;
-    }
-    Ok(found)
+    records_of_all_ranges(engine, SUBSUMED, |bytes| {
+        let mut reader = Reader::new("a note of a range that was taken in", bytes);
+        reader.version(VERSION)?;
+        Ok(reader.descriptor()?)
+    })
 }
 
 /// The ranges whose replica was removed from this node.

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use types::{Oid, SqlType};
 
 use super::Catalog;
-use crate::descriptor::{ColumnDescriptor, ColumnId, RelationKind, Table, TableDescriptor};
+use crate::descriptor::{ColumnDescriptor, ColumnId, ForeignKeyDescriptor, RelationKind, Table, TableDescriptor};
 
 /// The key under which the catalog keeps a hierarchy. It has the session's temporary schema, which may hold children.
 #[derive(PartialEq)]
@@ -77,6 +77,21 @@ impl Catalog {
         let key = HierarchyIn(self.temporary_schema());
         let hierarchy = self.derived(table, key, |catalog| hierarchy_of(&catalog.with_descendants(table)));
         if hierarchy.members().len() > 1 { hierarchy } else { table.clone() }
+    }
+
+    /// The key of the topmost partitioned table that a partition's key stands for, with that table. Users know only that one.
+    pub fn original_key<'a>(
+        &'a self,
+        table: &'a Table,
+        key: &'a ForeignKeyDescriptor,
+    ) -> (&'a Table, &'a ForeignKeyDescriptor) {
+        let above = || {
+            let (parent, declared) = (self.table(table.partition_of?)?, table.declared_key(key).parent?);
+            let is_same =
+                |it: &&ForeignKeyDescriptor| it.target == key.target && parent.declared_key(it).oid == declared;
+            Some(self.original_key(parent, parent.foreign_keys.iter().find(is_same)?))
+        };
+        above().unwrap_or((table, key))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catalog::{Catalog, ForeignKeyDescriptor, ObjectId, Table, TableDescriptor};
+use catalog::{ForeignKeyDescriptor, ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -55,7 +55,7 @@ pub async fn follow_detach(editor: &mut Editor<'_>, parent: &TableDescriptor, de
         rewrite::abort_stale_writers(editor, table.oid);
         for key in obsolete.into_iter().filter(|key| key.target == detached.oid && table.stores_rows()) {
             let checked = rewrite::validate_detachment(editor, &editor.table(*oid), table.declared_key(key), key).await;
-            let (child, key) = listed_key(editor.cx.catalog, &table, key);
+            let (child, key) = editor.cx.catalog.original_key(&table, key);
             checked.map_err(|error| still_referenced(error, detached, child, key))?;
         }
     }
@@ -100,20 +100,6 @@ async fn derive(
         }
     }
     Ok(())
-}
-
-/// For a derived key of a referencing partition, its counterpart in the table that declares the key. Users know only that one.
-fn listed_key<'a>(
-    catalog: &'a Catalog,
-    table: &'a Table,
-    key: &'a ForeignKeyDescriptor,
-) -> (&'a Table, &'a ForeignKeyDescriptor) {
-    let counterpart = || {
-        let (parent, declared) = (catalog.table(table.partition_of?)?, table.declared_key(key).parent?);
-        let is_same = |it: &&ForeignKeyDescriptor| it.target == key.target && parent.declared_key(it).oid == declared;
-        Some(listed_key(catalog, parent, parent.foreign_keys.iter().find(is_same)?))
-    };
-    counterpart().unwrap_or((table, key))
 }
 
 /// Rewords a missing parent row as the refusal to remove its partition.

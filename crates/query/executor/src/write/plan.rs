@@ -241,7 +241,7 @@ pub struct ForeignKey {
     pub(super) parent: Parents,
     /// If the key is [derived](catalog::TableDescriptor::is_derived_key), the one that references the partitioned table.
     pub(super) declared: Option<Arc<ForeignKey>>,
-    /// The OID of the [`original_key`], which the copies in all partitions of the child table share.
+    /// The OID of the [`Catalog::original_key`], which the copies in all partitions of the child table share.
     pub(super) original: Oid,
     /// For each column, if its two types need one.
     pub(super) user_casts: Vec<Option<UserCast>>,

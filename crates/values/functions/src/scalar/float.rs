@@ -268,21 +268,15 @@ fn cos_degrees(a: f64) -> f64 {
 }
 
 fn tan_degrees(a: f64) -> f64 {
-    let (mut angle, mut sign) = (a % 360.0, 1.0);
-    if angle < 0.0 {
-        (angle, sign) = (-angle, -sign);
-    }
-    if angle > 180.0 {
-        (angle, sign) = (360.0 - angle, -sign);
-    }
-    if angle > 90.0 {
-        (angle, sign) = (180.0 - angle, -sign);
-    }
-    let result = sign * (sin_quadrant(angle) / cos_quadrant(angle)) / (sin_quadrant(45.0) / cos_quadrant(45.0));
-    if result == 0.0 { 0.0 } else { result }
+    ratio_in_degrees(a, |angle| sin_quadrant(angle) / cos_quadrant(angle))
 }
 
 fn cot_degrees(a: f64) -> f64 {
+    ratio_in_degrees(a, |angle| cos_quadrant(angle) / sin_quadrant(angle))
+}
+
+/// Extends the tangent or the cotangent from the first quadrant to all angles. The result is exact at 45 degrees.
+fn ratio_in_degrees(a: f64, ratio: fn(f64) -> f64) -> f64 {
     let (mut angle, mut sign) = (a % 360.0, 1.0);
     if angle < 0.0 {
         (angle, sign) = (-angle, -sign);
@@ -293,7 +287,7 @@ fn cot_degrees(a: f64) -> f64 {
     if angle > 90.0 {
         (angle, sign) = (180.0 - angle, -sign);
     }
-    let result = sign * (cos_quadrant(angle) / sin_quadrant(angle)) / (cos_quadrant(45.0) / sin_quadrant(45.0));
+    let result = sign * ratio(angle) / ratio(45.0);
     if result == 0.0 { 0.0 } else { result }
 }
 

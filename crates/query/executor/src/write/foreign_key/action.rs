@@ -11,7 +11,6 @@ use txn::{LockMode, Snapshot};
 use types::{Datum, Oid, Row};
 
 use super::children::{Child, Children};
-use super::key::original_key;
 use super::parent_keys::KeyChanges;
 use crate::hash_key::KeySet;
 use crate::write::after::AfterQueue;
@@ -60,7 +59,7 @@ struct Found {
 
 impl<'a> Cascade<'a> {
     fn new(ctx: &Context, changes: &'a KeyChanges) -> SqlResult<Cascade<'a>> {
-        let (table, key) = original_key(&ctx.shared.catalog, changes.key.child.table(), &changes.key.descriptor);
+        let (table, key) = ctx.shared.catalog.original_key(changes.key.child.table(), &changes.key.descriptor);
         let plan = WritePlan::of(ctx, table)?;
         let assigned = match (changes.action(), &changes.new) {
             (ReferentialAction::Cascade, None) => &[][..],

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
+use catalog::{ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
 use functions::Expr;
 use functions::resolve::{Coercion, Resolver};
 use keyspace::Key;
@@ -59,7 +59,7 @@ impl ForeignKey {
             child: referencing,
             parent,
             declared: declared.map(|key| ForeignKey::new(ctx, child, key).map(Arc::new)).transpose()?,
-            original: original_key(&ctx.shared.catalog, child, descriptor).1.oid,
+            original: ctx.shared.catalog.original_key(child, descriptor).1.oid,
             descriptor: descriptor.clone(),
         })
     }
@@ -228,7 +228,7 @@ impl ForeignKey {
     }
 
     pub(super) fn still_referenced(&self, ctx: &Context, parent_key: &[Datum]) -> SqlError {
-        let (child, constraint) = original_key(&ctx.shared.catalog, self.child.table(), &self.descriptor);
+        let (child, constraint) = ctx.shared.catalog.original_key(self.child.table(), &self.descriptor);
         let message = format!(
             "update or delete on table \"{}\" violates foreign key constraint \"{}\" on table \"{}\"",
             self.parent.table.name, constraint.name, child.name
@@ -249,20 +249,6 @@ fn violation(ctx: &Context, child: &Table, key: &ForeignKeyDescriptor, message: 
     SqlError::new(sqlstate::FOREIGN_KEY_VIOLATION, message)
         .on_table(ctx.schema_of(child), &child.name)
         .on_constraint(&key.name)
-}
-
-/// The key of the topmost partitioned table that a partition's key stands for, with that table.
-pub(super) fn original_key<'a>(
-    catalog: &'a Catalog,
-    table: &'a Table,
-    key: &'a ForeignKeyDescriptor,
-) -> (&'a Table, &'a ForeignKeyDescriptor) {
-    let above = || {
-        let (parent, declared) = (catalog.table(table.partition_of?)?, table.declared_key(key).parent?);
-        let is_same = |it: &&ForeignKeyDescriptor| it.target == key.target && parent.declared_key(it).oid == declared;
-        Some(original_key(catalog, parent, parent.foreign_keys.iter().find(is_same)?))
-    };
-    above().unwrap_or((table, key))
 }
 
 /// `(a, b)=(1, 2)`
