@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use catalog::{DatabaseEvent, DescriptorKind, EVENT_TRIGGER_TYPE, EventTriggerDescriptor, TriggerFiring};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{Access, CreateEventTrigger, Ddl, GrantObjects, ObjectKind, ObjectName, TriggerState};
+use syntax::ast::{Access, CreateEventTrigger, Ddl, GrantObjects, ObjectKind, ObjectName};
 use types::Oid;
 
 use crate::editor::lookup;
-use crate::relation::triggers;
 use crate::routine::signature;
 use crate::{Editor, command};
 
@@ -96,9 +95,9 @@ fn checked_tag(written: &str, event: DatabaseEvent) -> SqlResult<String> {
     }
 }
 
-pub fn set_state(editor: &mut Editor<'_>, name: &ObjectName, state: TriggerState) -> SqlResult<()> {
+pub fn set_state(editor: &mut Editor<'_>, name: &ObjectName, state: TriggerFiring) -> SqlResult<()> {
     let old = named(editor, name)?;
-    editor.save(EventTriggerDescriptor { firing: triggers::firing(state), ..Arc::unwrap_or_clone(old) });
+    editor.save(EventTriggerDescriptor { firing: state, ..Arc::unwrap_or_clone(old) });
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{ObjectId, PUBLIC_ROLE, PolicyCommand, PolicyDescriptor, StoredQuery, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, ObjectKind, ObjectName, PolicyClauses, RoleName, SourceExpr};
+use syntax::ast::{ObjectKind, ObjectName, PolicyClauses, RoleName, SourceExpr};
 use types::Oid;
 
 use crate::Editor;
@@ -15,15 +15,8 @@ pub async fn create(
     editor: &mut Editor<'_>,
     clauses: &PolicyClauses,
     permissive: bool,
-    command: ast::PolicyCommand,
+    command: PolicyCommand,
 ) -> SqlResult<()> {
-    let command = match command {
-        ast::PolicyCommand::All => PolicyCommand::All,
-        ast::PolicyCommand::Select => PolicyCommand::Select,
-        ast::PolicyCommand::Insert => PolicyCommand::Insert,
-        ast::PolicyCommand::Update => PolicyCommand::Update,
-        ast::PolicyCommand::Delete => PolicyCommand::Delete,
-    };
     check_clauses(clauses, command, "WITH CHECK cannot be applied to SELECT or DELETE")?;
     let table = owned_table(editor, &clauses.table)?;
     let (oid, name, roles) = (editor.cx.new_oid().await?, clauses.name.text.clone(), vec![PUBLIC_ROLE]);

@@ -9,7 +9,7 @@ use catalog::{
 use functions::Expr;
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, CreateTrigger, Name, ObjectKind, ObjectName, SourceExpr, TriggerEvents};
+use syntax::ast::{CreateTrigger, Name, ObjectKind, ObjectName, SourceExpr, TriggerEvents};
 use types::Oid;
 
 use crate::editor::{kinds, lookup};
@@ -28,7 +28,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
         ..TriggerDescriptor::new(
             editor.cx.new_oid().await?,
             create.name.as_str(),
-            timing(create.timing),
+            create.timing,
             events(&create.events),
             Oid(0),
         )
@@ -65,14 +65,6 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
     insert(&mut table, trigger)?;
     editor.save_table(table);
     table::alter::propagate(editor, old.oid).await
-}
-
-fn timing(written: ast::TriggerTiming) -> TriggerTiming {
-    match written {
-        ast::TriggerTiming::Before => TriggerTiming::Before,
-        ast::TriggerTiming::After => TriggerTiming::After,
-        ast::TriggerTiming::InsteadOf => TriggerTiming::InsteadOf,
-    }
 }
 
 fn events(written: &TriggerEvents) -> Vec<TriggerEvent> {

@@ -3,6 +3,7 @@
 //! The partitioned table holds the bounds of all its partitions. Routing and pruning therefore need only that descriptor,
 //! and attaching a partition invalidates the plans that use it.
 
+pub use syntax::ast::PartitionStrategy;
 use types::{KeyFormat, Oid};
 
 use super::{IndexColumn, StoredExpr};
@@ -17,13 +18,6 @@ pub struct PartitionScheme {
     pub partitions: Vec<Partition>,
     /// How keys are compared with bounds, and hashed. It never changes, because it has placed the rows.
     pub key_format: KeyFormat,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PartitionStrategy {
-    Range,
-    List,
-    Hash,
 }
 
 #[derive(Clone, Debug, PartialEq)]

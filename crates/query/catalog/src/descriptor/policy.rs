@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+pub use syntax::ast::PolicyCommand;
 use types::Oid;
 
 use super::StoredQuery;
@@ -21,30 +22,8 @@ pub struct PolicyDescriptor {
     pub with_check: Option<Arc<StoredQuery>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PolicyCommand {
-    All,
-    Select,
-    Insert,
-    Update,
-    Delete,
-}
-
 impl PolicyDescriptor {
     pub fn conditions(&self) -> impl Iterator<Item = &Arc<StoredQuery>> {
         self.using.iter().chain(&self.with_check)
-    }
-}
-
-impl PolicyCommand {
-    /// The keyword, and the letter in `pg_policy.polcmd`.
-    pub fn spelling(self) -> (&'static str, char) {
-        match self {
-            PolicyCommand::All => ("ALL", '*'),
-            PolicyCommand::Select => ("SELECT", 'r'),
-            PolicyCommand::Insert => ("INSERT", 'a'),
-            PolicyCommand::Update => ("UPDATE", 'w'),
-            PolicyCommand::Delete => ("DELETE", 'd'),
-        }
     }
 }

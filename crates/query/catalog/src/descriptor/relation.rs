@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use keyspace::{IndexId, PlacementRules, TableId};
+pub use syntax::ast::OnCommit;
 use types::{Oid, SqlType, UserTypeKind};
 
 use super::{
@@ -134,13 +135,6 @@ pub enum Persistence {
     Unlogged,
     /// The descriptor exists only in its session.
     Temporary(OnCommit),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnCommit {
-    PreserveRows,
-    DeleteRows,
-    Drop,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

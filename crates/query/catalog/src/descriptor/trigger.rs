@@ -1,5 +1,6 @@
 //! Triggers.
 
+pub use syntax::ast::{TriggerFiring, TriggerTiming};
 use types::Oid;
 
 use super::{ColumnId, StoredExpr};
@@ -34,13 +35,6 @@ pub struct TriggerDescriptor {
     pub parent: Option<Oid>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TriggerTiming {
-    Before,
-    After,
-    InsteadOf,
-}
-
 /// In the order in which `pg_get_triggerdef` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TriggerEvent {
@@ -48,27 +42,6 @@ pub enum TriggerEvent {
     Delete,
     Update,
     Truncate,
-}
-
-/// The values of `session_replication_role` under which a trigger fires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TriggerFiring {
-    /// `origin` and `local`. This is the default.
-    Origin,
-    Replica,
-    Always,
-    Disabled,
-}
-
-impl TriggerTiming {
-    /// The keywords, which are also the value of `TG_WHEN`.
-    pub fn sql(self) -> &'static str {
-        match self {
-            TriggerTiming::Before => "BEFORE",
-            TriggerTiming::After => "AFTER",
-            TriggerTiming::InsteadOf => "INSTEAD OF",
-        }
-    }
 }
 
 impl TriggerEvent {
@@ -110,27 +83,5 @@ impl TriggerDescriptor {
     /// `is_replica` is true if `session_replication_role` is `replica`.
     pub fn is_enabled(&self, is_replica: bool) -> bool {
         self.firing.is_enabled(is_replica)
-    }
-}
-
-impl TriggerFiring {
-    /// `is_replica` is true if `session_replication_role` is `replica`.
-    pub fn is_enabled(self, is_replica: bool) -> bool {
-        match self {
-            TriggerFiring::Origin => !is_replica,
-            TriggerFiring::Replica => is_replica,
-            TriggerFiring::Always => true,
-            TriggerFiring::Disabled => false,
-        }
-    }
-
-    /// `pg_trigger.tgenabled`.
-    pub fn letter(self) -> char {
-        match self {
-            TriggerFiring::Origin => 'O',
-            TriggerFiring::Replica => 'R',
-            TriggerFiring::Always => 'A',
-            TriggerFiring::Disabled => 'D',
-        }
     }
 }

@@ -2,7 +2,7 @@
 
 use catalog::{Table, TableDescriptor, TriggerDescriptor, TriggerFiring};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{TriggerSelection, TriggerState};
+use syntax::ast::TriggerSelection;
 
 use crate::Editor;
 use crate::relation::{checks, columns};
@@ -54,7 +54,7 @@ pub fn set_state(
     editor: &mut Editor<'_>,
     table: &Table,
     selection: &TriggerSelection,
-    state: TriggerState,
+    state: TriggerFiring,
     only_inherited: bool,
 ) -> SqlResult<()> {
     let only = match selection {
@@ -64,11 +64,11 @@ pub fn set_state(
     let mut table = TableDescriptor::clone(table);
     for trigger in table.triggers.iter_mut().filter(|trigger| only.is_none_or(|only| only == trigger.oid)) {
         if !only_inherited || trigger.parent.is_some() {
-            trigger.firing = firing(state);
+            trigger.firing = state;
         }
     }
     if matches!(selection, TriggerSelection::All) {
-        table.foreign_keys_disabled = state == TriggerState::Disabled;
+        table.foreign_keys_disabled = state == TriggerFiring::Disabled;
         table.foreign_keys.iter_mut().for_each(|key| key.enabled_on_table = false);
     }
     let table = editor.save_table(table);
@@ -86,14 +86,5 @@ fn disable_referencing_keys(editor: &mut Editor<'_>, target: &Table) {
             child.foreign_keys.iter_mut().for_each(|key| key.enabled_on_target &= key.target != target.oid);
             editor.save_table(child);
         }
-    }
-}
-
-pub fn firing(state: TriggerState) -> TriggerFiring {
-    match state {
-        TriggerState::Origin => TriggerFiring::Origin,
-        TriggerState::Replica => TriggerFiring::Replica,
-        TriggerState::Always => TriggerFiring::Always,
-        TriggerState::Disabled => TriggerFiring::Disabled,
     }
 }

@@ -1,10 +1,10 @@
 //! CREATE TABLE.
 
-use catalog::{OnCommit, Persistence, RelationKind, Table, TableDescriptor};
+use catalog::{Persistence, RelationKind, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
-    self, ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
+    ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
 };
 
 use crate::editor::creation::Destination;
@@ -70,11 +70,7 @@ pub async fn start(
                 "ON COMMIT can only be used on temporary tables",
             ));
         };
-        *on_commit = match action {
-            ast::OnCommit::PreserveRows => OnCommit::PreserveRows,
-            ast::OnCommit::DeleteRows => OnCommit::DeleteRows,
-            ast::OnCommit::Drop => OnCommit::Drop,
-        };
+        *on_commit = action;
     }
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;

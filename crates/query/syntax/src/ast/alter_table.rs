@@ -63,7 +63,7 @@ pub enum AlterTableAction {
     ForceRowSecurity(bool),
     SetTriggerState {
         triggers: TriggerSelection,
-        state: TriggerState,
+        state: TriggerFiring,
     },
     AttachPartition {
         partition: ObjectName,

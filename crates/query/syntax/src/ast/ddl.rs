@@ -41,7 +41,7 @@ pub enum Ddl {
     AlterRoutine { object: ObjectReference, options: Vec<RoutineOption> },
     AlterPublication { name: Name, change: PublicationChange },
     AlterSubscription(AlterSubscription),
-    AlterEventTrigger { object: ObjectReference, state: TriggerState },
+    AlterEventTrigger { object: ObjectReference, state: TriggerFiring },
     AlterTextSearch { object: ObjectReference, change: Box<TextSearchChange> },
     AlterExtension { name: Name, adds: bool, member: ObjectReference },
     UpdateExtension { name: Name, version: Option<String> },

@@ -160,6 +160,19 @@ pub enum PolicyCommand {
     Delete,
 }
 
+impl PolicyCommand {
+    /// The keyword, and the letter in `pg_policy.polcmd`.
+    pub fn spelling(self) -> (&'static str, char) {
+        match self {
+            PolicyCommand::All => ("ALL", '*'),
+            PolicyCommand::Select => ("SELECT", 'r'),
+            PolicyCommand::Insert => ("INSERT", 'a'),
+            PolicyCommand::Update => ("UPDATE", 'w'),
+            PolicyCommand::Delete => ("DELETE", 'd'),
+        }
+    }
+}
+
 impl Access {
     /// The command tag.
     pub fn tag(&self) -> &'static str {

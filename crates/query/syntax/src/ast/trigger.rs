@@ -26,6 +26,17 @@ pub enum TriggerTiming {
     InsteadOf,
 }
 
+impl TriggerTiming {
+    /// The keywords, which are also the value of `TG_WHEN`.
+    pub fn sql(self) -> &'static str {
+        match self {
+            TriggerTiming::Before => "BEFORE",
+            TriggerTiming::After => "AFTER",
+            TriggerTiming::InsteadOf => "INSTEAD OF",
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct TriggerEvents {
     pub insert: bool,
@@ -61,12 +72,34 @@ pub enum TriggerSelection {
 
 /// The values of `session_replication_role` under which a trigger fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TriggerState {
-    /// `ENABLE`
+pub enum TriggerFiring {
+    /// `origin` and `local`. This is the default.
     Origin,
     Replica,
     Always,
     Disabled,
+}
+
+impl TriggerFiring {
+    /// `is_replica` is true if `session_replication_role` is `replica`.
+    pub fn is_enabled(self, is_replica: bool) -> bool {
+        match self {
+            TriggerFiring::Origin => !is_replica,
+            TriggerFiring::Replica => is_replica,
+            TriggerFiring::Always => true,
+            TriggerFiring::Disabled => false,
+        }
+    }
+
+    /// `pg_trigger.tgenabled`.
+    pub fn letter(self) -> char {
+        match self {
+            TriggerFiring::Origin => 'O',
+            TriggerFiring::Replica => 'R',
+            TriggerFiring::Always => 'A',
+            TriggerFiring::Disabled => 'D',
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@ use catalog::{
 };
 use planner::bind::Definition;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, IndexExpr, PartitionBy};
+use syntax::ast::{IndexExpr, PartitionBy};
 use types::{KeyFormat, SqlType, TypeCategory};
 
 use crate::Editor;
@@ -21,18 +21,13 @@ pub fn without_key(clause: &PartitionBy) -> SqlResult<PartitionScheme> {
         let message = format!("cannot partition using more than {KEY_COLUMNS_MAX} columns");
         return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
-    let strategy = match clause.strategy {
-        ast::PartitionStrategy::List if clause.keys.len() > 1 => {
-            return Err(SqlError::new(
-                sqlstate::INVALID_OBJECT_DEFINITION,
-                "cannot use \"list\" partition strategy with more than one column",
-            ));
-        }
-        ast::PartitionStrategy::List => PartitionStrategy::List,
-        ast::PartitionStrategy::Range => PartitionStrategy::Range,
-        ast::PartitionStrategy::Hash => PartitionStrategy::Hash,
-    };
-    Ok(PartitionScheme::new(strategy, Vec::new(), Vec::new()))
+    if clause.strategy == PartitionStrategy::List && clause.keys.len() > 1 {
+        return Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "cannot use \"list\" partition strategy with more than one column",
+        ));
+    }
+    Ok(PartitionScheme::new(clause.strategy, Vec::new(), Vec::new()))
 }
 
 pub fn set_key(editor: &Editor<'_>, table: &mut TableDescriptor, clause: &PartitionBy) -> SqlResult<()> {

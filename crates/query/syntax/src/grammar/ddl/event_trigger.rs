@@ -33,11 +33,11 @@ impl Parser<'_> {
         if self.is_one_of(&[Kw::Rename, Kw::Owner]) {
             return self.alter_object(object, false);
         }
-        let states: [(&[Kw], TriggerState); 4] = [
-            (&[Kw::Enable, Kw::Replica], TriggerState::Replica),
-            (&[Kw::Enable, Kw::Always], TriggerState::Always),
-            (&[Kw::Enable], TriggerState::Origin),
-            (&[Kw::Disable], TriggerState::Disabled),
+        let states: [(&[Kw], TriggerFiring); 4] = [
+            (&[Kw::Enable, Kw::Replica], TriggerFiring::Replica),
+            (&[Kw::Enable, Kw::Always], TriggerFiring::Always),
+            (&[Kw::Enable], TriggerFiring::Origin),
+            (&[Kw::Disable], TriggerFiring::Disabled),
         ];
         let state = self.choice(states).ok_or_else(|| self.unexpected())?;
         Ok(ddl(Ddl::AlterEventTrigger { object, state }))

@@ -115,14 +115,14 @@ impl Parser<'_> {
 
     /// `ENABLE [REPLICA | ALWAYS] TRIGGER …` or `DISABLE TRIGGER …`, if one follows.
     pub(crate) fn set_trigger_state(&mut self) -> SyntaxResult<Option<AlterTableAction>> {
-        let states: [(&[Kw], TriggerState); 4] = [
-            (&[Kw::Enable, Kw::Trigger], TriggerState::Origin),
-            (&[Kw::Enable, Kw::Replica, Kw::Trigger], TriggerState::Replica),
-            (&[Kw::Enable, Kw::Always, Kw::Trigger], TriggerState::Always),
-            (&[Kw::Disable, Kw::Trigger], TriggerState::Disabled),
+        let states: [(&[Kw], TriggerFiring); 4] = [
+            (&[Kw::Enable, Kw::Trigger], TriggerFiring::Origin),
+            (&[Kw::Enable, Kw::Replica, Kw::Trigger], TriggerFiring::Replica),
+            (&[Kw::Enable, Kw::Always, Kw::Trigger], TriggerFiring::Always),
+            (&[Kw::Disable, Kw::Trigger], TriggerFiring::Disabled),
         ];
         let Some(state) = self.choice(states) else { return Ok(None) };
-        let allows_groups = matches!(state, TriggerState::Origin | TriggerState::Disabled);
+        let allows_groups = matches!(state, TriggerFiring::Origin | TriggerFiring::Disabled);
         let triggers = if allows_groups && self.take_kw(Kw::All) {
             TriggerSelection::All
         } else if allows_groups && self.take_kw(Kw::User) {
