@@ -42,7 +42,6 @@ pub use task_priority::{TaskPriority, urgent};
 pub use workers::{STACK_BYTES, node_runtime};
 
 use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;

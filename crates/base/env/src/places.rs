@@ -1,7 +1,6 @@
 //! A bounded count of slots for connections that have not identified themselves yet.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};

@@ -1,6 +1,5 @@
 //! The interfaces between a node and the network.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 

@@ -1,7 +1,6 @@
 //! The tasks and timers that the transports use. Their owner supplies them, so that they name no runtime.
 
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! The nodes as clients see them. A gateway may crash before it responds.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, Weak};
 
 use env::sync::Mutex;

@@ -7,7 +7,6 @@
 //! either, except for bounded drift where a feature says so.
 
 use std::any::Any;
-use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;

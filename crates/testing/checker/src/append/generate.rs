@@ -28,6 +28,12 @@ pub struct Generator {
     next_key: u32,
 }
 
+impl Default for Generator {
+    fn default() -> Generator {
+        Generator::new(Sizes::default())
+    }
+}
+
 impl Generator {
     pub fn new(sizes: Sizes) -> Generator {
         assert!(sizes.keys > 0 && sizes.steps_max > 0 && sizes.appends_max > 0, "a load has a size");

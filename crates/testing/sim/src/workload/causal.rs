@@ -1,6 +1,8 @@
 //! The causal workload: blind inserts of comments into several ranges, and reads of a whole group. No read may see a
 //! comment without those that were acknowledged before it began.
 
+use std::sync::Arc;
+
 use checker::causal::CausalOp;
 use checker::load::Comments;
 use keyspace::{Key, TableId};
@@ -30,15 +32,11 @@ impl Workload for Causal {
     async fn perform(&self, nodes: &[Gateway], op: CausalOp, random: &mut Random) -> Outcome<CausalOp> {
         let read_only = matches!(op, CausalOp::Read { .. }) && random.chance(0.7);
         let options = TxnOptions { read_only, ..TxnOptions::default() };
-        let body = move |txn: std::sync::Arc<Transaction>| {
-            let op = op.clone();
-            async move { carry_out(&txn, op).await }
-        };
-        nodes[0].transact(options, body).await
+        nodes[0].transact(options, move |txn| carry_out(txn, op.clone())).await
     }
 }
 
-async fn carry_out(txn: &Transaction, op: CausalOp) -> TxnResult<CausalOp> {
+async fn carry_out(txn: Arc<Transaction>, op: CausalOp) -> TxnResult<CausalOp> {
     match op {
         CausalOp::Insert { group, id } => {
             let table = TABLES[id as usize % TABLES.len()];
@@ -48,7 +46,7 @@ async fn carry_out(txn: &Transaction, op: CausalOp) -> TxnResult<CausalOp> {
         CausalOp::Read { group, .. } => {
             let mut seen = Vec::new();
             for table in TABLES {
-                for row in scan(txn, rows_span(table, &[i64::from(group)])).await? {
+                for row in scan(&txn, rows_span(table, &[i64::from(group)])).await? {
                     seen.push(decode_one(&row.value)?);
                 }
             }

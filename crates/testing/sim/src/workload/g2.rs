@@ -1,6 +1,8 @@
 //! The G2 workload. For each key, two transactions look for rows in two tables. If there are none, each inserts one
 //! into a different table.
 
+use std::sync::Arc;
+
 use checker::g2::G2Op;
 use checker::load::Skews;
 use keyspace::{Key, TableId};
@@ -30,18 +32,14 @@ impl Workload for G2 {
     }
 
     async fn perform(&self, nodes: &[Gateway], op: G2Op, _random: &mut Random) -> Outcome<G2Op> {
-        let body = move |txn: std::sync::Arc<Transaction>| {
-            let op = op.clone();
-            async move { carry_out(&txn, op).await }
-        };
-        nodes[0].transact(TxnOptions::default(), body).await
+        nodes[0].transact(TxnOptions::default(), move |txn| carry_out(txn, op.clone())).await
     }
 }
 
-async fn carry_out(txn: &Transaction, op: G2Op) -> TxnResult<G2Op> {
+async fn carry_out(txn: Arc<Transaction>, op: G2Op) -> TxnResult<G2Op> {
     match op {
         G2Op::Insert { key, row } => {
-            if !find(txn, key).await?.is_empty() {
+            if !find(&txn, key).await?.is_empty() {
                 // The transaction aborts itself.
                 return Err(TxnError::KeyExists { key: row_key(TABLES[0], &[i64::from(key)]) });
             }
@@ -50,7 +48,7 @@ async fn carry_out(txn: &Transaction, op: G2Op) -> TxnResult<G2Op> {
             txn.put_new(row_key(table, &[i64::from(key), i64::from(row)]), value)?;
             Ok(op)
         }
-        G2Op::Read { key, .. } => Ok(G2Op::Read { key, rows: Some(find(txn, key).await?) }),
+        G2Op::Read { key, .. } => Ok(G2Op::Read { key, rows: Some(find(&txn, key).await?) }),
     }
 }
 

@@ -1,6 +1,8 @@
 //! The long-fork workload. A group has one key in each of several ranges. Each key is written once and blindly, while
 //! other clients read whole groups.
 
+use std::sync::Arc;
+
 use checker::load::Forks;
 use checker::long_fork::ForkOp;
 use keyspace::{Key, TableId};
@@ -31,15 +33,11 @@ impl Workload for LongFork {
     async fn perform(&self, nodes: &[Gateway], op: ForkOp, random: &mut Random) -> Outcome<ForkOp> {
         let read_only = matches!(op, ForkOp::Read { .. }) && random.chance(0.7);
         let options = TxnOptions { read_only, ..TxnOptions::default() };
-        let body = move |txn: std::sync::Arc<Transaction>| {
-            let op = op.clone();
-            async move { carry_out(&txn, op).await }
-        };
-        nodes[0].transact(options, body).await
+        nodes[0].transact(options, move |txn| carry_out(txn, op.clone())).await
     }
 }
 
-async fn carry_out(txn: &Transaction, op: ForkOp) -> TxnResult<ForkOp> {
+async fn carry_out(txn: Arc<Transaction>, op: ForkOp) -> TxnResult<ForkOp> {
     match op {
         ForkOp::Write { group, key } => {
             txn.put(row_key(TABLES[key as usize], &[i64::from(group)]), Some(encode(&[1])), false)?;

@@ -3,7 +3,6 @@
 //! A load chooses the next operation, and a workload executes it. The recorder runs the clients, records their requests
 //! and results, reads everything again at the end, and calls the checker.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

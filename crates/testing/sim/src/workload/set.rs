@@ -1,6 +1,8 @@
 //! The set workload: inserts into sets that span several ranges, and constant reads of whole sets. A full set is
 //! replaced by an empty one.
 
+use std::sync::Arc;
+
 use checker::load::Sets;
 use checker::set::SetOp;
 use keyspace::{Key, TableId};
@@ -31,15 +33,11 @@ impl Workload for Set {
     async fn perform(&self, nodes: &[Gateway], op: SetOp, random: &mut Random) -> Outcome<SetOp> {
         let read_only = matches!(op, SetOp::Read { .. }) && random.chance(0.7);
         let options = TxnOptions { read_only, ..TxnOptions::default() };
-        let body = move |txn: std::sync::Arc<Transaction>| {
-            let op = op.clone();
-            async move { carry_out(&txn, op).await }
-        };
-        nodes[0].transact(options, body).await
+        nodes[0].transact(options, move |txn| carry_out(txn, op.clone())).await
     }
 }
 
-async fn carry_out(txn: &Transaction, op: SetOp) -> TxnResult<SetOp> {
+async fn carry_out(txn: Arc<Transaction>, op: SetOp) -> TxnResult<SetOp> {
     match op {
         SetOp::Add { set, value } => {
             let table = TABLES[value as usize % TABLES.len()];
@@ -49,7 +47,7 @@ async fn carry_out(txn: &Transaction, op: SetOp) -> TxnResult<SetOp> {
         SetOp::Read { set, .. } => {
             let mut seen = Vec::new();
             for table in TABLES {
-                for row in scan(txn, rows_span(table, &[i64::from(set)])).await? {
+                for row in scan(&txn, rows_span(table, &[i64::from(set)])).await? {
                     seen.push(decode_one(&row.value)?);
                 }
             }

@@ -1,6 +1,8 @@
 //! Rows with a unique key that is in another range than the row. A client inserts a row if it finds none, and otherwise
 //! increments it.
 
+use std::sync::Arc;
+
 use checker::load::Upserts;
 use checker::upsert::{Row, UpsertOp};
 use keyspace::{Key, TableId};
@@ -32,29 +34,25 @@ impl Workload for Upsert {
 
     async fn perform(&self, nodes: &[Gateway], op: UpsertOp, random: &mut Random) -> Outcome<UpsertOp> {
         let locks = random.chance(0.5);
-        let body = move |txn: std::sync::Arc<Transaction>| {
-            let op = op.clone();
-            async move { carry_out(&txn, op, locks).await }
-        };
-        nodes[0].transact(TxnOptions::default(), body).await
+        nodes[0].transact(TxnOptions::default(), move |txn| carry_out(txn, op.clone(), locks)).await
     }
 }
 
-async fn carry_out(txn: &Transaction, op: UpsertOp, locks: bool) -> TxnResult<UpsertOp> {
+async fn carry_out(txn: Arc<Transaction>, op: UpsertOp, locks: bool) -> TxnResult<UpsertOp> {
     match op {
         UpsertOp::Upsert { key, id, .. } => {
             let unique = row_key(UNIQUE, &[i64::from(key)]);
             let count_of = |id: u32| row_key(ROWS, &[i64::from(key), i64::from(id)]);
-            let found = get(txn, &unique, locks.then(exclusive)).await?.map(|row| decode_one(&row)).transpose()?;
+            let found = get(&txn, &unique, locks.then(exclusive)).await?.map(|row| decode_one(&row)).transpose()?;
             match found {
                 Some(found) => {
-                    let count = get(txn, &count_of(found), None).await?.map_or(Ok(0), |row| decode_one(&row))?;
+                    let count = get(&txn, &count_of(found), None).await?.map_or(Ok(0), |row| decode_one(&row))?;
                     txn.put(count_of(found), Some(encode(&[count + 1])), false)?;
                 }
                 None => {
                     // Half of the inserts without an explicit lock take an implicit one, as a large transaction does.
                     if !locks && id.is_multiple_of(2) && !txn.lock_implicitly(&[&unique[..]]).await? {
-                        get(txn, &unique, Some(exclusive())).await?;
+                        get(&txn, &unique, Some(exclusive())).await?;
                     }
                     txn.put_new(unique, encode(&[id]))?;
                     txn.put_new(count_of(id), encode(&[1]))?;
@@ -66,7 +64,7 @@ async fn carry_out(txn: &Transaction, op: UpsertOp, locks: bool) -> TxnResult<Up
             let mut rows = Vec::new();
             let span = rows_span(ROWS, &[i64::from(key)]);
             let prefix = span.start.len();
-            for row in scan(txn, span).await? {
+            for row in scan(&txn, span).await? {
                 let id = keyspace::encoding::take_int(&mut &row.key[prefix..]).and_then(|id| u32::try_from(id).ok());
                 rows.push(Row { id: id.unwrap_or(u32::MAX), count: decode_one(&row.value)? });
             }

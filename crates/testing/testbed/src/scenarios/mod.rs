@@ -102,9 +102,9 @@ pub enum Scenario {
 pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Option<u16>) -> Result<()> {
     // A build needs the network, so it must precede the scenario, which finds the result in the cache.
     match &scenario {
-        Scenario::Upgrade(arguments) => drop(arguments.old_binary()?),
+        Scenario::Upgrade(arguments) => drop(arguments.previous.binary()?),
         Scenario::StreamUpgrade(arguments) => drop(arguments.old_binary()?),
-        Scenario::Rollback(arguments) => drop(arguments.old_binary()?),
+        Scenario::Rollback(arguments) => drop(arguments.previous.binary()?),
         _ => {}
     }
     let default_port = match scenario {

@@ -1,10 +1,8 @@
 //! An upgrade with the cluster version held, its reversal, and its completion, under the bank workload and schema changes.
 
-use std::path::PathBuf;
-
 use super::bed::Bed;
 use super::restarts::restart_under_load;
-use super::upgrade::{PREVIOUS_RELEASE, change_schemas, release_binary, until_upgraded, versions};
+use super::upgrade::{PreviousRelease, change_schemas, until_upgraded, versions};
 use crate::cluster::{Cluster, Shape};
 use crate::error::{Result, ensure};
 use crate::load::{Bank, CONFLICTS};
@@ -13,12 +11,8 @@ use crate::load::{Bank, CONFLICTS};
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// The binary of the previous release [default: build it from --commit, once]
-    #[arg(long, value_name = "FILE")]
-    old: Option<PathBuf>,
-    /// The commit of the previous release, in the repository of the current directory
-    #[arg(long, default_value = PREVIOUS_RELEASE, conflicts_with = "old")]
-    commit: String,
+    #[command(flatten)]
+    pub previous: PreviousRelease,
     /// Transfers per second
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
@@ -27,14 +21,8 @@ pub struct Arguments {
     rows: u32,
 }
 
-impl Arguments {
-    pub fn old_binary(&self) -> Result<PathBuf> {
-        release_binary(self.old.as_deref(), &self.commit)
-    }
-}
-
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
-    let (old, new) = (arguments.old_binary()?, bed.shape(3).binary);
+    let (old, new) = (arguments.previous.binary()?, bed.shape(3).binary);
     let mut cluster = bed.start(Shape { binary: old.clone(), ..bed.shape(3) })?;
     let bank = Bank::create(&cluster, 1000, 4)?;
     let version = versions(&cluster)?[0];

@@ -22,19 +22,26 @@ const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
+    #[command(flatten)]
+    pub previous: PreviousRelease,
+    /// Transfers per second
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+}
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct PreviousRelease {
     /// The binary of the previous release [default: build it from --commit, once]
     #[arg(long, value_name = "FILE")]
     old: Option<PathBuf>,
     /// The commit of the previous release, in the repository of the current directory
     #[arg(long, default_value = PREVIOUS_RELEASE, conflicts_with = "old")]
     commit: String,
-    /// Transfers per second
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
-    rate: u32,
 }
 
-impl Arguments {
-    pub fn old_binary(&self) -> Result<PathBuf> {
+impl PreviousRelease {
+    pub fn binary(&self) -> Result<PathBuf> {
         release_binary(self.old.as_deref(), &self.commit)
     }
 }
@@ -68,7 +75,7 @@ fn build(commit: &str) -> Result<PathBuf> {
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
-    let mut cluster = bed.start(Shape { binary: arguments.old_binary()?, ..bed.shape(3) })?;
+    let mut cluster = bed.start(Shape { binary: arguments.previous.binary()?, ..bed.shape(3) })?;
     let bank = Bank::create(&cluster, 1000, 4)?;
     change_schemas(&cluster, "old")?;
 

@@ -3,7 +3,7 @@
 //! no row.
 
 use checker::Level;
-use checker::append::{Generator, Sizes, Step, Txn};
+use checker::append::{Generator, Step, Txn};
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -29,10 +29,6 @@ impl Workload for Append {
 
     fn schema() -> Vec<String> {
         LISTS.schema()
-    }
-
-    fn load(&self) -> Generator {
-        Generator::new(Sizes::default())
     }
 
     async fn perform(&self, session: &Session, op: Txn, rng: &mut StdRng) -> Result<Txn, Ended> {

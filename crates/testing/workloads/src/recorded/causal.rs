@@ -28,10 +28,6 @@ impl Workload for Causal {
         (0..TABLES).flat_map(table).collect()
     }
 
-    fn load(&self) -> Comments {
-        Comments::default()
-    }
-
     async fn perform(&self, session: &Session, op: CausalOp, _rng: &mut StdRng) -> Result<CausalOp, Ended> {
         match op {
             CausalOp::Insert { group, id } => {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use checker::append::{Generator, Sizes, Txn};
+use checker::append::{Generator, Txn};
 use checker::index;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -38,10 +38,6 @@ impl Workload for DdlAppend {
 
     fn schema() -> Vec<String> {
         LISTS.schema()
-    }
-
-    fn load(&self) -> Generator {
-        Generator::new(Sizes::default())
     }
 
     async fn perform(&self, session: &Session, op: Txn, rng: &mut StdRng) -> Result<Txn, Ended> {

@@ -27,10 +27,6 @@ impl Workload for G2 {
         (0..2).flat_map(table).collect()
     }
 
-    fn load(&self) -> Skews {
-        Skews::default()
-    }
-
     async fn perform(&self, session: &Session, op: G2Op, _rng: &mut StdRng) -> Result<G2Op, Ended> {
         match op {
             G2Op::Insert { key, row } => {

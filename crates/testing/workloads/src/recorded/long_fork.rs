@@ -25,10 +25,6 @@ impl Workload for LongFork {
         .into()
     }
 
-    fn load(&self) -> Forks {
-        Forks::default()
-    }
-
     async fn perform(&self, session: &Session, op: ForkOp, _rng: &mut StdRng) -> Result<ForkOp, Ended> {
         match op {
             ForkOp::Write { group, key } => {

@@ -28,10 +28,6 @@ impl Workload for Monotonic {
         (0..TABLES).flat_map(table).collect()
     }
 
-    fn load(&self) -> Numbers {
-        Numbers
-    }
-
     async fn perform(&self, session: &Session, op: MonotonicOp, _rng: &mut StdRng) -> Result<MonotonicOp, Ended> {
         match op {
             MonotonicOp::Add(_) => {

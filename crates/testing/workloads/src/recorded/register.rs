@@ -26,10 +26,6 @@ impl Workload for Register {
         .into()
     }
 
-    fn load(&self) -> Registers {
-        Registers::default()
-    }
-
     async fn perform(&self, session: &Session, op: RegisterOp, rng: &mut StdRng) -> Result<RegisterOp, Ended> {
         match op {
             RegisterOp::Read { key, .. } => {

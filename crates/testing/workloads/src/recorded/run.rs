@@ -63,7 +63,7 @@ pub async fn run<W: Workload>(
 ) -> Result<Report, Error> {
     require_empty::<W>(servers).await?;
     let run = Run {
-        load: RefCell::new(workload.load()),
+        load: RefCell::new(W::Load::default()),
         workload,
         servers,
         options,

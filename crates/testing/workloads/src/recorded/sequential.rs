@@ -26,10 +26,6 @@ impl Workload for Sequential {
         (0..Parts::PARTS).flat_map(table).collect()
     }
 
-    fn load(&self) -> Parts {
-        Parts::default()
-    }
-
     async fn perform(&self, session: &Session, op: SequentialOp, _rng: &mut StdRng) -> Result<SequentialOp, Ended> {
         match op {
             SequentialOp::Write { key, parts } => {

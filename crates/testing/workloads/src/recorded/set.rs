@@ -25,10 +25,6 @@ impl Workload for Set {
         .into()
     }
 
-    fn load(&self) -> Sets {
-        Sets::default()
-    }
-
     async fn perform(&self, session: &Session, op: SetOp, _rng: &mut StdRng) -> Result<SetOp, Ended> {
         match op {
             SetOp::Add { set, value } => {

@@ -26,10 +26,6 @@ impl Workload for Upsert {
         .into()
     }
 
-    fn load(&self) -> Upserts {
-        Upserts::default()
-    }
-
     async fn perform(&self, session: &Session, op: UpsertOp, rng: &mut StdRng) -> Result<UpsertOp, Ended> {
         match op {
             UpsertOp::Upsert { key, id, .. } => {

@@ -27,7 +27,7 @@ impl Isolation {
 /// The SQL that carries out a workload's operations.
 pub(super) trait Workload {
     type Op: Checked;
-    type Load: Load<Op = Self::Op>;
+    type Load: Load<Op = Self::Op> + Default;
 
     /// The statements that create the tables. `ALTER TABLE … SPLIT AT` may fail, since PostgreSQL has no ranges.
     fn schema() -> Vec<String>;
@@ -37,8 +37,6 @@ pub(super) trait Workload {
 
     /// One of the tables, which is empty after `init`.
     const TABLE: &'static str;
-
-    fn load(&self) -> Self::Load;
 
     /// Returns the operation with the values that it read.
     async fn perform(&self, session: &Session, op: Self::Op, rng: &mut StdRng) -> Result<Self::Op, Ended>;
