@@ -263,14 +263,19 @@ async fn a_sole_voter_issues_timestamps_without_waiting() {
     println!("{:?} for a number", begin.elapsed() / 10_000);
 }
 
-#[tokio::test]
-async fn nodes_join_once_and_the_directory_survives_a_leader() {
-    let cluster = Cluster::start(2);
-    cluster.elect(1).await;
-    let seed = &cluster.placements[1];
-    let range = RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] };
+fn second_join_request() -> JoinRequest {
+    JoinRequest {
+        token: 77,
+        rpc_address: "host2:1".into(),
+        sql_address: "b".into(),
+        http_address: "c".into(),
+        versions: VERSIONS,
+    }
+}
+
+fn status_as_leader_of(descriptor: RangeDescriptor) -> NodeStatus {
     let replica = ReplicaStatus {
-        descriptor: range.clone(),
+        descriptor,
         replica: ReplicaId(2),
         is_leader: true,
         term: 6,
@@ -279,24 +284,27 @@ async fn nodes_join_once_and_the_directory_survives_a_leader() {
         keys: 0,
         caught_up: vec![],
     };
-    let status = NodeStatus {
+    NodeStatus {
         node: NodeId(1),
         info: info(1),
         replicas: vec![replica],
         life: Timestamp::ZERO,
         oldest_read: None,
         versions: VERSIONS,
-    };
+    }
+}
+
+#[tokio::test]
+async fn nodes_join_once_and_the_directory_survives_a_leader() {
+    let cluster = Cluster::start(2);
+    cluster.elect(1).await;
+    let seed = &cluster.placements[1];
+    let range = RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] };
+    let status = status_as_leader_of(range.clone());
     let leader = cluster.placements[0].leader();
     leader.ask(|| ClusterRequest::Heartbeat(status.clone())).await.unwrap();
 
-    let request = JoinRequest {
-        token: 77,
-        rpc_address: "host2:1".into(),
-        sql_address: "b".into(),
-        http_address: "c".into(),
-        versions: VERSIONS,
-    };
+    let request = second_join_request();
     for _repeated in 0..2 {
         let reply = seed.call(NodeId(0), ClusterRequest::Join(request.clone())).await.unwrap();
         let ClusterReply::Joined { node, nodes, cluster: 7 } = reply else { panic!("{reply:?}") };
@@ -324,24 +332,8 @@ async fn nodes_join_once_and_the_directory_survives_a_leader() {
 async fn localities_and_rules_survive_a_leader() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
-    let replica = ReplicaStatus {
-        descriptor: RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] },
-        replica: ReplicaId(2),
-        is_leader: true,
-        term: 6,
-        applied: 0,
-        size_bytes: 0,
-        keys: 0,
-        caught_up: vec![],
-    };
-    let status = NodeStatus {
-        node: NodeId(1),
-        info: info(1),
-        replicas: vec![replica],
-        life: Timestamp::ZERO,
-        oldest_read: None,
-        versions: VERSIONS,
-    };
+    let range = RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] };
+    let status = status_as_leader_of(range);
     let leader = cluster.placements[0].leader();
     let zone: Locality = "region=eu,zone=a".parse().unwrap();
     let tell = || ClusterRequest::Locality { node: NodeId(1), locality: zone.clone() };
@@ -370,13 +362,7 @@ async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     let leader = cluster.placements[0].leader();
-    let request = JoinRequest {
-        token: 77,
-        rpc_address: "host2:1".into(),
-        sql_address: "b".into(),
-        http_address: "c".into(),
-        versions: VERSIONS,
-    };
+    let request = second_join_request();
     let reply = leader.ask(|| ClusterRequest::Join(request.clone())).await.unwrap();
     let ClusterReply::Joined { nodes, .. } = reply else { panic!("{reply:?}") };
     assert_eq!(nodes[0].rpc_address, info(1).rpc_address, "the new node must be able to reach the leader");

@@ -1,6 +1,6 @@
 //! Unreachable spans are cleared, under concurrent writes and leader changes (protocol.md, rule 35).
 
-use crate::cluster::{Client, replicated, settle, split, writes};
+use crate::cluster::{Client, replicated, split, writes};
 use keyspace::{Key, RangeId, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::*;
@@ -52,13 +52,7 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
                     cluster.restart(leader).await;
                 }
                 3 => {
-                    for node in 1..=3 {
-                        cluster.crash(node);
-                    }
-                    settle().await;
-                    for node in 1..=3 {
-                        cluster.start(node);
-                    }
+                    cluster.restart_all(3).await;
                 }
                 _ => {}
             }

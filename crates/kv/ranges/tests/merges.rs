@@ -123,13 +123,7 @@ async fn two_ranges_become_one_and_survive_crashes_of_all_nodes() {
         assert_eq!(client.scan("k", "l").await.unwrap().len(), 20);
         client.put("k16", "after").await.unwrap();
         for round in 0..3 {
-            for node in 1..=3 {
-                cluster.crash(node);
-            }
-            settle().await;
-            for node in 1..=3 {
-                cluster.start(node);
-            }
+            cluster.restart_all(3).await;
             let rows = client.scan("k", "l").await.unwrap();
             assert_eq!(rows.len(), 20, "seed {seed} round {round}");
             assert_eq!((rows[15].1.as_str(), rows[16].1.as_str()), ("1", "after"), "seed {seed} round {round}");

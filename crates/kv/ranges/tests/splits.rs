@@ -39,13 +39,7 @@ async fn both_sides_serve_and_survive_crashes_of_all_nodes() {
             for n in 0..30 {
                 client.put(&format!("k{n:02}"), &format!("{round}")).await.unwrap();
             }
-            for node in 1..=3 {
-                cluster.crash(node);
-            }
-            settle().await;
-            for node in 1..=3 {
-                cluster.start(node);
-            }
+            cluster.restart_all(3).await;
             assert_eq!(rows(&client, &spans).await, 30, "seed {seed} round {round}");
             for n in 0..30 {
                 assert_eq!(
@@ -242,13 +236,7 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     let kept = size(&cluster, "k30", 3).await;
     assert_eq!(kept, (right.0 / 2, 10));
     client.put("k35", "again").await.unwrap();
-    for node in 1..=3 {
-        cluster.crash(node);
-    }
-    settle().await;
-    for node in 1..=3 {
-        cluster.start(node);
-    }
+    cluster.restart_all(3).await;
     let measured = measure(&cluster, "k30").await;
     assert_eq!(size(&cluster, "k30", 3).await, (measured.bytes, measured.versions));
     let (again, _) = size(&cluster, "k30", 3).await;

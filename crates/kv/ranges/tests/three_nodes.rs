@@ -40,13 +40,7 @@ async fn a_crash_of_all_nodes_loses_nothing_acknowledged() {
         for key in 0..5 {
             client.put(&format!("k{key}"), &format!("{round}")).await.unwrap();
         }
-        for node in 1..=3 {
-            cluster.crash(node);
-        }
-        settle().await;
-        for node in 1..=3 {
-            cluster.start(node);
-        }
+        cluster.restart_all(3).await;
         for key in 0..5 {
             assert_eq!(client.get(&format!("k{key}")).await.unwrap(), Some(format!("{round}")));
         }

@@ -377,8 +377,8 @@ async fn a_restored_partition_is_not_mistaken_for_a_type_of_the_cluster() {
 }
 
 /// Each table is restored after each change. It must be refused, or be reported as unchecked, or be consistent.
-#[test]
-fn no_change_of_the_catalog_silently_damages_a_restored_table() {
+#[tokio::test(start_paused = true)]
+async fn no_change_of_the_catalog_silently_damages_a_restored_table() {
     let objects = "CREATE TYPE pair AS (a int, b int); CREATE TYPE pairs AS RANGE (subtype = pair);
         CREATE TYPE size AS ENUM ('s', 'l'); CREATE DOMAIN amount AS int; CREATE TEXT SEARCH CONFIGURATION words (COPY = english);
         CREATE FUNCTION step(n bigint, by int DEFAULT 1) RETURNS bigint IMMUTABLE RETURN n + by;
@@ -403,37 +403,35 @@ fn no_change_of_the_catalog_silently_damages_a_restored_table() {
             CREATE OR REPLACE FUNCTION bound(n int) RETURNS bigint IMMUTABLE RETURN step(n)",
         "DROP FUNCTION step CASCADE; CREATE FUNCTION step(n bigint, by int) RETURNS bigint IMMUTABLE RETURN n + by",
     ];
-    support::block_on(async {
-        let (mut cluster, _) = two_clusters().await;
-        cluster.run(objects).await;
-        for (number, table) in tables.iter().enumerate() {
-            cluster.run(&format!("CREATE TABLE {table}; INSERT INTO t{number} DEFAULT VALUES")).await;
-        }
-        cluster.run("BACKUP TO 'file:a'").await;
-        for change in changes {
-            cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {objects}; {change}")).await;
-            for table in (0..tables.len()).map(|number| format!("t{number}")) {
-                let restore = format!("RESTORE TABLE {table} FROM 'file:a'");
-                let is_trusted = match support::run(&mut cluster.session, &restore).await {
-                    Ok(answer) => !format!("{:?}", answer.rows).contains("a check of"),
-                    Err(error) if matches!(error.state(), "42804" | "42704") => false,
-                    Err(error) => panic!("{table} after {change}: {error:?}"),
-                };
-                assert!(is_trusted || !change.is_empty(), "{table} is not restored under an equal catalog");
-                let uses = format!(
-                    "CHECK TABLE {table}; SELECT {table}::text::{table} FROM {table};
-                    DELETE FROM {table}; INSERT INTO {table} DEFAULT VALUES"
-                );
-                if is_trusted && let Err(error) = support::run(&mut cluster.session, &uses).await {
-                    panic!("{table} after {change}: {error:?}");
-                }
+    let (mut cluster, _) = two_clusters().await;
+    cluster.run(objects).await;
+    for (number, table) in tables.iter().enumerate() {
+        cluster.run(&format!("CREATE TABLE {table}; INSERT INTO t{number} DEFAULT VALUES")).await;
+    }
+    cluster.run("BACKUP TO 'file:a'").await;
+    for change in changes {
+        cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {objects}; {change}")).await;
+        for table in (0..tables.len()).map(|number| format!("t{number}")) {
+            let restore = format!("RESTORE TABLE {table} FROM 'file:a'");
+            let is_trusted = match support::run(&mut cluster.session, &restore).await {
+                Ok(answer) => !format!("{:?}", answer.rows).contains("a check of"),
+                Err(error) if matches!(error.state(), "42804" | "42704") => false,
+                Err(error) => panic!("{table} after {change}: {error:?}"),
+            };
+            assert!(is_trusted || !change.is_empty(), "{table} is not restored under an equal catalog");
+            let uses = format!(
+                "CHECK TABLE {table}; SELECT {table}::text::{table} FROM {table};
+                DELETE FROM {table}; INSERT INTO {table} DEFAULT VALUES"
+            );
+            if is_trusted && let Err(error) = support::run(&mut cluster.session, &uses).await {
+                panic!("{table} after {change}: {error:?}");
             }
         }
-    });
+    }
 }
 
-#[test]
-fn a_table_is_restored_only_if_its_calls_suit_the_parameters_of_their_functions() {
+#[tokio::test(start_paused = true)]
+async fn a_table_is_restored_only_if_its_calls_suit_the_parameters_of_their_functions() {
     let function =
         |parameters: &str| format!("CREATE FUNCTION f({parameters}) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1'");
     let tables = [
@@ -452,32 +450,28 @@ fn a_table_is_restored_only_if_its_calls_suit_the_parameters_of_their_functions(
         ("a int, b int, c anyelement", "024"),
         ("a int = 0, b int = 0, c anyelement = true", "02"),
     ];
-    support::block_on(async {
-        let (mut cluster, _) = two_clusters().await;
-        cluster.run(&format!("{}; CREATE TABLE {}", function(cases[0].0), tables.join("; CREATE TABLE "))).await;
-        cluster.run("BACKUP TO 'file:a'").await;
-        for (parameters, expected) in cases {
-            cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {}", function(parameters))).await;
-            let mut restored = String::new();
-            for number in 0..tables.len() {
-                match support::run(&mut cluster.session, &format!("RESTORE TABLE t{number} FROM 'file:a'")).await {
-                    Ok(_) => restored += &number.to_string(),
-                    Err(error) => assert_eq!(error.state(), "42804"),
-                }
+    let (mut cluster, _) = two_clusters().await;
+    cluster.run(&format!("{}; CREATE TABLE {}", function(cases[0].0), tables.join("; CREATE TABLE "))).await;
+    cluster.run("BACKUP TO 'file:a'").await;
+    for (parameters, expected) in cases {
+        cluster.run(&format!("DROP SCHEMA public CASCADE; CREATE SCHEMA public; {}", function(parameters))).await;
+        let mut restored = String::new();
+        for number in 0..tables.len() {
+            match support::run(&mut cluster.session, &format!("RESTORE TABLE t{number} FROM 'file:a'")).await {
+                Ok(_) => restored += &number.to_string(),
+                Err(error) => assert_eq!(error.state(), "42804"),
             }
-            assert_eq!(restored, expected, "{parameters}");
         }
-        let pair = |names: &str| format!("CREATE FUNCTION pair({names}) LANGUAGE sql AS 'SELECT 1, 2'");
-        cluster.run(&format!("{}; CREATE TABLE u (n int DEFAULT (pair()).a)", pair("OUT a int, OUT b int"))).await;
-        cluster
-            .run("CREATE TABLE v (n int); CREATE POLICY p ON v USING (EXISTS (SELECT FROM pair() WHERE a = n))")
-            .await;
-        cluster.run("BACKUP TO 'file:a'").await;
-        for (table, names) in [("u", "OUT b int, OUT a int"), ("v", "OUT a int, OUT n int")] {
-            cluster.run(&format!("DROP TABLE {table}; DROP FUNCTION pair CASCADE; {}", pair(names))).await;
-            assert!(cluster.fails(&format!("RESTORE TABLE {table} FROM 'file:a'")).await.starts_with("42804"));
-        }
-    });
+        assert_eq!(restored, expected, "{parameters}");
+    }
+    let pair = |names: &str| format!("CREATE FUNCTION pair({names}) LANGUAGE sql AS 'SELECT 1, 2'");
+    cluster.run(&format!("{}; CREATE TABLE u (n int DEFAULT (pair()).a)", pair("OUT a int, OUT b int"))).await;
+    cluster.run("CREATE TABLE v (n int); CREATE POLICY p ON v USING (EXISTS (SELECT FROM pair() WHERE a = n))").await;
+    cluster.run("BACKUP TO 'file:a'").await;
+    for (table, names) in [("u", "OUT b int, OUT a int"), ("v", "OUT a int, OUT n int")] {
+        cluster.run(&format!("DROP TABLE {table}; DROP FUNCTION pair CASCADE; {}", pair(names))).await;
+        assert!(cluster.fails(&format!("RESTORE TABLE {table} FROM 'file:a'")).await.starts_with("42804"));
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use sql::session::Session;
 
-use crate::support::{block_on, last_value, must, run, two_sessions};
+use crate::support::{last_value, must, run, two_sessions};
 
 /// Two READ COMMITTED sessions of a new cluster in which `setup` has run.
 async fn sessions(setup: &str) -> (Session, Session) {
@@ -22,22 +22,20 @@ async fn later(session: &mut Session, statements: &[&str]) {
     }
 }
 
-#[test]
-fn removing_a_duplicate_during_an_index_build_keeps_the_entry_of_the_other_row() {
+#[tokio::test(start_paused = true)]
+async fn removing_a_duplicate_during_an_index_build_keeps_the_entry_of_the_other_row() {
     let setup = "CREATE TABLE seat (id int PRIMARY KEY, code int);
         INSERT INTO seat SELECT g, g % 4200 FROM generate_series(1, 4201) g;
         CREATE FUNCTION gate(id int) RETURNS bool IMMUTABLE LANGUAGE plpgsql
         AS 'BEGIN IF id = 4150 THEN PERFORM pg_advisory_xact_lock_shared(7); END IF; RETURN true; END'";
     for removal in ["DELETE FROM seat WHERE id = 4201", "UPDATE seat SET code = -1 WHERE id = 4201"] {
-        block_on(async {
-            let (mut one, mut two) = sessions(setup).await;
-            run(&mut two, "SELECT pg_advisory_lock(7)").await.unwrap();
-            let build = last_value(&mut one, "CREATE UNIQUE INDEX CONCURRENTLY ON seat (code) WHERE gate(id)");
-            let steps = [removal, "SELECT pg_advisory_unlock(7)"];
-            let (built, ()) = tokio::join!(build, later(&mut two, &steps));
-            assert_eq!(built, "ok", "{removal}");
-            assert_eq!(last_value(&mut two, "INSERT INTO seat VALUES (5000, 1)").await, "23505", "{removal}");
-        });
+        let (mut one, mut two) = sessions(setup).await;
+        run(&mut two, "SELECT pg_advisory_lock(7)").await.unwrap();
+        let build = last_value(&mut one, "CREATE UNIQUE INDEX CONCURRENTLY ON seat (code) WHERE gate(id)");
+        let steps = [removal, "SELECT pg_advisory_unlock(7)"];
+        let (built, ()) = tokio::join!(build, later(&mut two, &steps));
+        assert_eq!(built, "ok", "{removal}");
+        assert_eq!(last_value(&mut two, "INSERT INTO seat VALUES (5000, 1)").await, "23505", "{removal}");
     }
 }
 
@@ -58,21 +56,19 @@ async fn reindex_waits_for_a_transaction_that_references_a_row() {
     assert_eq!(deleted, "23503");
 }
 
-#[test]
-fn an_old_snapshot_does_not_miss_children_in_new_storage() {
+#[tokio::test(start_paused = true)]
+async fn an_old_snapshot_does_not_miss_children_in_new_storage() {
     for change in ["DROP INDEX by_shelf", "TRUNCATE book"] {
-        block_on(async {
-            let (mut one, mut two) = sessions(SHELVES).await;
-            run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM unrelated").await.unwrap();
-            run(&mut two, change).await.unwrap();
-            run(&mut two, "INSERT INTO book VALUES (10)").await.unwrap();
-            assert_ne!(last_value(&mut one, "DELETE FROM shelf; COMMIT").await, "ok", "{change}");
-        });
+        let (mut one, mut two) = sessions(SHELVES).await;
+        run(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM unrelated").await.unwrap();
+        run(&mut two, change).await.unwrap();
+        run(&mut two, "INSERT INTO book VALUES (10)").await.unwrap();
+        assert_ne!(last_value(&mut one, "DELETE FROM shelf; COMMIT").await, "ok", "{change}");
     }
 }
 
-#[test]
-fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
+#[tokio::test(start_paused = true)]
+async fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
     let changes = [
         "TRUNCATE book",
         "DROP INDEX by_shelf",
@@ -81,17 +77,15 @@ fn changes_at_the_other_end_of_a_foreign_key_do_not_fail_a_writer() {
         "CREATE INDEX CONCURRENTLY ON book (spare)",
     ];
     for change in changes {
-        block_on(async {
-            let (mut one, mut two) = sessions(SHELVES).await;
-            run(&mut one, "BEGIN; DELETE FROM shelf WHERE id = 2").await.unwrap();
-            let (changed, ()) = tokio::join!(last_value(&mut two, change), later(&mut one, &["SELECT 1", "COMMIT"]));
-            assert_eq!(changed, "ok", "{change}");
-        });
+        let (mut one, mut two) = sessions(SHELVES).await;
+        run(&mut one, "BEGIN; DELETE FROM shelf WHERE id = 2").await.unwrap();
+        let (changed, ()) = tokio::join!(last_value(&mut two, change), later(&mut one, &["SELECT 1", "COMMIT"]));
+        assert_eq!(changed, "ok", "{change}");
     }
 }
 
-#[test]
-fn an_old_snapshot_does_not_write_under_outdated_rules() {
+#[tokio::test(start_paused = true)]
+async fn an_old_snapshot_does_not_write_under_outdated_rules() {
     let setup =
         "CREATE TABLE unrelated (n int); CREATE DOMAIN digit AS int CHECK (VALUE < 10); CREATE TABLE dial (n int);
         CREATE TYPE size AS (width int); CREATE TABLE room (id int PRIMARY KEY); INSERT INTO room VALUES (1), (2);
@@ -104,37 +98,33 @@ fn an_old_snapshot_does_not_write_under_outdated_rules() {
     ];
     for level in ["REPEATABLE READ", "SERIALIZABLE"] {
         for (change, write) in cases {
-            block_on(async {
-                let (mut one, mut two) = sessions(setup).await;
-                run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await.unwrap();
-                run(&mut two, change).await.unwrap();
-                // This read rules out a commit before the change.
-                run(&mut two, "SELECT * FROM dial").await.unwrap();
-                assert_eq!(last_value(&mut one, &format!("{write}; COMMIT")).await, "40001", "{level}: {change}");
-            });
+            let (mut one, mut two) = sessions(setup).await;
+            run(&mut one, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await.unwrap();
+            run(&mut two, change).await.unwrap();
+            // This read rules out a commit before the change.
+            run(&mut two, "SELECT * FROM dial").await.unwrap();
+            assert_eq!(last_value(&mut one, &format!("{write}; COMMIT")).await, "40001", "{level}: {change}");
         }
     }
 }
 
-#[test]
-fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
+#[tokio::test(start_paused = true)]
+async fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
     let setup = "CREATE TABLE note (id int PRIMARY KEY, topic int); CREATE INDEX by_topic ON note (topic);
         CREATE FUNCTION stable_count() RETURNS bigint STABLE LANGUAGE plpgsql
         AS 'BEGIN RETURN (SELECT count(*) FROM note WHERE topic = 5); END';
         CREATE FUNCTION count_later() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(2);
         RETURN (SELECT count(*) + stable_count() FROM note WHERE topic = 5); END'";
     for change in ["DROP INDEX by_topic", "TRUNCATE note"] {
-        block_on(async {
-            let (mut one, mut two) = sessions(setup).await;
-            let steps = [change, "INSERT INTO note VALUES (1, 5)"];
-            let (count, ()) = tokio::join!(last_value(&mut one, "SELECT count_later()"), later(&mut two, &steps));
-            assert_eq!(count, "2", "{change}");
-        });
+        let (mut one, mut two) = sessions(setup).await;
+        let steps = [change, "INSERT INTO note VALUES (1, 5)"];
+        let (count, ()) = tokio::join!(last_value(&mut one, "SELECT count_later()"), later(&mut two, &steps));
+        assert_eq!(count, "2", "{change}");
     }
 }
 
-#[test]
-fn only_an_update_that_changes_a_key_blocks_key_share() {
+#[tokio::test(start_paused = true)]
+async fn only_an_update_that_changes_a_key_blocks_key_share() {
     let setup = "CREATE TABLE team (id int PRIMARY KEY, code int UNIQUE, n int); INSERT INTO team VALUES (1, 10, 0);
         CREATE TABLE club (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
         CREATE TABLE club_1 PARTITION OF club FOR VALUES IN (1); CREATE TABLE club_2 PARTITION OF club DEFAULT;
@@ -149,12 +139,10 @@ fn only_an_update_that_changes_a_key_blocks_key_share() {
         ("club", "UPDATE club SET id = 2", "55P03"),
     ];
     for (table, write, expected) in cases {
-        block_on(async {
-            let (mut one, mut two) = sessions(setup).await;
-            run(&mut one, &format!("BEGIN; {write}")).await.unwrap();
-            let lock = format!("SELECT id FROM {table} FOR KEY SHARE NOWAIT");
-            assert_eq!(last_value(&mut two, &lock).await, expected, "{write}");
-        });
+        let (mut one, mut two) = sessions(setup).await;
+        run(&mut one, &format!("BEGIN; {write}")).await.unwrap();
+        let lock = format!("SELECT id FROM {table} FOR KEY SHARE NOWAIT");
+        assert_eq!(last_value(&mut two, &lock).await, expected, "{write}");
     }
 }
 
@@ -169,8 +157,8 @@ async fn do_nothing_waits_for_a_deletion_and_leaves_an_existing_row_unlocked() {
     assert_eq!(last_value(&mut one, "COMMIT").await, "ok");
 }
 
-#[test]
-fn an_exclusion_check_waits_for_the_writer_of_the_conflicting_row() {
+#[tokio::test(start_paused = true)]
+async fn an_exclusion_check_waits_for_the_writer_of_the_conflicting_row() {
     let setup =
         "CREATE TABLE stay (nights int4range, is_live bool, EXCLUDE USING gist (nights WITH &&) WHERE (is_live));
         INSERT INTO stay VALUES ('[1,9)', true)";
@@ -181,12 +169,10 @@ fn an_exclusion_check_waits_for_the_writer_of_the_conflicting_row() {
         ("DELETE FROM stay", "INSERT INTO stay VALUES ('[20,21)', true); COMMIT", "ok"),
     ];
     for (write, end, expected) in cases {
-        block_on(async {
-            let (mut one, mut two) = sessions(setup).await;
-            run(&mut two, &format!("BEGIN; {write}")).await.unwrap();
-            let (insert, steps) = ("INSERT INTO stay VALUES ('[3,4)', true)", [end]);
-            let (inserted, ()) = tokio::join!(last_value(&mut one, insert), later(&mut two, &steps));
-            assert_eq!(inserted, expected, "{write}; {end}");
-        });
+        let (mut one, mut two) = sessions(setup).await;
+        run(&mut two, &format!("BEGIN; {write}")).await.unwrap();
+        let (insert, steps) = ("INSERT INTO stay VALUES ('[3,4)', true)", [end]);
+        let (inserted, ()) = tokio::join!(last_value(&mut one, insert), later(&mut two, &steps));
+        assert_eq!(inserted, expected, "{write}; {end}");
     }
 }

@@ -1,6 +1,6 @@
 //! COPY FROM into relations other than plain tables, and the context of its errors.
 
-use crate::support::{Answer, block_on, connect, run, server, two_sessions};
+use crate::support::{Answer, connect, run, server, two_sessions};
 use sql::SqlResult;
 use sql::session::Session;
 
@@ -53,8 +53,8 @@ async fn copy_in_pieces(session: &mut Session, data: &str, size: usize) -> SqlRe
     session.simple("COPY t FROM STDIN", &mut Answer { copy_in, ..Answer::default() }).await
 }
 
-#[test]
-fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
+#[tokio::test(start_paused = true)]
+async fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
     const LINES: u64 = 20_000;
     // The line `zero` violates the constraint, and the line `word` cannot be parsed.
     let data = |zero: u64, word: u64| -> String {
@@ -62,26 +62,24 @@ fn the_size_of_the_messages_changes_neither_rows_nor_errors() {
             |n| format!("{}\t{}\tpadding\n", if n == zero { 0 } else { n }, if n == word { "x" } else { "1.26" });
         (1..=LINES).map(line).collect()
     };
-    block_on(async {
-        let mut session = connect(&server(Vec::new()).await).await;
-        for size in [7, 5000, usize::MAX] {
-            let begin = "BEGIN; CREATE TABLE t (a int CHECK (a > 0), b numeric(3, 1), c char(9)); SAVEPOINT empty";
-            run(&mut session, begin).await.unwrap();
-            for (data, context) in [
-                (data(12_000, 12_300), "COPY t, lines 11265 to 12288"),
-                (data(12_300, 12_000), "COPY t, line 12000, column b: \"x\""),
-            ] {
-                let error = copy_in_pieces(&mut session, &data, size).await.unwrap_err();
-                assert_eq!(error.0.context.as_deref(), Some(context), "messages of {size} bytes");
-                run(&mut session, "ROLLBACK TO empty").await.unwrap();
-            }
-            copy_in_pieces(&mut session, data(0, 0).trim_end(), size).await.unwrap();
-            let totals = "SELECT concat_ws(' ', count(*), sum(a), sum(b), sum(octet_length(c))) FROM t";
-            let totals = run(&mut session, totals).await.unwrap().rows;
-            assert_eq!(totals, [[Some("20000 200010000 26000.0 180000".to_owned())]], "messages of {size} bytes");
-            run(&mut session, "ROLLBACK").await.unwrap();
+    let mut session = connect(&server(Vec::new()).await).await;
+    for size in [7, 5000, usize::MAX] {
+        let begin = "BEGIN; CREATE TABLE t (a int CHECK (a > 0), b numeric(3, 1), c char(9)); SAVEPOINT empty";
+        run(&mut session, begin).await.unwrap();
+        for (data, context) in [
+            (data(12_000, 12_300), "COPY t, lines 11265 to 12288"),
+            (data(12_300, 12_000), "COPY t, line 12000, column b: \"x\""),
+        ] {
+            let error = copy_in_pieces(&mut session, &data, size).await.unwrap_err();
+            assert_eq!(error.0.context.as_deref(), Some(context), "messages of {size} bytes");
+            run(&mut session, "ROLLBACK TO empty").await.unwrap();
         }
-    });
+        copy_in_pieces(&mut session, data(0, 0).trim_end(), size).await.unwrap();
+        let totals = "SELECT concat_ws(' ', count(*), sum(a), sum(b), sum(octet_length(c))) FROM t";
+        let totals = run(&mut session, totals).await.unwrap().rows;
+        assert_eq!(totals, [[Some("20000 200010000 26000.0 180000".to_owned())]], "messages of {size} bytes");
+        run(&mut session, "ROLLBACK").await.unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use sql::session::Session;
 
 use crate::pair::pair;
-use crate::support::{block_on, connect, last_value, must};
+use crate::support::{connect, last_value, must};
 
 const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
@@ -41,39 +41,35 @@ async fn take_snapshot(session: &mut Session, level: &str) {
     must(session, &format!("BEGIN ISOLATION LEVEL {level}; SELECT * FROM unrelated")).await;
 }
 
-#[test]
-fn an_online_change_neither_blocks_nor_fails_writers() {
+#[tokio::test(start_paused = true)]
+async fn an_online_change_neither_blocks_nor_fails_writers() {
     for (level, change) in LEVELS.into_iter().flat_map(|level| ONLINE.map(|change| (level, change))) {
-        block_on(async {
-            let [mut admin, mut open, mut other] = sessions().await;
-            must(&mut open, &format!("BEGIN ISOLATION LEVEL {level}; {WRITE}")).await;
-            let writers = async {
-                must(&mut other, "SET lock_timeout = 1").await;
-                for _ in 0..3 {
-                    must(&mut other, "SELECT pg_sleep(30)").await;
-                    assert_eq!(last_value(&mut other, WRITE).await, "ok", "{level}: {change}");
-                }
-                // This read rules out a commit at the snapshot.
-                must(&mut other, "TABLE trip").await;
-                assert_eq!(last_value(&mut open, "COMMIT").await, "ok", "{level}: {change}");
-            };
-            tokio::join!(must(&mut admin, change), writers);
-            must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
-            assert_eq!(last_value(&mut admin, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
-        });
+        let [mut admin, mut open, mut other] = sessions().await;
+        must(&mut open, &format!("BEGIN ISOLATION LEVEL {level}; {WRITE}")).await;
+        let writers = async {
+            must(&mut other, "SET lock_timeout = 1").await;
+            for _ in 0..3 {
+                must(&mut other, "SELECT pg_sleep(30)").await;
+                assert_eq!(last_value(&mut other, WRITE).await, "ok", "{level}: {change}");
+            }
+            // This read rules out a commit at the snapshot.
+            must(&mut other, "TABLE trip").await;
+            assert_eq!(last_value(&mut open, "COMMIT").await, "ok", "{level}: {change}");
+        };
+        tokio::join!(must(&mut admin, change), writers);
+        must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
+        assert_eq!(last_value(&mut admin, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
     }
 }
 
-#[test]
-fn a_serializable_writer_moves_past_an_online_change() {
+#[tokio::test(start_paused = true)]
+async fn a_serializable_writer_moves_past_an_online_change() {
     for change in ONLINE {
-        block_on(async {
-            let [mut admin, mut old, _] = sessions().await;
-            take_snapshot(&mut old, "SERIALIZABLE").await;
-            must(&mut admin, change).await;
-            assert_eq!(last_value(&mut old, &format!("{WRITE}; COMMIT")).await, "ok", "{change}");
-            must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
-        });
+        let [mut admin, mut old, _] = sessions().await;
+        take_snapshot(&mut old, "SERIALIZABLE").await;
+        must(&mut admin, change).await;
+        assert_eq!(last_value(&mut old, &format!("{WRITE}; COMMIT")).await, "ok", "{change}");
+        must(&mut admin, "CHECK TABLE parcel; CHECK TABLE trip_1").await;
     }
 }
 
@@ -86,8 +82,8 @@ async fn a_serializable_read_conflicts_with_a_new_partition() {
     assert_eq!(last_value(&mut old, "COMMIT").await, "40001");
 }
 
-#[test]
-fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
+#[tokio::test(start_paused = true)]
+async fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
     let cases = [
         ("CREATE TRIGGER again AFTER INSERT ON parcel FOR EACH ROW EXECUTE FUNCTION price()", "40001"),
         ("CREATE OR REPLACE FUNCTION price() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'", "40001"),
@@ -101,16 +97,14 @@ fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
         ("ALTER TYPE colour ADD VALUE 'blue'; ALTER TABLE trip ALTER n SET DEFAULT 5", "ok"),
     ];
     for (level, (change, expected)) in LEVELS[1..].iter().flat_map(|level| cases.map(|case| (level, case))) {
-        block_on(async {
-            let [mut admin, mut old, _] = sessions().await;
-            take_snapshot(&mut old, level).await;
-            must(&mut admin, change).await;
-            assert_eq!(
-                last_value(&mut old, "INSERT INTO parcel DEFAULT VALUES; COMMIT").await,
-                expected,
-                "{level}: {change}"
-            );
-        });
+        let [mut admin, mut old, _] = sessions().await;
+        take_snapshot(&mut old, level).await;
+        must(&mut admin, change).await;
+        assert_eq!(
+            last_value(&mut old, "INSERT INTO parcel DEFAULT VALUES; COMMIT").await,
+            expected,
+            "{level}: {change}"
+        );
     }
 }
 
@@ -123,31 +117,27 @@ async fn a_change_that_was_rolled_back_leaves_its_table_guarded() {
     assert_eq!(last_value(&mut old, "INSERT INTO trip_3 VALUES (3, 1); COMMIT").await, "40001");
 }
 
-#[test]
-fn a_new_label_is_usable_at_an_older_snapshot() {
+#[tokio::test(start_paused = true)]
+async fn a_new_label_is_usable_at_an_older_snapshot() {
     for level in LEVELS {
-        block_on(async {
-            let [mut admin, mut old, _] = sessions().await;
-            take_snapshot(&mut old, level).await;
-            old.parse("paint", "SELECT $1::colour", &[]).await.unwrap();
-            must(&mut admin, "ALTER TYPE colour ADD VALUE 'blue'").await;
-            old.bind("", "paint", vec![Some("blue".into())], &[]).await.unwrap();
-            must(&mut admin, "ALTER TYPE colour ADD VALUE 'green'").await;
-            must(&mut old, "INSERT INTO parcel (c) VALUES ('green'), (lower('BLUE')::colour); COMMIT").await;
-            assert_eq!(last_value(&mut admin, "SELECT array_agg(c ORDER BY c) FROM parcel").await, "{blue,green}");
-        });
+        let [mut admin, mut old, _] = sessions().await;
+        take_snapshot(&mut old, level).await;
+        old.parse("paint", "SELECT $1::colour", &[]).await.unwrap();
+        must(&mut admin, "ALTER TYPE colour ADD VALUE 'blue'").await;
+        old.bind("", "paint", vec![Some("blue".into())], &[]).await.unwrap();
+        must(&mut admin, "ALTER TYPE colour ADD VALUE 'green'").await;
+        must(&mut old, "INSERT INTO parcel (c) VALUES ('green'), (lower('BLUE')::colour); COMMIT").await;
+        assert_eq!(last_value(&mut admin, "SELECT array_agg(c ORDER BY c) FROM parcel").await, "{blue,green}");
     }
 }
 
-#[test]
-fn a_change_waits_for_the_writers_of_tables_that_it_does_not_name() {
+#[tokio::test(start_paused = true)]
+async fn a_change_waits_for_the_writers_of_tables_that_it_does_not_name() {
     for change in ["DROP FUNCTION price CASCADE", "DROP TYPE colour CASCADE", "DROP SEQUENCE parcel_id_seq CASCADE"] {
-        block_on(async {
-            let [mut admin, mut open, _] = sessions().await;
-            must(&mut open, &format!("BEGIN ISOLATION LEVEL READ COMMITTED; {WRITE}")).await;
-            let rest = format!("SELECT pg_sleep(1); {WRITE}; COMMIT");
-            tokio::join!(must(&mut admin, change), must(&mut open, &rest));
-        });
+        let [mut admin, mut open, _] = sessions().await;
+        must(&mut open, &format!("BEGIN ISOLATION LEVEL READ COMMITTED; {WRITE}")).await;
+        let rest = format!("SELECT pg_sleep(1); {WRITE}; COMMIT");
+        tokio::join!(must(&mut admin, change), must(&mut open, &rest));
     }
 }
 
@@ -169,35 +159,31 @@ async fn writers_do_not_fail_a_change_of_options() {
     assert_eq!(last_value(&mut admin, "COMMIT").await, "ok");
 }
 
-#[test]
-fn nextval_waits_for_a_restart() {
+#[tokio::test(start_paused = true)]
+async fn nextval_waits_for_a_restart() {
     for restart in ["ALTER SEQUENCE parcel_id_seq RESTART", "TRUNCATE parcel RESTART IDENTITY"] {
-        block_on(async {
-            let [mut admin, mut user, _] = sessions().await;
-            let next = "SELECT nextval('parcel_id_seq')";
-            must(&mut admin, "ALTER SEQUENCE parcel_id_seq CACHE 10").await;
-            must(&mut user, next).await;
-            must(&mut admin, &format!("BEGIN; {restart}")).await;
-            let (value, ()) = tokio::join!(last_value(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
-            assert_eq!(value, "1", "{restart}");
-        });
+        let [mut admin, mut user, _] = sessions().await;
+        let next = "SELECT nextval('parcel_id_seq')";
+        must(&mut admin, "ALTER SEQUENCE parcel_id_seq CACHE 10").await;
+        must(&mut user, next).await;
+        must(&mut admin, &format!("BEGIN; {restart}")).await;
+        let (value, ()) = tokio::join!(last_value(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+        assert_eq!(value, "1", "{restart}");
     }
 }
 
-#[test]
-fn a_change_of_an_identity_sees_the_values_that_were_allocated_while_it_waited() {
+#[tokio::test(start_paused = true)]
+async fn a_change_of_an_identity_sees_the_values_that_were_allocated_while_it_waited() {
     for (change, expected) in [("SET CYCLE", "ok"), ("SET MAXVALUE 2", "22023")] {
-        block_on(async {
-            let [mut admin, mut user, _] = sessions().await;
-            let next = "SELECT nextval('ticket_id_seq')";
-            must(&mut admin, "CREATE TABLE ticket (id int GENERATED ALWAYS AS IDENTITY)").await;
-            must(&mut user, &format!("BEGIN; {next}")).await;
-            let alter = format!("ALTER TABLE ticket ALTER id {change}");
-            let allocate = format!("SELECT pg_sleep(0.3); {next}; {next}; COMMIT");
-            let (altered, ()) = tokio::join!(last_value(&mut admin, &alter), must(&mut user, &allocate));
-            assert_eq!(altered, expected, "{change}");
-            assert_eq!(last_value(&mut user, next).await, "4", "{change}");
-        });
+        let [mut admin, mut user, _] = sessions().await;
+        let next = "SELECT nextval('ticket_id_seq')";
+        must(&mut admin, "CREATE TABLE ticket (id int GENERATED ALWAYS AS IDENTITY)").await;
+        must(&mut user, &format!("BEGIN; {next}")).await;
+        let alter = format!("ALTER TABLE ticket ALTER id {change}");
+        let allocate = format!("SELECT pg_sleep(0.3); {next}; {next}; COMMIT");
+        let (altered, ()) = tokio::join!(last_value(&mut admin, &alter), must(&mut user, &allocate));
+        assert_eq!(altered, expected, "{change}");
+        assert_eq!(last_value(&mut user, next).await, "4", "{change}");
     }
 }
 
@@ -226,8 +212,8 @@ async fn the_temporary_objects_of_another_session_keep_what_they_depend_on() {
     must(&mut admin, "DROP TYPE crate").await;
 }
 
-#[test]
-fn a_running_cascade_keeps_new_fields_and_labels() {
+#[tokio::test(start_paused = true)]
+async fn a_running_cascade_keeps_new_fields_and_labels() {
     let setup = "CREATE TYPE box_size AS (width int); INSERT INTO parcel (code) VALUES (1);
         CREATE TABLE tag (code int REFERENCES parcel (code) ON UPDATE CASCADE, s box_size, c colour CHECK (c::text <> ''));
         INSERT INTO tag VALUES (1, '(1)', 'red')";
@@ -235,19 +221,17 @@ fn a_running_cascade_keeps_new_fields_and_labels() {
         ("ALTER TYPE box_size ADD ATTRIBUTE height int", "UPDATE tag SET s.height = 7", "2 (1,7) red"),
         ("ALTER TYPE colour ADD VALUE 'blue'", "UPDATE tag SET c = 'blue'", "2 (1) blue"),
     ] {
-        block_on(async {
-            let [mut admin, mut writer, _] = sessions().await;
-            must(&mut admin, setup).await;
-            let slow =
-                "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE parcel SET code = 2 WHERE pg_sleep(2)::text = ''; COMMIT";
-            let meanwhile = async {
-                for text in ["SELECT pg_sleep(1)", change, update] {
-                    must(&mut admin, text).await;
-                }
-            };
-            tokio::join!(must(&mut writer, slow), meanwhile);
-            assert_eq!(last_value(&mut admin, "SELECT concat_ws(' ', code, s, c) FROM tag").await, expected);
-        });
+        let [mut admin, mut writer, _] = sessions().await;
+        must(&mut admin, setup).await;
+        let slow =
+            "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE parcel SET code = 2 WHERE pg_sleep(2)::text = ''; COMMIT";
+        let meanwhile = async {
+            for text in ["SELECT pg_sleep(1)", change, update] {
+                must(&mut admin, text).await;
+            }
+        };
+        tokio::join!(must(&mut writer, slow), meanwhile);
+        assert_eq!(last_value(&mut admin, "SELECT concat_ws(' ', code, s, c) FROM tag").await, expected);
     }
 }
 

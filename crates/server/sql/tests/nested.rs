@@ -2,7 +2,7 @@
 
 use sql::session::Session;
 
-use crate::support::{block_on, must, run, two_sessions};
+use crate::support::{commit_later, must, run, two_sessions};
 
 async fn value(session: &mut Session, text: &str) -> String {
     let result = must(session, text).await;
@@ -34,28 +34,21 @@ const BUMP: &str = "
         RETURN result;
     END $$";
 
-#[test]
-fn a_restart_undoes_all_that_a_function_did() {
+#[tokio::test(start_paused = true)]
+async fn a_restart_undoes_all_that_a_function_did() {
     for begin in ["BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL SERIALIZABLE", "SELECT"] {
         for call in ["SELECT bump()", "DO $$ BEGIN PERFORM bump(); END $$"] {
-            block_on(async {
-                let (mut caller, mut other) = two_sessions().await;
-                value(&mut caller, BUMP).await;
-                value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
-                value(&mut caller, begin).await;
-                let commit = async {
-                    value(&mut other, "SELECT pg_sleep(1)").await;
-                    value(&mut other, "COMMIT").await
-                };
-                let (called, _) = tokio::join!(run(&mut caller, call), commit);
-                let notices = called.unwrap_or_else(|error| panic!("{begin}; {call}: {error}")).notices;
-                assert_eq!(notices.len(), 1, "{begin}; {call}");
-                value(&mut caller, "COMMIT").await;
-                let state =
-                    "SELECT n, (SELECT count(*) FROM log), current_setting('app.calls'), currval('attempts') > 1
-                             FROM counter";
-                assert_eq!(value(&mut caller, state).await, "11 1 x t", "{begin}; {call}");
-            });
+            let (mut caller, mut other) = two_sessions().await;
+            value(&mut caller, BUMP).await;
+            value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+            value(&mut caller, begin).await;
+            let (called, _) = tokio::join!(run(&mut caller, call), commit_later(&mut other));
+            let notices = called.unwrap_or_else(|error| panic!("{begin}; {call}: {error}")).notices;
+            assert_eq!(notices.len(), 1, "{begin}; {call}");
+            value(&mut caller, "COMMIT").await;
+            let state = "SELECT n, (SELECT count(*) FROM log), current_setting('app.calls'), currval('attempts') > 1
+                         FROM counter";
+            assert_eq!(value(&mut caller, state).await, "11 1 x t", "{begin}; {call}");
         }
     }
 }
@@ -66,17 +59,13 @@ async fn a_procedure_that_has_committed_restarts_only_its_statement() {
     value(&mut caller, BUMP).await;
     value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
     let call = "DO $$ BEGIN INSERT INTO log VALUES ('once'); COMMIT; UPDATE counter SET n = n + 1; END $$";
-    let commit = async {
-        value(&mut other, "SELECT pg_sleep(1)").await;
-        value(&mut other, "COMMIT").await
-    };
-    let (called, _) = tokio::join!(run(&mut caller, call), commit);
+    let (called, _) = tokio::join!(run(&mut caller, call), commit_later(&mut other));
     called.unwrap();
     assert_eq!(value(&mut caller, "SELECT n, (SELECT count(*) FROM log) FROM counter").await, "11 1");
 }
 
-#[test]
-fn a_restart_restores_cursors_prepared_statements_and_currval() {
+#[tokio::test(start_paused = true)]
+async fn a_restart_restores_cursors_prepared_statements_and_currval() {
     let function = "
         CREATE FUNCTION advance(a refcursor, b refcursor, c refcursor) RETURNS text LANGUAGE plpgsql AS $$
         DECLARE
@@ -101,22 +90,16 @@ fn a_restart_restores_cursors_prepared_statements_and_currval() {
         "DECLARE b NO SCROLL CURSOR FOR SELECT generate_series(4, 6)",
         "DECLARE c CURSOR FOR SELECT 1",
     ];
-    block_on(async {
-        let (mut caller, mut other) = two_sessions().await;
-        for text in [BUMP, function].into_iter().chain(begin) {
-            value(&mut caller, text).await;
-        }
-        value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
-        let call = "SELECT set_config('app.calls', current_setting('app.calls') || 'x', false), advance('a', 'b', 'c')";
-        let commit = async {
-            value(&mut other, "SELECT pg_sleep(1)").await;
-            value(&mut other, "COMMIT").await
-        };
-        let (called, _) = tokio::join!(value(&mut caller, call), commit);
-        assert_eq!(called, "x 1 4 1");
-        assert_eq!(value(&mut caller, "FETCH ALL a").await, "2 3");
-        assert_eq!(value(&mut caller, "FETCH ALL b").await, "5 6");
-    });
+    let (mut caller, mut other) = two_sessions().await;
+    for text in [BUMP, function].into_iter().chain(begin) {
+        value(&mut caller, text).await;
+    }
+    value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+    let call = "SELECT set_config('app.calls', current_setting('app.calls') || 'x', false), advance('a', 'b', 'c')";
+    let (called, _) = tokio::join!(value(&mut caller, call), commit_later(&mut other));
+    assert_eq!(called, "x 1 4 1");
+    assert_eq!(value(&mut caller, "FETCH ALL a").await, "2 3");
+    assert_eq!(value(&mut caller, "FETCH ALL b").await, "5 6");
 }
 
 /// Its first attempt changes the session, and then meets a conflict.
@@ -134,23 +117,17 @@ const FORGET: &str = "
         RETURN seen;
     END $$";
 
-#[test]
-fn a_retry_restores_random_discarded_sequences_and_constraint_modes() {
+#[tokio::test(start_paused = true)]
+async fn a_retry_restores_random_discarded_sequences_and_constraint_modes() {
     // The statement restarts in the first case, and the whole transaction in the second.
     for (level, call) in [("read committed", "SELECT forget()"), ("repeatable read", "SELECT 1; SELECT forget()")] {
-        block_on(async {
-            let (mut caller, mut other) = two_sessions().await;
-            let isolation = format!("SET default_transaction_isolation = '{level}'");
-            for text in [BUMP, FORGET, isolation.as_str(), "SELECT nextval('attempts'), setseed(0.5)"] {
-                value(&mut caller, text).await;
-            }
-            value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
-            let commit = async {
-                value(&mut other, "SELECT pg_sleep(1)").await;
-                value(&mut other, "COMMIT").await
-            };
-            let (called, _) = tokio::join!(value(&mut caller, call), commit);
-            assert!(called.ends_with("1 1 0.9852"), "{level}: {called}");
-        });
+        let (mut caller, mut other) = two_sessions().await;
+        let isolation = format!("SET default_transaction_isolation = '{level}'");
+        for text in [BUMP, FORGET, isolation.as_str(), "SELECT nextval('attempts'), setseed(0.5)"] {
+            value(&mut caller, text).await;
+        }
+        value(&mut other, "BEGIN; UPDATE counter SET n = 10").await;
+        let (called, _) = tokio::join!(value(&mut caller, call), commit_later(&mut other));
+        assert!(called.ends_with("1 1 0.9852"), "{level}: {called}");
     }
 }

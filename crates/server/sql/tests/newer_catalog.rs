@@ -7,7 +7,7 @@ use keyspace::encoding::put_uint;
 use keyspace::{Key, catalog_version_key};
 use txn::TxnOptions;
 
-use crate::support::{block_on, connect, run, server};
+use crate::support::{connect, run, server};
 
 async fn write_catalog_row(server: &Server, key: Key, value: Vec<u8>) {
     let txn = server.catalogs().client().begin(TxnOptions::default()).await.unwrap();
@@ -26,34 +26,32 @@ async fn a_descriptor_of_an_unknown_kind_is_skipped() {
     run(&mut connect(&server).await, "CREATE TABLE t (a int); SELECT * FROM t").await.unwrap();
 }
 
-#[test]
-fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
+#[tokio::test(start_paused = true)]
+async fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
     // The second has a kind of relation (field 6) that this build cannot decode.
     for extra_field in [None, Some(6)] {
-        block_on(async {
-            let server = server(Vec::new()).await;
-            let mut session = connect(&server).await;
-            run(&mut session, "CREATE TABLE newer (a int); CREATE TABLE other (a int)").await.unwrap();
-            run(&mut session, "SELECT * FROM newer").await.unwrap();
-            let catalog = server.catalogs().newest().unwrap();
-            let path = catalog.search_path(catalog.database("cairn").unwrap().oid, "root", &["public"]);
-            let table = catalog.resolve_relation(&path, None, "newer").unwrap();
-            let newer = TableDescriptor { min_version: Some(99), ..TableDescriptor::clone(table) };
-            let mut value = Descriptor::Relation(newer.into()).encode();
-            if let Some(tag) = extra_field {
-                put_uint(&mut value, tag);
-                put_uint(&mut value, 1);
-                value.push(99);
-            }
-            write_catalog_row(&server, descriptor_key(DescriptorKind::Relation, table.oid), value).await;
+        let server = server(Vec::new()).await;
+        let mut session = connect(&server).await;
+        run(&mut session, "CREATE TABLE newer (a int); CREATE TABLE other (a int)").await.unwrap();
+        run(&mut session, "SELECT * FROM newer").await.unwrap();
+        let catalog = server.catalogs().newest().unwrap();
+        let path = catalog.search_path(catalog.database("cairn").unwrap().oid, "root", &["public"]);
+        let table = catalog.resolve_relation(&path, None, "newer").unwrap();
+        let newer = TableDescriptor { min_version: Some(99), ..TableDescriptor::clone(table) };
+        let mut value = Descriptor::Relation(newer.into()).encode();
+        if let Some(tag) = extra_field {
+            put_uint(&mut value, tag);
+            put_uint(&mut value, 1);
+            value.push(99);
+        }
+        write_catalog_row(&server, descriptor_key(DescriptorKind::Relation, table.oid), value).await;
 
-            for statement in ["SELECT * FROM newer", "INSERT INTO newer VALUES (1)", "ALTER TABLE newer RENAME TO x"] {
-                let error = run(&mut session, statement).await.err().expect(statement);
-                assert_eq!(error.state(), "0A000", "{statement}");
-                assert!(error.0.message.ends_with("requires cluster version 99"), "{statement}: {error}");
-            }
-            run(&mut session, "INSERT INTO other VALUES (1)").await.unwrap();
-        });
+        for statement in ["SELECT * FROM newer", "INSERT INTO newer VALUES (1)", "ALTER TABLE newer RENAME TO x"] {
+            let error = run(&mut session, statement).await.err().expect(statement);
+            assert_eq!(error.state(), "0A000", "{statement}");
+            assert!(error.0.message.ends_with("requires cluster version 99"), "{statement}: {error}");
+        }
+        run(&mut session, "INSERT INTO other VALUES (1)").await.unwrap();
     }
 }
 

@@ -18,6 +18,8 @@ async fn outcome(session: &mut Session, text: &str) -> String {
     }
 }
 
+const START_MS: u64 = 1_795_233_600_000;
+
 const SETUP: &str =
     "CREATE ROLE ann LOGIN; CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO ann";
 
@@ -42,7 +44,6 @@ async fn a_revocation_binds_the_next_statement_on_another_node() {
 
 #[tokio::test(start_paused = true)]
 async fn the_past_is_read_under_todays_privileges_and_policies() {
-    const START_MS: u64 = 1_795_233_600_000;
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
     cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
@@ -58,7 +59,6 @@ async fn the_past_is_read_under_todays_privileges_and_policies() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_grant_does_not_open_the_past() {
-    const START_MS: u64 = 1_795_233_600_000;
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
     cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
@@ -77,7 +77,6 @@ async fn a_new_grant_does_not_open_the_past() {
 /// Her open transaction has seen the change first, which must make no difference.
 fn outcome_in_the_past(before: &str, after: &str, query: &str) -> String {
     block_on(async {
-        const START_MS: u64 = 1_795_233_600_000;
         let (server, cluster) = cluster(Vec::new()).await;
         let mut root = connect(&server).await;
         cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
@@ -142,7 +141,6 @@ fn the_past_needs_execute_on_a_definer_of_then_and_now() {
 
 #[tokio::test(start_paused = true)]
 async fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
-    const START_MS: u64 = 1_795_233_600_000;
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
     cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
@@ -171,7 +169,6 @@ fn a_function_in_a_closed_schema_is_not_found_by_its_old_name() {
 
 #[tokio::test(start_paused = true)]
 async fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
-    const START_MS: u64 = 1_795_233_600_000;
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
     cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
@@ -231,8 +228,8 @@ async fn an_open_transaction_uses_todays_views_and_functions() {
     assert_eq!(outcome(&mut ann, "SELECT f()").await, "42883");
 }
 
-#[test]
-fn an_old_snapshot_gains_nothing_from_later_changes() {
+#[tokio::test(start_paused = true)]
+async fn an_old_snapshot_gains_nothing_from_later_changes() {
     const OBJECTS: &str = "CREATE TABLE hidden AS TABLE t;
         CREATE VIEW inner_view AS TABLE hidden; CREATE VIEW outer_view AS TABLE inner_view;
         CREATE TABLE parent (id int); ALTER TABLE hidden INHERIT parent;
@@ -265,16 +262,14 @@ fn an_old_snapshot_gains_nothing_from_later_changes() {
         ("ALTER FUNCTION f SECURITY DEFINER", "SELECT f()", "40001"),
         (NEW_BODY, "SELECT f()", "40001"),
     ] {
-        block_on(async move {
-            let server = server(Vec::new()).await;
-            let mut root = connect(&server).await;
-            must(&mut root, SETUP).await;
-            must(&mut root, OBJECTS).await;
-            let mut ann = connect_as(&server, "ann").await;
-            must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t").await;
-            must(&mut root, change).await;
-            assert_eq!(outcome(&mut ann, statement).await, expected, "{change}");
-        });
+        let server = server(Vec::new()).await;
+        let mut root = connect(&server).await;
+        must(&mut root, SETUP).await;
+        must(&mut root, OBJECTS).await;
+        let mut ann = connect_as(&server, "ann").await;
+        must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t").await;
+        must(&mut root, change).await;
+        assert_eq!(outcome(&mut ann, statement).await, expected, "{change}");
     }
 }
 

@@ -4,7 +4,7 @@
 //! [`TABLES`] in PostgreSQL 15. Under each query are its rows, `-- => value|value`; `{part}` is the OID of `part`, `*`
 //! alone is a value that is not compared. Sizes, owners and the list of databases are Cairn's.
 
-use crate::support::{block_on, new_session, run};
+use crate::support::{new_session, run};
 use sql::session::Session;
 
 const TABLES: &str = "
@@ -77,26 +77,24 @@ fn is_same(ours: &str, expected: &str) -> bool {
     ours.len() == expected.len() && ours.iter().zip(&expected).all(|(a, b)| a == b || *b == "*")
 }
 
-#[test]
-fn backslash_commands_are_answered_as_by_postgresql() {
+#[tokio::test(start_paused = true)]
+async fn backslash_commands_are_answered_as_by_postgresql() {
     let mut differences = Vec::new();
-    block_on(async {
-        let mut session = new_session().await;
-        run(&mut session, TABLES).await.expect("the tables can be made");
-        let oids = oids(&mut session).await;
-        let mut scripts: Vec<_> = std::fs::read_dir("tests/psql").unwrap().map(|entry| entry.unwrap().path()).collect();
-        scripts.sort();
-        for script in scripts {
-            for query in queries(&std::fs::read_to_string(&script).unwrap()) {
-                let sql = with_oids(&query.sql, &oids);
-                let expected: Vec<String> = query.expected.iter().map(|line| with_oids(line, &oids)).collect();
-                let ours = answer(&mut session, &sql).await;
-                let same = ours.len() == expected.len() && ours.iter().zip(&expected).all(|(a, b)| is_same(a, b));
-                if !same {
-                    differences.push(format!("{}:\n{sql}\nexpected {expected:#?}\nours {ours:#?}", script.display()));
-                }
+    let mut session = new_session().await;
+    run(&mut session, TABLES).await.expect("the tables can be made");
+    let oids = oids(&mut session).await;
+    let mut scripts: Vec<_> = std::fs::read_dir("tests/psql").unwrap().map(|entry| entry.unwrap().path()).collect();
+    scripts.sort();
+    for script in scripts {
+        for query in queries(&std::fs::read_to_string(&script).unwrap()) {
+            let sql = with_oids(&query.sql, &oids);
+            let expected: Vec<String> = query.expected.iter().map(|line| with_oids(line, &oids)).collect();
+            let ours = answer(&mut session, &sql).await;
+            let same = ours.len() == expected.len() && ours.iter().zip(&expected).all(|(a, b)| is_same(a, b));
+            if !same {
+                differences.push(format!("{}:\n{sql}\nexpected {expected:#?}\nours {ours:#?}", script.display()));
             }
         }
-    });
+    }
     assert!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n\n"));
 }

@@ -202,8 +202,8 @@ const FAMILY: &str = "CREATE SCHEMA s; CREATE TABLE s.parent (id int PRIMARY KEY
     INSERT INTO s.parent VALUES (1); INSERT INTO s.other VALUES (1)";
 
 /// Whether the schema change waits or not, the transaction goes on and commits.
-#[test]
-fn a_writer_outlives_schema_changes() {
+#[tokio::test(start_paused = true)]
+async fn a_writer_outlives_schema_changes() {
     let cases = [
         ("SELECT * FROM s.other; INSERT INTO s.parent VALUES (2)", "ALTER TABLE s.other ADD b int"),
         ("SELECT * FROM s.other; INSERT INTO s.parent VALUES (2)", "DROP TABLE s.other"),
@@ -214,18 +214,16 @@ fn a_writer_outlives_schema_changes() {
         ("INSERT INTO s.other VALUES (2)", "DROP SCHEMA s CASCADE"),
     ];
     for (work, change) in cases {
-        block_on(async {
-            let server = server(Vec::new()).await;
-            let (mut writer, mut changer) = (session(&server).await, session(&server).await);
-            ask(&mut writer, FAMILY).await;
-            ask(&mut writer, &format!("BEGIN; {work}")).await;
-            let end = async {
-                ask(&mut writer, "SELECT pg_sleep(1)").await;
-                run(&mut writer, "SELECT 1; COMMIT").await.map(drop)
-            };
-            let (_, ended) = tokio::join!(ask(&mut changer, change), end);
-            ended.unwrap_or_else(|error| panic!("{change}: {error}"));
-        });
+        let server = server(Vec::new()).await;
+        let (mut writer, mut changer) = (session(&server).await, session(&server).await);
+        ask(&mut writer, FAMILY).await;
+        ask(&mut writer, &format!("BEGIN; {work}")).await;
+        let end = async {
+            ask(&mut writer, "SELECT pg_sleep(1)").await;
+            run(&mut writer, "SELECT 1; COMMIT").await.map(drop)
+        };
+        let (_, ended) = tokio::join!(ask(&mut changer, change), end);
+        ended.unwrap_or_else(|error| panic!("{change}: {error}"));
     }
 }
 

@@ -11,6 +11,7 @@ use sql::SqlResult;
 use sql::session::Session;
 use txn::fake::Fake;
 
+use crate::pair::live_node;
 use crate::support::{Answer, block_on, cluster, connect, new_session, run, server, two_sessions};
 
 const PLAIN: &str = "CREATE TABLE plain (a int, b int, c int, PRIMARY KEY (a, b), UNIQUE (c));
@@ -137,21 +138,7 @@ struct View {
 
 impl ClusterView for View {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
-        let node = |node| NodeRow {
-            node,
-            rpc_address: String::new(),
-            sql_address: String::new(),
-            http_address: String::new(),
-            live: true,
-            silent_ms: 0,
-            replicas: 0,
-            leaders: 0,
-            state: "live",
-            remaining: None,
-            locality: None,
-            disk: None,
-        };
-        Box::pin(std::future::ready(Ok((1..=self.nodes).map(node).collect())))
+        Box::pin(std::future::ready(Ok((1..=self.nodes).map(live_node).collect())))
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
@@ -170,22 +157,20 @@ async fn ranges(cluster: &Arc<Fake>) -> usize {
     count
 }
 
-#[test]
-fn shards_are_ranges_where_several_nodes_can_serve_them() {
+#[tokio::test(start_paused = true)]
+async fn shards_are_ranges_where_several_nodes_can_serve_them() {
     // If there are more shards than useful ranges, some shards share a range. One more range holds the keys after the index.
     for (nodes, shards, more) in [(1, 8, 0), (2, 4, 5), (2, 256, 9), (3, 8, 9)] {
-        block_on(async {
-            let (server, cluster) = cluster(Vec::new()).await;
-            server.register_cluster(Arc::new(View { nodes }));
-            let mut session = connect(&server).await;
-            let before = ranges(&cluster).await;
-            let table = format!("CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = {shards}))");
-            run(&mut session, &table).await.unwrap();
-            assert_eq!(ranges(&cluster).await, before + more, "{shards} shards, {nodes} nodes");
-            run(&mut session, "INSERT INTO t SELECT generate_series(1, 100)").await.unwrap();
-            let answer = run(&mut session, "SELECT a FROM t ORDER BY a DESC LIMIT 1").await.unwrap();
-            assert_eq!(answer.rows, [[Some("100".to_owned())]]);
-        });
+        let (server, cluster) = cluster(Vec::new()).await;
+        server.register_cluster(Arc::new(View { nodes }));
+        let mut session = connect(&server).await;
+        let before = ranges(&cluster).await;
+        let table = format!("CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = {shards}))");
+        run(&mut session, &table).await.unwrap();
+        assert_eq!(ranges(&cluster).await, before + more, "{shards} shards, {nodes} nodes");
+        run(&mut session, "INSERT INTO t SELECT generate_series(1, 100)").await.unwrap();
+        let answer = run(&mut session, "SELECT a FROM t ORDER BY a DESC LIMIT 1").await.unwrap();
+        assert_eq!(answer.rows, [[Some("100".to_owned())]]);
     }
 }
 

@@ -3,7 +3,7 @@
 use sql::session::{Session, Startup};
 
 use crate::pair::pair;
-use crate::support::{block_on, connect, must, run};
+use crate::support::{connect, must, run};
 
 async fn texts(session: &mut Session, text: &str) -> Vec<String> {
     let answer = must(session, text).await;
@@ -53,57 +53,55 @@ async fn an_exported_snapshot_can_be_imported_on_any_node() {
     }
 }
 
-#[test]
-fn postgresqls_rules() {
+#[tokio::test(start_paused = true)]
+async fn postgresqls_rules() {
     const READ: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ";
     const SERIALIZABLE: &str = "BEGIN ISOLATION LEVEL SERIALIZABLE";
-    block_on(async {
-        let [first, _] = pair().await;
-        let (mut one, mut two) = (connect(&first).await, connect(&first).await);
-        let cases = [
-            (READ, "BEGIN ISOLATION LEVEL READ COMMITTED", "0A000"),
-            (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1", "25001"),
-            (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s", "25001"),
-            (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", ""),
-            (READ, SERIALIZABLE, "0A000"),
-            ("BEGIN ISOLATION LEVEL READ COMMITTED", READ, ""),
-            (SERIALIZABLE, READ, ""),
-            (SERIALIZABLE, SERIALIZABLE, ""),
-            (SERIALIZABLE, "BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY DEFERRABLE", "0A000"),
-            ("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", SERIALIZABLE, "0A000"),
-            ("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", "BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", ""),
-        ];
-        for (theirs, own, refused) in cases {
-            run(&mut one, theirs).await.unwrap();
-            let id = export(&mut one).await;
-            let import = format!("SET TRANSACTION SNAPSHOT '{id}'");
-            run(&mut two, own).await.unwrap();
-            let state = run(&mut two, &import).await.err().map_or(String::new(), |error| error.state().to_owned());
-            assert_eq!(state, refused, "{theirs}, {own}");
-            if refused.is_empty() {
-                assert_eq!(refusal(&mut two, &import).await.0, "25001", "once");
-            }
-            for session in [&mut one, &mut two] {
-                run(session, "ROLLBACK").await.unwrap();
-            }
-        }
-        for id in ["", "x", "../../etc/passwd", "00000003-0000001B-1"] {
-            run(&mut two, READ).await.unwrap();
-            let message = format!("invalid snapshot identifier: \"{id}\"");
-            let import = format!("SET TRANSACTION SNAPSHOT '{id}'");
-            assert_eq!(refusal(&mut two, &import).await, ("22023".to_owned(), message));
-            run(&mut two, "ROLLBACK").await.unwrap();
-        }
-        run(&mut one, "BEGIN; SAVEPOINT s").await.unwrap();
-        let nested = refusal(&mut one, "SELECT pg_export_snapshot()").await;
-        assert_eq!(nested, ("25001".to_owned(), "cannot export a snapshot from a subtransaction".to_owned()));
-        run(&mut one, "ROLLBACK TO s; RELEASE s").await.unwrap();
+    let [first, _] = pair().await;
+    let (mut one, mut two) = (connect(&first).await, connect(&first).await);
+    let cases = [
+        (READ, "BEGIN ISOLATION LEVEL READ COMMITTED", "0A000"),
+        (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1", "25001"),
+        (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT s", "25001"),
+        (READ, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", ""),
+        (READ, SERIALIZABLE, "0A000"),
+        ("BEGIN ISOLATION LEVEL READ COMMITTED", READ, ""),
+        (SERIALIZABLE, READ, ""),
+        (SERIALIZABLE, SERIALIZABLE, ""),
+        (SERIALIZABLE, "BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY DEFERRABLE", "0A000"),
+        ("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", SERIALIZABLE, "0A000"),
+        ("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", "BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY", ""),
+    ];
+    for (theirs, own, refused) in cases {
+        run(&mut one, theirs).await.unwrap();
         let id = export(&mut one).await;
-        let import = format!("{SERIALIZABLE}; SET TRANSACTION SNAPSHOT '{id}'");
-        let startup = Startup { user: "root".into(), database: "postgres".into(), ..Startup::default() };
-        let mut elsewhere = Session::connect(&first, startup).await.expect("the database is there from the beginning");
-        assert_eq!(refusal(&mut elsewhere, &import).await.0, "0A000", "of another database");
-    });
+        let import = format!("SET TRANSACTION SNAPSHOT '{id}'");
+        run(&mut two, own).await.unwrap();
+        let state = run(&mut two, &import).await.err().map_or(String::new(), |error| error.state().to_owned());
+        assert_eq!(state, refused, "{theirs}, {own}");
+        if refused.is_empty() {
+            assert_eq!(refusal(&mut two, &import).await.0, "25001", "once");
+        }
+        for session in [&mut one, &mut two] {
+            run(session, "ROLLBACK").await.unwrap();
+        }
+    }
+    for id in ["", "x", "../../etc/passwd", "00000003-0000001B-1"] {
+        run(&mut two, READ).await.unwrap();
+        let message = format!("invalid snapshot identifier: \"{id}\"");
+        let import = format!("SET TRANSACTION SNAPSHOT '{id}'");
+        assert_eq!(refusal(&mut two, &import).await, ("22023".to_owned(), message));
+        run(&mut two, "ROLLBACK").await.unwrap();
+    }
+    run(&mut one, "BEGIN; SAVEPOINT s").await.unwrap();
+    let nested = refusal(&mut one, "SELECT pg_export_snapshot()").await;
+    assert_eq!(nested, ("25001".to_owned(), "cannot export a snapshot from a subtransaction".to_owned()));
+    run(&mut one, "ROLLBACK TO s; RELEASE s").await.unwrap();
+    let id = export(&mut one).await;
+    let import = format!("{SERIALIZABLE}; SET TRANSACTION SNAPSHOT '{id}'");
+    let startup = Startup { user: "root".into(), database: "postgres".into(), ..Startup::default() };
+    let mut elsewhere = Session::connect(&first, startup).await.expect("the database is there from the beginning");
+    assert_eq!(refusal(&mut elsewhere, &import).await.0, "0A000", "of another database");
 }
 
 /// The exporter's node protects the snapshot until the importer's node has reported its reader.

@@ -56,18 +56,15 @@ impl ClusterView for Crowded {
     }
 }
 
-#[test]
-fn only_a_superuser_splits_beyond_the_limit_on_ranges() {
+#[tokio::test(start_paused = true)]
+async fn only_a_superuser_splits_beyond_the_limit_on_ranges() {
     for (ranges, role, is_split) in [(16_000, "ann", true), (16_400, "ann", false), (16_400, "root", true)] {
-        support::block_on(async {
-            let server = support::server(Vec::new()).await;
-            server.register_cluster(Arc::new(Crowded(ranges)));
-            let mut session = support::connect(&server).await;
-            notices(&mut session, "CREATE ROLE ann; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO ann")
-                .await;
-            let warnings = notices(&mut session, &format!("SET ROLE {role}; ALTER TABLE t SPLIT AT VALUES (5)")).await;
-            let is_refused = warnings.iter().any(|warning| warning.contains("only a superuser may add more"));
-            assert_eq!(is_refused, !is_split, "{role} with {ranges} ranges: {warnings:?}");
-        });
+        let server = support::server(Vec::new()).await;
+        server.register_cluster(Arc::new(Crowded(ranges)));
+        let mut session = support::connect(&server).await;
+        notices(&mut session, "CREATE ROLE ann; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO ann").await;
+        let warnings = notices(&mut session, &format!("SET ROLE {role}; ALTER TABLE t SPLIT AT VALUES (5)")).await;
+        let is_refused = warnings.iter().any(|warning| warning.contains("only a superuser may add more"));
+        assert_eq!(is_refused, !is_split, "{role} with {ranges} ranges: {warnings:?}");
     }
 }

@@ -77,20 +77,18 @@ fn an_advisory_lock_survives_a_restart_of_the_next_statement() {
     assert!(failed.is_empty(), "{failed:?}");
 }
 
-#[test]
-fn a_statement_that_has_released_an_advisory_lock_is_not_retried() {
+#[tokio::test(start_paused = true)]
+async fn a_statement_that_has_released_an_advisory_lock_is_not_retried() {
     for begin in ["SELECT", "BEGIN ISOLATION LEVEL READ COMMITTED", "BEGIN ISOLATION LEVEL REPEATABLE READ"] {
-        block_on(async {
-            let (mut one, mut two) = pair().await;
-            ask(&mut one, "SELECT pg_advisory_lock(7), pg_advisory_lock(7)").await;
-            ask(&mut one, begin).await;
-            ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
-            let text = "WITH released AS MATERIALIZED (SELECT pg_advisory_unlock(7)::int AS id)
-                        UPDATE item SET n = n + 1 WHERE id = (SELECT id FROM released)";
-            let (result, ()) = tokio::join!(run(&mut one, text), commit_later(&mut two));
-            assert_eq!(result.err().as_ref().map(|error| error.state()), Some("40001"), "{begin}");
-            assert_eq!(ask(&mut two, "SELECT pg_try_advisory_lock(7)").await, ["f"], "{begin}: it was locked twice");
-        });
+        let (mut one, mut two) = pair().await;
+        ask(&mut one, "SELECT pg_advisory_lock(7), pg_advisory_lock(7)").await;
+        ask(&mut one, begin).await;
+        ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
+        let text = "WITH released AS MATERIALIZED (SELECT pg_advisory_unlock(7)::int AS id)
+                    UPDATE item SET n = n + 1 WHERE id = (SELECT id FROM released)";
+        let (result, ()) = tokio::join!(run(&mut one, text), commit_later(&mut two));
+        assert_eq!(result.err().as_ref().map(|error| error.state()), Some("40001"), "{begin}");
+        assert_eq!(ask(&mut two, "SELECT pg_try_advisory_lock(7)").await, ["f"], "{begin}: it was locked twice");
     }
 }
 
@@ -113,31 +111,27 @@ fn a_notification_leaves_with_the_commit_of_its_transaction_and_no_other() {
 }
 
 /// The transaction has done nothing else, so the client cannot tell that it has taken another snapshot.
-#[test]
-fn a_first_statement_starts_its_transaction_over() {
+#[tokio::test(start_paused = true)]
+async fn a_first_statement_starts_its_transaction_over() {
     for way in [Way::Simple, Way::Execute(0), Way::Execute(1)] {
-        block_on(async {
-            let (mut one, mut two) = pair().await;
-            ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
-            ask(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
-            let (answer, ()) = tokio::join!(way.run(&mut one, "SELECT n FROM item FOR UPDATE"), commit_later(&mut two));
-            assert_eq!(answer.unwrap_or_else(|error| panic!("{way:?}: {error}")).rows, [[Some("1".to_owned())]]);
-        });
+        let (mut one, mut two) = pair().await;
+        ask(&mut two, "BEGIN; UPDATE item SET n = 1").await;
+        ask(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+        let (answer, ()) = tokio::join!(way.run(&mut one, "SELECT n FROM item FOR UPDATE"), commit_later(&mut two));
+        assert_eq!(answer.unwrap_or_else(|error| panic!("{way:?}: {error}")).rows, [[Some("1".to_owned())]]);
     }
 }
 
-#[test]
-fn a_later_statement_does_not_and_its_error_names_the_row() {
+#[tokio::test(start_paused = true)]
+async fn a_later_statement_does_not_and_its_error_names_the_row() {
     for way in [Way::Simple, Way::Execute(0), Way::Execute(1)] {
-        block_on(async {
-            let (mut one, mut two) = pair().await;
-            ask(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM item").await;
-            ask(&mut two, "UPDATE item SET n = 1").await;
-            let error = way.run(&mut one, "SELECT n FROM item FOR UPDATE").await.map(drop).unwrap_err();
-            assert_eq!(error.state(), "40001");
-            let detail = error.0.detail.unwrap_or_default();
-            assert!(detail.contains("(id)=(1) of table \"item\""), "{way:?}: {detail}");
-        });
+        let (mut one, mut two) = pair().await;
+        ask(&mut one, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM item").await;
+        ask(&mut two, "UPDATE item SET n = 1").await;
+        let error = way.run(&mut one, "SELECT n FROM item FOR UPDATE").await.map(drop).unwrap_err();
+        assert_eq!(error.state(), "40001");
+        let detail = error.0.detail.unwrap_or_default();
+        assert!(detail.contains("(id)=(1) of table \"item\""), "{way:?}: {detail}");
     }
 }
 
@@ -194,23 +188,21 @@ async fn explain_and_declare_take_parameters() {
 }
 
 /// In PostgreSQL's words it "cannot be run". The rows that it has not given are not to look like none.
-#[test]
-fn a_cursor_that_has_failed_is_not_at_its_end() {
+#[tokio::test(start_paused = true)]
+async fn a_cursor_that_has_failed_is_not_at_its_end() {
     let failures = [
         ("1 / (2 - g)", "FETCH ALL c"),
         ("1 / (2 - g)", "DELETE FROM item; FETCH ALL c"),
         ("pg_sleep(10)", "SET LOCAL statement_timeout = 100; FETCH ALL c"),
     ];
     for (column, failure) in failures {
-        block_on(async {
-            let (mut one, _) = pair().await;
-            let declare = format!("BEGIN; DECLARE c CURSOR FOR SELECT {column} FROM generate_series(1, 3) g");
-            ask(&mut one, &format!("{declare}; SAVEPOINT s")).await;
-            assert!(run(&mut one, failure).await.is_err());
-            ask(&mut one, "ROLLBACK TO s; DELETE FROM item").await;
-            assert_eq!(run(&mut one, "FETCH c").await.map(drop).unwrap_err().state(), "55000", "{failure}");
-            ask(&mut one, "ROLLBACK TO s; COMMIT").await;
-        });
+        let (mut one, _) = pair().await;
+        let declare = format!("BEGIN; DECLARE c CURSOR FOR SELECT {column} FROM generate_series(1, 3) g");
+        ask(&mut one, &format!("{declare}; SAVEPOINT s")).await;
+        assert!(run(&mut one, failure).await.is_err());
+        ask(&mut one, "ROLLBACK TO s; DELETE FROM item").await;
+        assert_eq!(run(&mut one, "FETCH c").await.map(drop).unwrap_err().state(), "55000", "{failure}");
+        ask(&mut one, "ROLLBACK TO s; COMMIT").await;
     }
 }
 

@@ -340,11 +340,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn intents_count_as_lock_memory() {
-        let memory = env::PinnedMemory::default();
-        let index = IntentIndex::charged_to(memory.charge());
-        let head = IntentHead {
+    fn any_head() -> IntentHead {
+        IntentHead {
             txn: TxnId(1),
             at: Timestamp(1),
             anchor: "a".into(),
@@ -352,7 +349,14 @@ mod tests {
             changes_key: false,
             run_last: None,
             lock: None,
-        };
+        }
+    }
+
+    #[test]
+    fn intents_count_as_lock_memory() {
+        let memory = env::PinnedMemory::default();
+        let index = IntentIndex::charged_to(memory.charge());
+        let head = any_head();
         (0..1000_u32).for_each(|key| index.insert(&key.to_be_bytes(), head.clone()));
         assert!(memory.used_bytes() > 100_000);
         index.replace(BTreeMap::new());
@@ -362,15 +366,7 @@ mod tests {
     #[test]
     fn the_index_does_not_keep_the_log_entry_alive() {
         let entry = Bytes::from(vec![7; 4096]);
-        let head = IntentHead {
-            txn: TxnId(1),
-            at: Timestamp(1),
-            anchor: "a".into(),
-            attempt: 1,
-            changes_key: false,
-            run_last: None,
-            lock: None,
-        };
+        let head = any_head();
         let index = IntentIndex::default();
         index.insert(&Key::new(entry.slice(..8)), head.clone());
         assert!(entry.is_unique());

@@ -414,6 +414,13 @@ impl Cluster {
         self.start(node);
     }
 
+    /// Crashes nodes 1 to `nodes` at the same moment, and starts them again.
+    pub async fn restart_all(&mut self, nodes: u64) {
+        (1..=nodes).for_each(|node| self.crash(node));
+        settle().await;
+        (1..=nodes).for_each(|node| self.start(node));
+    }
+
     pub fn lose_messages(&self, permille: u64) {
         self.world.loss_permille.store(permille, Ordering::SeqCst);
     }

@@ -20,21 +20,7 @@ struct Member {
 
 impl ClusterView for Member {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
-        let row = |node| NodeRow {
-            node,
-            rpc_address: String::new(),
-            sql_address: String::new(),
-            http_address: String::new(),
-            live: true,
-            silent_ms: 0,
-            replicas: 0,
-            leaders: 0,
-            state: "live",
-            remaining: None,
-            locality: None,
-            disk: None,
-        };
-        Box::pin(async move { Ok(vec![row(1), row(2)]) })
+        Box::pin(async move { Ok(vec![live_node(1), live_node(2)]) })
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
@@ -73,4 +59,21 @@ pub async fn pair() -> [Arc<Server>; 2] {
         server.register_cluster(Arc::new(Member { other, servers: servers.clone() }));
     }
     [first, second]
+}
+
+pub fn live_node(node: u64) -> NodeRow {
+    NodeRow {
+        node,
+        rpc_address: String::new(),
+        sql_address: String::new(),
+        http_address: String::new(),
+        live: true,
+        silent_ms: 0,
+        replicas: 0,
+        leaders: 0,
+        state: "live",
+        remaining: None,
+        locality: None,
+        disk: None,
+    }
 }
