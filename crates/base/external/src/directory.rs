@@ -44,7 +44,7 @@ pub(crate) fn resolve_below(root: &Path, path: &str) -> SqlResult<PathBuf> {
     if is_below && !folder.components().any(|part| part == Component::ParentDir) {
         return Ok(folder);
     }
-    Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("path \"{path}\" is outside the external directory"))
+    Err(SqlError::permission_denied(format!("path \"{path}\" is outside the external directory"))
         .with_hint("Write a path relative to the node's --external-dir, such as file:nightly."))
 }
 

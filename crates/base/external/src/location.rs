@@ -36,7 +36,7 @@ impl Store {
             _ if path.contains('?') => Err(invalid_url("a file: URL takes no parameters")),
             Some(ExternalDir::Folder(root)) => Store::of_named_folder(&resolve_below(root, path)?, name, create),
             Some(ExternalDir::Memory(files)) => Ok(Store::in_memory(files, path, name)),
-            None => Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, "this node does not accept file: URLs")
+            None => Err(SqlError::permission_denied("this node does not accept file: URLs")
                 .with_hint("Start every node with --external-dir, on storage that they share.")),
         }
     }

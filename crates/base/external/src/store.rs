@@ -146,5 +146,5 @@ impl Store {
 
 /// The error never quotes the URL, which may hold secrets anywhere if it is malformed.
 pub(crate) fn invalid_url(problem: impl std::fmt::Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid URL: {problem}"))
+    SqlError::invalid_parameter(format!("invalid URL: {problem}"))
 }

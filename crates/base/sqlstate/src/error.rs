@@ -128,6 +128,11 @@ impl SqlError {
             .with_hint("`make build` includes it.")
     }
 
+    /// 22023.
+    pub fn invalid_parameter(message: impl Into<String>) -> SqlError {
+        SqlError::new(crate::INVALID_PARAMETER_VALUE, message)
+    }
+
     /// 42501.
     pub fn permission_denied(message: impl Into<String>) -> SqlError {
         SqlError::new(crate::INSUFFICIENT_PRIVILEGE, message)

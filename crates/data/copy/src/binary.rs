@@ -124,7 +124,7 @@ fn take_i32(input: &mut &[u8]) -> Option<i32> {
 
 /// The field count with which an output row begins. Fails with 22023 if it does not fit into 16 bits.
 pub(crate) fn column_count(columns: usize) -> SqlResult<i16> {
-    i16::try_from(columns).map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "too many columns for COPY"))
+    i16::try_from(columns).map_err(|_| SqlError::invalid_parameter("too many columns for COPY"))
 }
 
 #[cfg(test)]

@@ -81,14 +81,14 @@ impl Options {
         let delimiter = single_byte(&given.delimiter, if is_csv { b',' } else { b'\t' }, "delimiter")?;
         let null = given.null.clone().unwrap_or_else(|| if is_csv { String::new() } else { "\\N".to_owned() });
         if delimiter == b'\n' || delimiter == b'\r' {
-            return Err(invalid("COPY delimiter cannot be newline or carriage return"));
+            return Err(SqlError::invalid_parameter("COPY delimiter cannot be newline or carriage return"));
         }
         if null.contains(['\n', '\r']) {
-            return Err(invalid("COPY null representation cannot use newline or carriage return"));
+            return Err(SqlError::invalid_parameter("COPY null representation cannot use newline or carriage return"));
         }
         // These characters could be mistaken for part of an escape sequence, or of the end-of-copy marker.
         if !is_csv && b"\\.abcdefghijklmnopqrstuvwxyz0123456789".contains(&delimiter) {
-            return Err(invalid(&format!("COPY delimiter cannot be \"{}\"", char::from(delimiter))));
+            return Err(SqlError::invalid_parameter(format!("COPY delimiter cannot be \"{}\"", char::from(delimiter))));
         }
         if !is_csv && given.quote.is_some() {
             return Err(only_csv("quote"));
@@ -99,7 +99,7 @@ impl Options {
         let quote = single_byte(&given.quote, b'"', "quote")?;
         let escape = single_byte(&given.escape, quote, "escape")?;
         if is_csv && delimiter == quote {
-            return Err(invalid("COPY delimiter and quote must be different"));
+            return Err(SqlError::invalid_parameter("COPY delimiter and quote must be different"));
         }
         let (force_quote, force_not_null, force_null) =
             (Columns::of(&given.force_quote), Columns::of(&given.force_not_null), Columns::of(&given.force_null));
@@ -139,8 +139,9 @@ impl Options {
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "COPY freeze only available using COPY FROM"));
         }
         let encoding = given.encoding.as_deref().map_or(Some(client_encoding), Encoding::named);
-        let encoding =
-            encoding.ok_or_else(|| invalid("argument to option \"encoding\" must be a valid encoding name"))?;
+        let encoding = encoding.ok_or_else(|| {
+            SqlError::invalid_parameter("argument to option \"encoding\" must be a valid encoding name")
+        })?;
         let converter = encoding.converter()?;
         check_default(copy, &null, delimiter, is_csv.then_some(quote))?;
         check_error_handling(copy)?;
@@ -163,7 +164,7 @@ impl Options {
 fn check_default(copy: &CopyStatement, null: &[u8], delimiter: u8, quote: Option<u8>) -> SqlResult<()> {
     let Some(marker) = &copy.options.default else { return Ok(()) };
     if marker.contains(['\n', '\r']) {
-        return Err(invalid("COPY default representation cannot use newline or carriage return"));
+        return Err(SqlError::invalid_parameter("COPY default representation cannot use newline or carriage return"));
     }
     let marker = marker.as_bytes();
     let problems = [
@@ -183,12 +184,12 @@ fn check_default(copy: &CopyStatement, null: &[u8], delimiter: u8, quote: Option
 
 fn check_error_handling(copy: &CopyStatement) -> SqlResult<()> {
     match copy.options.skips_errors {
-        Some(_) if !copy.from => Err(invalid("COPY ON_ERROR cannot be used with COPY TO")),
+        Some(_) if !copy.from => Err(SqlError::invalid_parameter("COPY ON_ERROR cannot be used with COPY TO")),
         Some(true) if copy.options.format == CopyFormat::Binary => {
             Err(SqlError::new(sqlstate::SYNTAX_ERROR, "only ON_ERROR STOP is allowed in BINARY mode"))
         }
         None | Some(false) if copy.options.reject_limit.is_some() => {
-            Err(invalid("COPY REJECT_LIMIT requires ON_ERROR to be set to IGNORE"))
+            Err(SqlError::invalid_parameter("COPY REJECT_LIMIT requires ON_ERROR to be set to IGNORE"))
         }
         _ => Ok(()),
     }
@@ -203,8 +204,4 @@ fn single_byte(given: &Option<String>, default: u8, what: &str) -> SqlResult<u8>
             format!("COPY {what} must be a single one-byte character"),
         )),
     }
-}
-
-fn invalid(message: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }

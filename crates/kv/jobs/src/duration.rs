@@ -19,7 +19,7 @@ pub fn parse_duration(text: &str) -> SqlResult<u64> {
     let lacks_unit = text.trim().parse::<f64>().is_ok_and(|number| number != 0.0);
     let millis = millis.filter(|millis| (0..=DURATION_MAX_MS).contains(millis) && !lacks_unit);
     millis.map(|millis| millis as u64).ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid duration: \"{text}\""))
+        SqlError::invalid_parameter(format!("invalid duration: \"{text}\""))
             .with_hint("Write a number with a unit, such as 90m, 12h or 30d.")
     })
 }

@@ -153,10 +153,7 @@ pub fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> S
         }
     }
     if database.refuses_connections && database.oid == editor.database() {
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "cannot disallow connections for current database",
-        ));
+        return Err(SqlError::invalid_parameter("cannot disallow connections for current database"));
     }
     editor.save(Descriptor::Database(Arc::new(database)));
     Ok(())
@@ -204,10 +201,7 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
         "connection limit" | "connection_limit" => {
             let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires("an integer"))?;
             if limit < -1 {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("invalid connection limit: {limit}"),
-                ));
+                return Err(SqlError::invalid_parameter(format!("invalid connection limit: {limit}")));
             }
             database.connection_limit = Some(limit).filter(|limit| *limit >= 0);
         }
@@ -254,9 +248,7 @@ fn check_one_of(value: &str, words: [&str; 2], state: &'static str, message: &st
 fn check_tablespace(name: &str) -> SqlResult<()> {
     match name {
         "pg_default" => Ok(()),
-        "pg_global" => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_global cannot be used as default tablespace"))
-        }
+        "pg_global" => Err(SqlError::invalid_parameter("pg_global cannot be used as default tablespace")),
         _ => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))),
     }
 }

@@ -65,7 +65,7 @@ fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption])
             RoleOption::BypassRls(yes) => role.bypass_rls = *yes,
             RoleOption::ConnectionLimit(limit) => {
                 let limit = i32::try_from(*limit).ok().filter(|limit| *limit >= -1);
-                let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid connection limit");
+                let invalid = || SqlError::invalid_parameter("invalid connection limit");
                 role.connection_limit = limit.ok_or_else(invalid)?;
             }
             RoleOption::Password(password) => role.password = verifier(editor, password.as_deref())?,

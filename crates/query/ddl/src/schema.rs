@@ -65,7 +65,7 @@ pub fn rename(editor: &mut Editor<'_>, oid: Oid, to: &str) -> SqlResult<()> {
         editor.descriptor((DescriptorKind::Schema, oid)).filter(|it| !editor.catalog.is_temporary(it))
     else {
         let message = format!("must be owner of schema {}", editor.catalog.schema_name(oid));
-        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        return Err(SqlError::permission_denied(message));
     };
     check_free(editor, to)?;
     editor.save(SchemaDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(old) });

@@ -126,7 +126,7 @@ async fn check_skip(editor: &Editor<'_>, subscription: &SubscriptionDescriptor, 
     let applied = editor.cx.replication.applied_lsn(subscription.oid).await?;
     let Some(lsn) = lsn.filter(|lsn| *lsn < applied) else { return Ok(()) };
     let message = format!("skip WAL location (LSN {lsn}) must be greater than origin LSN {applied}");
-    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+    Err(SqlError::invalid_parameter(message))
 }
 
 fn change_publications(

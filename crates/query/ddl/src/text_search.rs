@@ -133,9 +133,7 @@ fn change_mappings(editor: &Editor<'_>, old: &Definition, change: &TextSearchCha
 }
 
 fn token_types(aliases: &[Name]) -> SqlResult<BTreeSet<(i32, &str)>> {
-    let unknown = |alias: &str| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("token type \"{alias}\" does not exist"))
-    };
+    let unknown = |alias: &str| SqlError::invalid_parameter(format!("token type \"{alias}\" does not exist"));
     aliases
         .iter()
         .map(Name::as_str)

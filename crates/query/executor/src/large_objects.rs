@@ -170,7 +170,7 @@ impl LockedObject<'_> {
         let end = offset + data.len() as u64;
         if end > SIZE_MAX {
             let message = format!("invalid large object write request size: {}", data.len());
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         }
         for number in offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES) {
             let start = number * PAGE_BYTES;

@@ -80,7 +80,7 @@ impl Server {
         if localities.any(|locality| Constraint::region(region).is_met(&locality)) {
             return Ok(());
         }
-        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("no live node is in region \"{region}\""))
+        Err(SqlError::invalid_parameter(format!("no live node is in region \"{region}\""))
             .with_hint("Start nodes with --locality region=NAME. The view cairn.nodes shows their localities."))
     }
 
@@ -89,7 +89,7 @@ impl Server {
         let active = self.views().cluster.as_ref().and_then(|cluster| cluster.version());
         let Some(active) = active.filter(|active| *active > limit) else { return Ok(()) };
         let message = format!("the cluster version is already {active}, and cannot be lowered");
-        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        Err(SqlError::invalid_parameter(message)
             .with_hint("To return to an earlier release, restore a backup that it has made."))
     }
 

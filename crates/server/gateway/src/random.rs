@@ -10,7 +10,7 @@ impl SeededRandom {
     pub fn set_seed(&mut self, seed: f64) -> SqlResult<()> {
         if !(-1.0..=1.0).contains(&seed) {
             let message = format!("setseed parameter {seed} is out of allowed range [-1,1]");
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         }
         let mut counter = (((1_i64 << 52) - 1) as f64 * seed) as i64 as u64;
         self.0 = Some([split_mix(&mut counter), split_mix(&mut counter)]);

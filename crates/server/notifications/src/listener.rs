@@ -74,7 +74,7 @@ impl Listener {
             (_, 8000..) => "payload string too long",
             _ => return Ok(Notification { sender: self.session, channel: channel.into(), payload: payload.into() }),
         };
-        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, problem))
+        Err(SqlError::invalid_parameter(problem))
     }
 
     /// Commits a block's transaction, if it has begun one, together with its LISTEN, UNLISTEN and NOTIFY commands.

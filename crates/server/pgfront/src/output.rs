@@ -103,10 +103,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
                 }
                 1 => value.to_binary(field.ty, ctx, encoded)?,
                 other => {
-                    return Err(SqlError::new(
-                        sqlstate::INVALID_PARAMETER_VALUE,
-                        format!("unsupported format code: {other}"),
-                    ));
+                    return Err(SqlError::invalid_parameter(format!("unsupported format code: {other}")));
                 }
             }
             if data.len() + encoded.len() > ROW_BYTES_MAX {

@@ -224,7 +224,7 @@ fn is_logical_replication(value: &str) -> SqlResult<bool> {
         Some(true) => Err(Command::physical()),
         None => {
             let message = format!("invalid value for parameter \"replication\": \"{value}\"");
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
+            Err(SqlError::invalid_parameter(message))
         }
     }
 }

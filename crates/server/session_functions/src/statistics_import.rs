@@ -102,7 +102,7 @@ impl<'a> Import<'a> {
     fn read_pairs(&mut self, args: &'a [Datum], parameters: Parameters) -> SqlResult<()> {
         for pair in args.chunks(2) {
             let [Datum::Text(name), value] = pair else {
-                return Err(invalid("variadic arguments must be name/value pairs"));
+                return Err(SqlError::invalid_parameter("variadic arguments must be name/value pairs"));
             };
             match parameters.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
                 _ if value.is_null() => {}
@@ -194,8 +194,10 @@ impl<'a> Import<'a> {
             (None, Some(number)) => {
                 (table.visible_columns().find(|it| i64::from(it.attnum) == number), number.to_string())
             }
-            (None, None) => return Err(invalid("must specify either \"attname\" or \"attnum\"")),
-            (Some(_), Some(_)) => return Err(invalid("cannot specify both \"attname\" and \"attnum\"")),
+            (None, None) => return Err(SqlError::invalid_parameter("must specify either \"attname\" or \"attnum\"")),
+            (Some(_), Some(_)) => {
+                return Err(SqlError::invalid_parameter("cannot specify both \"attname\" and \"attnum\""));
+            }
         };
         let message = format!("column {shown} of relation \"{}\" does not exist", table.name);
         column.ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_COLUMN, message))
@@ -245,7 +247,7 @@ impl<'a> Import<'a> {
             Datum::Array(array) if !array.elements.iter().any(Datum::is_null) => {
                 array.texts().map(|value| Datum::parse(value, ty, &eval)).collect()
             }
-            _ => Err(invalid(&format!("\"{name}\" array must not contain null values"))),
+            _ => Err(SqlError::invalid_parameter(format!("\"{name}\" array must not contain null values"))),
         });
         parsed.map_err(|error| self.skip(error.0.message)).ok()
     }
@@ -268,15 +270,11 @@ impl<'a> Import<'a> {
     }
 
     fn required<T: Argument<'a>>(&self, name: &str) -> SqlResult<T> {
-        self.optional(name)?.ok_or_else(|| invalid(&format!("argument \"{name}\" must not be null")))
+        self.optional(name)?.ok_or_else(|| SqlError::invalid_parameter(format!("argument \"{name}\" must not be null")))
     }
 
     fn skip(&mut self, message: String) {
         self.is_complete = false;
         self.session.state.notice(Notice::warning(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
-}
-
-fn invalid(message: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }

@@ -56,10 +56,7 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
 }
 
 pub(crate) fn invalid(definition: &Definition, text: &str) -> SqlError {
-    SqlError::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
-    )
+    SqlError::invalid_parameter(format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
 }
 
 /// Whether a value of `restrict_nonsystem_relation_kind` names views. There are no foreign tables to restrict.
@@ -76,7 +73,7 @@ pub(crate) fn restricts_views(text: &str) -> Result<bool, String> {
 fn client_encoding(text: &str) -> SqlResult<String> {
     let encoding = Encoding::named(text).ok_or_else(|| {
         let message = format!("invalid value for parameter \"client_encoding\": \"{text}\"");
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        SqlError::invalid_parameter(message)
     })?;
     encoding.converter()?;
     Ok(encoding.name().to_owned())
@@ -84,12 +81,7 @@ fn client_encoding(text: &str) -> SqlResult<String> {
 
 /// `style, order` from any of its words in any order; the part that is not named stays.
 fn date_style(text: &str, current: &Value) -> SqlResult<String> {
-    let invalid = || {
-        SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"DateStyle\": \"{text}\""),
-        )
-    };
+    let invalid = || SqlError::invalid_parameter(format!("invalid value for parameter \"DateStyle\": \"{text}\""));
     let now = current.setting();
     let (mut style, mut order) = now.split_once(", ").unwrap_or(("ISO", "MDY"));
     let (mut style_named, mut order_named) = (false, false);
@@ -131,12 +123,7 @@ fn time_zone(text: &str) -> SqlResult<String> {
         Some(word) => clock_offset(trimmed[word.len()..].trim().trim_matches('\'')).map(TimeZone::fixed),
         None => TimeZone::from_setting(trimmed).ok(),
     };
-    let invalid = || {
-        SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"TimeZone\": \"{text}\""),
-        )
-    };
+    let invalid = || SqlError::invalid_parameter(format!("invalid value for parameter \"TimeZone\": \"{text}\""));
     Ok(zone.ok_or_else(invalid)?.name().to_owned())
 }
 

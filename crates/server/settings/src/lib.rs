@@ -206,9 +206,7 @@ impl Settings {
         let definition = id.definition();
         if id == IDS.session_authorization || id == IDS.role && text != NO_ROLE {
             let role = catalog.role(text);
-            let role = role.ok_or_else(|| {
-                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("role \"{text}\" does not exist"))
-            })?;
+            let role = role.ok_or_else(|| SqlError::invalid_parameter(format!("role \"{text}\" does not exist")))?;
             return Ok(Value::role(role));
         }
         let value = check::canonical(definition, Value::parse(definition, text)?, self.get(id))?;
@@ -436,7 +434,7 @@ impl Settings {
 pub fn set_text(name: &str, values: &[SettingValue]) -> SqlResult<String> {
     let is_list = definition::find(name).is_some_and(|id| id.definition().list);
     if values.len() > 1 && !is_list {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("SET {name} takes only one argument")));
+        return Err(SqlError::invalid_parameter(format!("SET {name} takes only one argument")));
     }
     let quotes = is_list && !name.eq_ignore_ascii_case("datestyle");
     let text = |value: &SettingValue| match value {

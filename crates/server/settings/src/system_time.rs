@@ -7,7 +7,7 @@ use types::{Datum, EvalContext, SqlType};
 
 /// Fails with 22023 unless the result is before `now`.
 pub fn system_time(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext<'_>) -> SqlResult<Timestamp> {
-    let invalid = |what: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("AS OF SYSTEM TIME: {what}"));
+    let invalid = |what: String| SqlError::invalid_parameter(format!("AS OF SYSTEM TIME: {what}"));
     let at = match &value {
         Datum::Int4(number) => u64::try_from(*number).ok().map(Timestamp),
         Datum::Int8(number) => u64::try_from(*number).ok().map(Timestamp),

@@ -39,10 +39,10 @@ impl Value {
         match &definition.kind {
             Kind::Bool => match parse_bool(text) {
                 Some(value) => Ok(Value::Bool(value)),
-                None => Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("parameter \"{}\" requires a Boolean value", definition.name),
-                )),
+                None => Err(SqlError::invalid_parameter(format!(
+                    "parameter \"{}\" requires a Boolean value",
+                    definition.name
+                ))),
             },
             Kind::Integer { min, max, unit } => parse_integer(definition, text, *min, *max, *unit),
             Kind::Real { min, max, unit } => parse_real(definition, text, *min, *max, *unit),
@@ -94,12 +94,8 @@ fn scaled(value: i64, units: &[(&str, i64)]) -> String {
 
 /// Parses a number followed by a unit, and converts it to the setting's own unit.
 fn parse_scaled(definition: &Definition, text: &str, unit: Unit) -> SqlResult<f64> {
-    let invalid = || {
-        SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
-        )
-    };
+    let invalid =
+        || SqlError::invalid_parameter(format!("invalid value for parameter \"{}\": \"{text}\"", definition.name));
     let trimmed = text.trim();
     let digits_end = number_length(trimmed);
     let (number, suffix) = (&trimmed[..digits_end], trimmed[digits_end..].trim());
@@ -171,10 +167,9 @@ fn parse_real(definition: &Definition, text: &str, min: f64, max: f64, unit: Uni
 fn outside(definition: &Definition, value: &str, unit: Unit, min: &str, max: &str) -> SqlError {
     let unit = unit.name().map_or(String::new(), |name| format!(" {name}"));
     let name = definition.name;
-    SqlError::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("{value}{unit} is outside the valid range for parameter \"{name}\" ({min}{unit} .. {max}{unit})"),
-    )
+    SqlError::invalid_parameter(format!(
+        "{value}{unit} is outside the valid range for parameter \"{name}\" ({min}{unit} .. {max}{unit})"
+    ))
 }
 
 fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> SqlResult<Value> {
@@ -192,11 +187,8 @@ fn parse_enum(definition: &Definition, words: &[&'static str], text: &str) -> Sq
     if let Some(word) = words.iter().find(|word| Some(**word) == synonym) {
         return Ok(Value::Text((*word).into()));
     }
-    Err(SqlError::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("invalid value for parameter \"{}\": \"{text}\"", definition.name),
-    )
-    .with_hint(format!("Available values: {}.", words.join(", "))))
+    Err(SqlError::invalid_parameter(format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
+        .with_hint(format!("Available values: {}.", words.join(", "))))
 }
 
 /// A role or a database, with the name that it had when it was looked up. Renaming does not end sessions.

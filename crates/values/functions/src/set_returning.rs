@@ -107,7 +107,7 @@ fn integer(value: &Datum) -> SqlResult<i64> {
 }
 
 fn zero_step() -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
+    SqlError::invalid_parameter("step size cannot equal zero")
 }
 
 /// The integers from `start` to `stop`. A step that would overflow i64 ends the series.
@@ -140,7 +140,7 @@ fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
         Some(Datum::Numeric(value)) if value.is_finite() => Ok(value.clone()),
         Some(Datum::Numeric(value)) => {
             let what = if value.is_nan() { "NaN" } else { "infinity" };
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{name} cannot be {what}")))
+            Err(SqlError::invalid_parameter(format!("{name} cannot be {what}")))
         }
         Some(_) => Err(wrong_argument()),
     };
@@ -172,7 +172,7 @@ fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
         return Err(zero_step());
     }
     if !step.is_finite() {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "step size cannot be infinite"));
+        return Err(SqlError::invalid_parameter("step size cannot be infinite"));
     }
     let zone = if args.len() > 3 { scalar::zone(text(args, 3)?)? } else { call.ctx.settings.time_zone.clone() };
     let mut next = Some(start);
@@ -241,13 +241,14 @@ fn not_an_object(name: &str, is_array: bool) -> SqlError {
     let what = if is_array { "an array" } else { "a scalar" };
     match name {
         "json_object_keys" | "jsonb_object_keys" => {
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on {what}"))
+            SqlError::invalid_parameter(format!("cannot call {name} on {what}"))
         }
-        "json_each" | "json_each_text" => SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            if is_array { "cannot deconstruct an array as an object" } else { "cannot deconstruct a scalar" },
-        ),
-        _ => SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-object")),
+        "json_each" | "json_each_text" => SqlError::invalid_parameter(if is_array {
+            "cannot deconstruct an array as an object"
+        } else {
+            "cannot deconstruct a scalar"
+        }),
+        _ => SqlError::invalid_parameter(format!("cannot call {name} on a non-object")),
     }
 }
 
@@ -283,10 +284,8 @@ fn document<'a>(args: &[&'a Datum]) -> SqlResult<&'a Jsonb> {
 fn jsonb_list(args: &[&Datum], value: impl Fn(&Jsonb) -> Datum) -> SqlResult<Rows> {
     match document(args)? {
         Jsonb::Array(elements) => Ok(column(elements.iter().map(value).collect())),
-        Jsonb::Object(_) => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from an object"))
-        }
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot extract elements from a scalar")),
+        Jsonb::Object(_) => Err(SqlError::invalid_parameter("cannot extract elements from an object")),
+        _ => Err(SqlError::invalid_parameter("cannot extract elements from a scalar")),
     }
 }
 

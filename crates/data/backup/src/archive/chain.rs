@@ -184,7 +184,7 @@ impl Backups {
             return Err(no_backups(&self.store));
         }
         let message = format!("no backup in \"{}\" covers {}", self.store.name(), format_timestamp(as_of));
-        let error = SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        let error = SqlError::invalid_parameter(message)
             .with_detail(format!("The nearest time that can be restored is {}.", nearest.join(" or ")));
         Err(if later.is_none() { error.with_hint("Take another backup to cover the time since then.") } else { error })
     }

@@ -161,7 +161,7 @@ const WRONG_CHECKSUM: &str = "its checksum does not match";
 
 async fn derive(env: &Env, passphrase: &str, encryption: &Encryption) -> SqlResult<Cipher> {
     if passphrase.is_empty() {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "the passphrase is empty"));
+        return Err(SqlError::invalid_parameter("the passphrase is empty"));
     }
     let (passphrase, salt, iterations) = (passphrase.to_owned(), encryption.salt.clone(), encryption.iterations);
     Ok(env.blocking(move || Cipher::derive(&passphrase, &salt, iterations)).await)

@@ -51,7 +51,7 @@ impl SourceCluster {
     pub fn new(name: Option<&str>, restoring_cluster: u64) -> SqlResult<SourceCluster> {
         let Some(name) = name else { return Ok(SourceCluster::Owner { restoring_cluster }) };
         u64::from_str_radix(name, 16).map(SourceCluster::Named).map_err(|_| {
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid cluster id \"{name}\""))
+            SqlError::invalid_parameter(format!("invalid cluster id \"{name}\""))
                 .with_hint("The list of the backups shows the ids of their clusters.")
         })
     }

@@ -87,7 +87,7 @@ fn target_schema<'c>(target: &'c Catalog, name: &TableName) -> SqlResult<&'c Arc
     let schema = target.schema(database.oid, &name.schema);
     let schema = schema.ok_or_else(|| missing(sqlstate::INVALID_SCHEMA_NAME, "schema", &name.schema))?;
     if builtin::is_builtin_schema(schema.oid) {
-        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to create \"{name}\"")));
+        return Err(SqlError::permission_denied(format!("permission denied to create \"{name}\"")));
     }
     if is_taken(target, schema.oid, &name.name) {
         return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))

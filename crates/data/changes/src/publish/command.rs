@@ -85,7 +85,7 @@ impl<'a> Parser<'a> {
                 }
                 _ => {
                     let message = format!("unrecognized name or value of CREATE_REPLICATION_SLOT option \"{name}\"");
-                    return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                    return Err(SqlError::invalid_parameter(message));
                 }
             };
             if snapshot.replace(action).is_some() {

@@ -42,7 +42,7 @@ impl Decoder {
         let (position, end) = (hold.confirmed().max(options.start), Lsn::after(now.at));
         if position >= end {
             let message = format!("requested starting point {position} is ahead of the position of this cluster {end}");
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         }
         let catalog = service.catalogs.at(now, None).await?;
         let plugin = plugin_registry::open(&slot.plugin, Oid(slot.database), &options.plugin, options.style)?;

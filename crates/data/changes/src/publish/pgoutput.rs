@@ -79,7 +79,7 @@ impl PgOutput {
     pub fn new(database: Oid, options: &PluginOptions, style: TextStyle) -> SqlResult<PgOutput> {
         let (mut version, mut names, mut is_binary, mut seen) = (0, Vec::new(), false, BTreeSet::new());
         let mut sends_messages = false;
-        let invalid = |message: &str| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
+        let invalid = |message: &str| SqlError::invalid_parameter(message);
         for (name, value) in options {
             if !seen.insert(name) {
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));

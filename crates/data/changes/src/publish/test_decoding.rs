@@ -35,7 +35,7 @@ pub(super) struct TestDecoding {
 impl TestDecoding {
     pub fn new(database: Oid, options: &PluginOptions, style: TextStyle) -> SqlResult<TestDecoding> {
         let mut plugin = TestDecoding { database, style, includes_xids: true, includes_timestamp: false };
-        let invalid = |message: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
+        let invalid = |message: String| SqlError::invalid_parameter(message);
         for (name, value) in options {
             let text = value.as_deref().unwrap_or("(null)");
             let malformed = || invalid(format!("could not parse value \"{text}\" for parameter \"{name}\""));

@@ -25,7 +25,7 @@ pub async fn schema(editor: &mut Editor<'_>, name: &ObjectName) -> SqlResult<Oid
         None => editor.lookup().default_schema()?,
     };
     if builtin::is_builtin_schema(schema) {
-        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to create \"{name}\""))
+        return Err(SqlError::permission_denied(format!("permission denied to create \"{name}\""))
             .with_detail("System catalog modifications are currently disallowed."));
     }
     editor.current_role().require_create(schema)?;

@@ -78,7 +78,7 @@ impl<'e> Lookup<'e> {
         let table = self.relation(name)?;
         if matches!(table.kind, RelationKind::Virtual) {
             let message = format!("permission denied: \"{}\" is a system catalog", table.name);
-            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+            return Err(SqlError::permission_denied(message));
         }
         Ok(table)
     }

@@ -35,7 +35,7 @@ pub fn set_schema(editor: &mut Editor<'_>, object: &ObjectReference, if_exists: 
     let schema = editor.lookup().schema_named(to.as_str())?;
     if builtin::is_builtin_schema(schema) {
         let message = format!("permission denied for schema {to}");
-        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+        return Err(SqlError::permission_denied(message));
     }
     let descriptor = match descriptor {
         Descriptor::Type(ty) => range::leaving_companions(&ty).into(),

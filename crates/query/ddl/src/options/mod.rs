@@ -90,7 +90,7 @@ pub fn check_value(name: &str, text: &str, values: Option<Values>) -> SqlResult<
 }
 
 pub fn invalid(message: String) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    SqlError::invalid_parameter(message)
 }
 
 /// SET (…): each given parameter replaces a stored one of its name.

@@ -25,28 +25,22 @@ pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<boo
 
 fn check_replicas(value: &str) -> SqlResult<()> {
     let Ok(replicas) = value.parse::<i64>() else {
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("invalid value for integer option \"replicas\": {value}"),
-        ));
+        return Err(SqlError::invalid_parameter(format!("invalid value for integer option \"replicas\": {value}")));
     };
     if [1, 3, 5, 7].contains(&replicas) {
         return Ok(());
     }
-    Err(SqlError::new(
-        sqlstate::INVALID_PARAMETER_VALUE,
-        format!("value {value} out of bounds for option \"replicas\""),
-    )
-    .with_detail("Valid values are 1, 3, 5 and 7."))
+    Err(SqlError::invalid_parameter(format!("value {value} out of bounds for option \"replicas\""))
+        .with_detail("Valid values are 1, 3, 5 and 7."))
 }
 
 fn check_constraints(name: &str, value: &str) -> SqlResult<()> {
     if value.len() > CONSTRAINTS_BYTES_MAX {
         let message = format!("value for option \"{name}\" is longer than {CONSTRAINTS_BYTES_MAX} bytes");
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     let refused = |why: String| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for option \"{name}\": {value}"))
+        SqlError::invalid_parameter(format!("invalid value for option \"{name}\": {value}"))
             .with_detail(format!("{why}."))
             .with_hint("Name what nodes must have and must not have, as in 'region=eu,-zone=b'.")
     };

@@ -86,6 +86,6 @@ fn check_refresh(value: &str) -> SqlResult<()> {
     if value.eq_ignore_ascii_case("incremental") || value.eq_ignore_ascii_case("manual") {
         return Ok(());
     }
-    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for enum option \"refresh\": {value}"))
+    Err(SqlError::invalid_parameter(format!("invalid value for enum option \"refresh\": {value}"))
         .with_detail("Valid values are \"incremental\" and \"manual\"."))
 }

@@ -18,15 +18,11 @@ pub struct RowTtl<'t> {
     pub job_interval_ms: u64,
 }
 
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-}
-
 /// Validates the value of a TTL parameter. Returns false for any other name.
 pub fn check(name: &str, value: &str) -> SqlResult<bool> {
     match name {
         "ttl_job_interval" if parse_duration(value)? < SHORTEST_JOB_INTERVAL_MS => {
-            Err(invalid("ttl_job_interval must be at least one second"))
+            Err(SqlError::invalid_parameter("ttl_job_interval must be at least one second"))
         }
         "ttl" => parse_duration(value).map(|_| true),
         _ => Ok(matches!(name, "ttl_column" | "ttl_job_interval")),
@@ -46,7 +42,9 @@ impl<'t> RowTtl<'t> {
             |name: &str| table.options.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
         let (lifetime, job_interval) = (option("ttl"), option("ttl_job_interval"));
         let Some(name) = option("ttl_column") else {
-            return lifetime.or(job_interval).map_or(Ok(None), |_| Err(invalid("row TTL requires ttl_column")));
+            return lifetime
+                .or(job_interval)
+                .map_or(Ok(None), |_| Err(SqlError::invalid_parameter("row TTL requires ttl_column")));
         };
         if !table.is_table() || !table.stores_rows() || table.is_temporary() {
             return Err(SqlError::not_supported("row TTL on a relation that is not an ordinary, permanent table"));
@@ -55,8 +53,11 @@ impl<'t> RowTtl<'t> {
             matches!(column.ty.base(), SqlType::TIMESTAMPTZ | SqlType::TIMESTAMP | SqlType::DATE)
         };
         let column = table.column_named(name).filter(is_time).ok_or_else(|| {
-            invalid(format!("ttl_column \"{name}\" is not a timestamp or date column of \"{}\"", table.name))
-                .with_hint("To drop or change that column, first RESET (ttl_column, ttl, ttl_job_interval).")
+            SqlError::invalid_parameter(format!(
+                "ttl_column \"{name}\" is not a timestamp or date column of \"{}\"",
+                table.name
+            ))
+            .with_hint("To drop or change that column, first RESET (ttl_column, ttl, ttl_job_interval).")
         })?;
         let job_interval_ms = job_interval.map_or(Ok(DEFAULT_JOB_INTERVAL_MS), parse_duration)?;
         Ok(Some(RowTtl { column, lifetime: lifetime.unwrap_or("0"), job_interval_ms }))

@@ -363,10 +363,7 @@ fn serial_type(ty: &ast::TypeName) -> Option<SqlType> {
 pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
     match ty {
         SqlType::INT2 | SqlType::INT4 | SqlType::INT8 => Ok(()),
-        _ => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "identity column type must be smallint, integer, or bigint",
-        )),
+        _ => Err(SqlError::invalid_parameter("identity column type must be smallint, integer, or bigint")),
     }
 }
 

@@ -16,7 +16,7 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
     for view in views {
         let RelationKind::MaterializedView { query, .. } = &view.kind else {
             let message = "parameter \"refresh\" applies only to materialized views";
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         };
         if view.is_incremental() && !editor.cx.catalog.table(view.oid).is_some_and(|old| old.is_incremental()) {
             // A dump adds the keys on which the query may rely only later. The view's first REFRESH checks it then.

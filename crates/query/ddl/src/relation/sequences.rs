@@ -56,11 +56,11 @@ pub async fn begin(editor: &Editor<'_>) -> SqlResult<Transaction> {
 pub fn check_in_range(descriptor: &SequenceDescriptor, value: i64, what: &str) -> SqlResult<()> {
     if value < descriptor.min {
         let message = format!("{what} value ({value}) cannot be less than MINVALUE ({})", descriptor.min);
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     if value > descriptor.max {
         let message = format!("{what} value ({value}) cannot be greater than MAXVALUE ({})", descriptor.max);
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     Ok(())
 }
@@ -109,7 +109,7 @@ impl SequenceSpec {
     }
 
     pub fn with(mut self, editor: &Editor<'_>, options: &[SequenceOption]) -> SqlResult<SequenceSpec> {
-        let invalid = |message: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
+        let invalid = |message: String| SqlError::invalid_parameter(message);
         let mut seen: Vec<std::mem::Discriminant<SequenceOption>> = Vec::new();
         for option in options {
             let kind = std::mem::discriminant(option);
@@ -141,10 +141,7 @@ impl SequenceSpec {
     /// Bounds that were the old type's follow the new one.
     fn retype(&mut self, ty: SqlType) -> SqlResult<()> {
         if !matches!(ty, SqlType::INT2 | SqlType::INT4 | SqlType::INT8) {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "sequence type must be smallint, integer, or bigint",
-            ));
+            return Err(SqlError::invalid_parameter("sequence type must be smallint, integer, or bigint"));
         }
         let (low, high) = bounds(self.ty);
         self.min = self.min.map(|min| if min == low { bounds(ty).0 } else { min });
@@ -169,7 +166,7 @@ impl SequenceSpec {
         let (low, high) = bounds(self.ty);
         let (min, max, start) = (self.min(), self.max(), self.start());
         let ty = types::format_type(self.ty.oid, None);
-        let invalid = |message: String| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        let invalid = |message: String| Err(SqlError::invalid_parameter(message));
         if max > high || max < low {
             return invalid(format!("MAXVALUE ({max}) is out of range for sequence data type {ty}"));
         }

@@ -22,9 +22,10 @@ pub fn unsupported(language: &str) -> SqlError {
 
 /// The SQL body for `routine`.
 pub fn body(editor: &Editor<'_>, routine: &RoutineDescriptor, language: &str, body: &RoutineBody) -> SqlResult<String> {
-    editor.current_role().require_superuser("create a function in this language").map_err(|_| {
-        SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied for language {language}"))
-    })?;
+    editor
+        .current_role()
+        .require_superuser("create a function in this language")
+        .map_err(|_| SqlError::permission_denied(format!("permission denied for language {language}")))?;
     let unsupported = || unsupported(language);
     let (library, symbol) = match (language, body) {
         ("internal", RoutineBody::Quoted(symbol)) => (None, symbol),

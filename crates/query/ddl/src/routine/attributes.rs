@@ -40,10 +40,7 @@ pub fn apply(editor: &Editor<'_>, routine: &mut RoutineDescriptor, options: &[Ro
             RoutineOption::Parallel(name) => routine.parallel = parallel(name.as_str())?,
             RoutineOption::Cost(cost) => routine.cost = Some(positive(*cost, "COST")?),
             RoutineOption::Rows(_) if !routine.returns_set => {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    "ROWS is not applicable when function does not return a set",
-                ));
+                return Err(SqlError::invalid_parameter("ROWS is not applicable when function does not return a set"));
             }
             RoutineOption::Rows(rows) => routine.rows = Some(positive(*rows, "ROWS")?),
             RoutineOption::Set(variable) => settings::assign(editor, &mut routine.settings, variable)?,
@@ -65,9 +62,5 @@ pub fn parallel(word: &str) -> SqlResult<Parallel> {
 }
 
 fn positive(value: f64, clause: &str) -> SqlResult<f32> {
-    if value > 0.0 {
-        Ok(value as f32)
-    } else {
-        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{clause} must be positive")))
-    }
+    if value > 0.0 { Ok(value as f32) } else { Err(SqlError::invalid_parameter(format!("{clause} must be positive"))) }
 }

@@ -88,9 +88,7 @@ fn insert(labels: &mut Vec<EnumLabel>, position: usize, oid: Oid, name: &str) {
 
 fn position_of(labels: &[EnumLabel], name: &str) -> SqlResult<usize> {
     let position = labels.iter().position(|label| label.name == name);
-    position.ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("\"{name}\" is not an existing enum label"))
-    })
+    position.ok_or_else(|| SqlError::invalid_parameter(format!("\"{name}\" is not an existing enum label")))
 }
 
 fn check_free(labels: &[EnumLabel], name: &str) -> SqlResult<()> {

@@ -199,10 +199,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             None => 1,
         };
         if step <= 0 {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "BY value of FOR loop must be greater than zero",
-            ));
+            return Err(SqlError::invalid_parameter("BY value of FOR loop must be greater than zero"));
         }
         let is_in_range = |value: &i32| if range.reverse { *value >= last } else { *value <= last };
         let step = if range.reverse { -step } else { step };

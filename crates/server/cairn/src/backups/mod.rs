@@ -185,7 +185,7 @@ pub fn restore(arguments: RestoreArguments) -> Result<(), Failure> {
 }
 
 fn needs_url(flags: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{flags} can only be used with a URL"))
+    SqlError::invalid_parameter(format!("{flags} can only be used with a URL"))
         .with_detail("The nodes cannot reach a folder on this machine.")
 }
 

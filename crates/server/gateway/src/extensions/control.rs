@@ -93,5 +93,5 @@ fn names(list: &str) -> SqlResult<Vec<String>> {
 
 fn boolean(name: &str, value: &str) -> SqlResult<bool> {
     let message = || format!("parameter \"{name}\" requires a Boolean value");
-    parse_bool(value).ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message()))
+    parse_bool(value).ok_or_else(|| SqlError::invalid_parameter(message()))
 }

@@ -110,7 +110,7 @@ fn built_in() -> impl Iterator<Item = &'static Extension> {
 /// Fails for the name of an extension or a version that could not be part of a file's name.
 pub fn check_name(kind: &str, name: &str) -> SqlResult<()> {
     if name.is_empty() || name.contains("--") || name.starts_with('-') || name.ends_with('-') || name.contains('/') {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid {kind} name: \"{name}\"")));
+        return Err(SqlError::invalid_parameter(format!("invalid {kind} name: \"{name}\"")));
     }
     Ok(())
 }

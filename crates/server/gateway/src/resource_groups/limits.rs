@@ -16,7 +16,7 @@ impl GroupLimits {
     pub fn set(&mut self, option: &str, text: &str) -> SqlResult<()> {
         let invalid = |hint: &'static str| {
             let message = format!("invalid {option} of a resource group: \"{text}\"");
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(hint)
+            SqlError::invalid_parameter(message).with_hint(hint)
         };
         match option {
             "priority" => {

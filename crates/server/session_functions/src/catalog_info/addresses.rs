@@ -53,7 +53,7 @@ impl Functions {
     fn object_address(&self, kind: &str, names: &ArrayValue, args: &ArrayValue) -> SqlResult<Datum> {
         let (names, args) = (texts(names)?, texts(args)?);
         if names.is_empty() {
-            return Err(invalid("name list length must be at least 1"));
+            return Err(SqlError::invalid_parameter("name list length must be at least 1"));
         }
         let is_of_kind = |address: &Address| self.identity(*address).is_some_and(|identity| identity.kind == kind);
         let (state, problem) = match self.find_address(kind, &names, &args)? {
@@ -132,7 +132,7 @@ impl Functions {
                 let namesakes = catalog.descriptors().filter(|it| it.names().iter().any(|entry| entry.name == last[0]));
                 namesakes.filter_map(|it| catalog.object(it.oid())).map(|object| Address::of(catalog, object)).collect()
             }
-            _ => return Err(invalid(&format!("unsupported object type \"{kind}\""))),
+            _ => return Err(SqlError::invalid_parameter(format!("unsupported object type \"{kind}\""))),
         };
         let is_wanted = |it: Identity| {
             let names: Vec<&str> = it.names.iter().map(String::as_str).collect();
@@ -152,11 +152,7 @@ fn dotted(names: &[&str]) -> String {
 
 fn texts(array: &ArrayValue) -> SqlResult<Vec<&str>> {
     if array.elements.iter().any(Datum::is_null) {
-        return Err(invalid("name or argument lists may not contain nulls"));
+        return Err(SqlError::invalid_parameter("name or argument lists may not contain nulls"));
     }
     array.elements.iter().map(Argument::read).collect()
-}
-
-fn invalid(message: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
 }

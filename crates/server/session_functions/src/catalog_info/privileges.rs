@@ -105,7 +105,7 @@ fn split_option(item: &str, options: &[&str]) -> (String, bool) {
 }
 
 fn unrecognized(item: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{}\"", item.trim()))
+    SqlError::invalid_parameter(format!("unrecognized privilege type: \"{}\"", item.trim()))
 }
 
 fn undefined(kind: &str, name: &str) -> SqlError {

@@ -143,7 +143,7 @@ fn of_fork(catalog: &Catalog, relation: Oid, fork: &str) -> SqlResult<Option<Req
     match (of_relation(catalog, relation, Parts::Own), fork) {
         (request @ None, _) | (request, "main") => Ok(request),
         (Some(_), "fsm" | "vm" | "init") => Ok(Some(Request::default())),
-        (Some(_), _) => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid fork name")
+        (Some(_), _) => Err(SqlError::invalid_parameter("invalid fork name")
             .with_hint("Valid fork names are \"main\", \"fsm\", \"vm\", and \"init\".")),
     }
 }

@@ -71,7 +71,7 @@ pub async fn call(cx: &StatementContext, call: &Call, command: Command<'_>) -> S
 fn id(value: &Datum) -> SqlResult<u64> {
     match value {
         Datum::Int8(id) if *id > 0 => Ok(id.cast_unsigned()),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "nodes and ranges have numbers from 1 on")),
+        _ => Err(SqlError::invalid_parameter("nodes and ranges have numbers from 1 on")),
     }
 }
 
@@ -88,11 +88,8 @@ pub(crate) async fn move_leader(cx: &StatementContext, range: i64, node: i64) ->
             .with_hint("SELECT range_id FROM cairn.ranges tells which there are."));
     };
     let Some(to) = row.voters.iter().copied().find(|voter| is(*voter, node)) else {
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("range {range} has no voter on node {node}"),
-        )
-        .with_hint("The column voters of cairn.ranges tells where they are."));
+        return Err(SqlError::invalid_parameter(format!("range {range} has no voter on node {node}"))
+            .with_hint("The column voters of cairn.ranges tells where they are."));
     };
     cx.guard(cx.server().config.txn.move_leader(&row.start, NodeId(to))).await
 }

@@ -241,7 +241,7 @@ pub(crate) fn plan_field(statement: &Explain) -> Field {
 }
 
 fn check_options(statement: &Explain) -> SqlResult<()> {
-    let invalid = |message: &str| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    let invalid = |message: &str| Err(SqlError::invalid_parameter(message));
     if statement.generic_plan && statement.analyze {
         return invalid("EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together");
     }
@@ -259,7 +259,7 @@ fn check_options(statement: &Explain) -> SqlResult<()> {
         return Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("unrecognized EXPLAIN option \"{}\"", option.name)));
     }
     if statement.wal && !statement.analyze {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "EXPLAIN option WAL requires ANALYZE"));
+        return Err(SqlError::invalid_parameter("EXPLAIN option WAL requires ANALYZE"));
     }
     if !matches!(statement.format, ExplainFormat::Text | ExplainFormat::Json) {
         return Err(SqlError::not_supported("EXPLAIN in another format than TEXT and JSON"));

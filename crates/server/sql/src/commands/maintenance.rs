@@ -62,7 +62,7 @@ pub async fn run(cx: &StatementContext, utility: &Utility) -> SqlResult<&'static
             Ok("ALTER RANGE")
         }
         Utility::SecurityLabel { .. } => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "no security label providers have been loaded"))
+            Err(SqlError::invalid_parameter("no security label providers have been loaded"))
         }
         other => unreachable!("not a maintenance statement: {other:?}"),
     }

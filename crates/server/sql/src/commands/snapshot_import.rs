@@ -25,7 +25,7 @@ pub async fn run(cx: &StatementContext, id: &str) -> SqlResult<Execution> {
     if modes.system_time.is_some() {
         return Err(unsupported("a transaction that reads AS OF SYSTEM TIME cannot import a snapshot"));
     }
-    let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid snapshot identifier: \"{id}\""));
+    let invalid = || SqlError::invalid_parameter(format!("invalid snapshot identifier: \"{id}\""));
     let found = cx.guard(cx.server().find_snapshot(SnapshotId::parse(id).ok_or_else(invalid)?)).await?;
     let shared = found.ok_or_else(invalid)?;
     check_import(&shared, modes, cx.state().database.oid)?;

@@ -96,9 +96,6 @@ fn staleness_bound(cx: &StatementContext, clause: &SourceExpr) -> SqlResult<Opti
     let (expr, _) = bind_clause(cx, &catalog, clause)?;
     match expr.eval(&[], &EvalContext::new(&active.eval, &NoEnvironment).with_times(0, 0))? {
         Datum::TimestampTz(earliest @ ..0) => Ok(Some(Duration::from_micros(earliest.unsigned_abs()))),
-        _ => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "AS OF SYSTEM TIME: the staleness must be a positive interval",
-        )),
+        _ => Err(SqlError::invalid_parameter("AS OF SYSTEM TIME: the staleness must be a positive interval")),
     }
 }

@@ -118,7 +118,7 @@ fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &Eva
         0 => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
         1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error, at))?,
         other => {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unsupported format code: {other}")));
+            return Err(SqlError::invalid_parameter(format!("unsupported format code: {other}")));
         }
     };
     Ok(value)

@@ -259,7 +259,7 @@ fn lossy_text(bytes: &[u8]) -> Datum {
 
 /// Pairs up the names and values in a text array.
 fn plugin_options(array: Option<&ArrayValue>) -> SqlResult<PluginOptions> {
-    let invalid = |message| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+    let invalid = |message| Err(SqlError::invalid_parameter(message));
     let Some(array) = array else { return invalid("options array must not be null") };
     match array.elements.as_chunks() {
         _ if array.elements.iter().any(Datum::is_null) => invalid("array must not contain nulls"),

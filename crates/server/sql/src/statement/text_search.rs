@@ -58,7 +58,7 @@ async fn rewrite(cx: &StatementContext, query: &Datum, rules: &str) -> SqlResult
 
 /// Starts a read-only query that must have these columns.
 async fn start(cx: &StatementContext, query: &str, columns: &[SqlType], otherwise: &str) -> SqlResult<Execution> {
-    let wrong = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, otherwise);
+    let wrong = || SqlError::invalid_parameter(otherwise);
     let [parsed] = <[_; 1]>::try_from(syntax::parse(query)?).map_err(|_| wrong())?;
     let prepared = Arc::new(Prepared::new(query.into(), parsed.statement, Vec::new()));
     let execution = cx.nested(Volatility::Stable)?.start(&prepared, &[]).await?;

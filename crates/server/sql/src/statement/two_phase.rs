@@ -125,10 +125,7 @@ fn check_session_state(cx: &StatementContext, open: &Open) -> SqlResult<()> {
 
 fn check_request(name: &str, count_max: usize) -> SqlResult<()> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("transaction identifier \"{name}\" is too long"),
-        ));
+        return Err(SqlError::invalid_parameter(format!("transaction identifier \"{name}\" is too long")));
     }
     if count_max == 0 {
         return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "prepared transactions are disabled")

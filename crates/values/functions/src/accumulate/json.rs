@@ -116,7 +116,7 @@ impl Document {
 
 fn key(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
     if value.is_null() {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "field name must not be null"));
+        return Err(SqlError::invalid_parameter("field name must not be null"));
     }
     key_of(value, ty, ctx)
 }

@@ -101,7 +101,7 @@ fn sort(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     if direction.eq_ignore_ascii_case("desc") {
         values.reverse();
     } else if values.len() > 1 && !direction.eq_ignore_ascii_case("asc") {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "second parameter must be \"ASC\" or \"DESC\""));
+        return Err(SqlError::invalid_parameter("second parameter must be \"ASC\" or \"DESC\""));
     }
     Ok(shaped_like(model, values))
 }

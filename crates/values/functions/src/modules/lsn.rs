@@ -27,5 +27,5 @@ fn from_numeric(value: &Numeric) -> SqlResult<Lsn> {
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let position = value.round(0)?.as_scaled().and_then(|(position, _)| u64::try_from(position).ok());
-    position.map(Lsn).ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "pg_lsn out of range"))
+    position.map(Lsn).ok_or_else(|| SqlError::invalid_parameter("pg_lsn out of range"))
 }

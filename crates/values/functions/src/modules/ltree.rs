@@ -103,7 +103,7 @@ fn joined(a: &Ltree, b: &Ltree) -> SqlResult<Ltree> {
 
 fn between(labels: &[&str], start: i32, end: i32) -> SqlResult<Ltree> {
     if !(0..labels.len() as i32).contains(&start) || start > end {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid positions"));
+        return Err(SqlError::invalid_parameter("invalid positions"));
     }
     Ltree::of_labels(&labels[start as usize..labels.len().min(end as usize)])
 }

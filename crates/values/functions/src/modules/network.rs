@@ -57,7 +57,7 @@ const MAC: Table = &[
 ];
 
 fn check_same_family(a: &Inet, b: &Inet, message: impl Into<String>) -> SqlResult<()> {
-    if a.width == b.width { Ok(()) } else { Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)) }
+    if a.width == b.width { Ok(()) } else { Err(SqlError::invalid_parameter(message)) }
 }
 
 fn combine(a: &Inet, b: &Inet, operation: &str, address: u128) -> SqlResult<Inet> {

@@ -37,9 +37,11 @@ const PRIVILEGES: [(char, &str); 15] = [
 
 fn letter_of(privilege: &str) -> SqlResult<char> {
     let name = if privilege.eq_ignore_ascii_case("temp") { "TEMPORARY" } else { privilege };
-    PRIVILEGES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name)).map(|(letter, _)| *letter).ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized privilege type: \"{privilege}\""))
-    })
+    PRIVILEGES
+        .iter()
+        .find(|(_, known)| known.eq_ignore_ascii_case(name))
+        .map(|(letter, _)| *letter)
+        .ok_or_else(|| SqlError::invalid_parameter(format!("unrecognized privilege type: \"{privilege}\"")))
 }
 
 /// Whether one item of the list has the roles of `item`, its privileges and its grant options.
@@ -60,7 +62,7 @@ fn explode(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
 
 fn items(list: &ArrayValue) -> SqlResult<impl Iterator<Item = &str>> {
     if list.dimensions.len() > 1 {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "ACL arrays must be one-dimensional"));
+        return Err(SqlError::invalid_parameter("ACL arrays must be one-dimensional"));
     }
     if list.elements.iter().any(Datum::is_null) {
         return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "ACL arrays must not contain null values"));

@@ -38,10 +38,7 @@ fn sample(array: &ArrayValue, count: Option<i32>, ctx: &EvalContext<'_>) -> SqlR
     let mut slices: Vec<_> = slices(array).collect();
     let length = slices.len();
     let Some(wanted) = count.map_or(Ok(length), usize::try_from).ok().filter(|wanted| *wanted <= length) else {
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("sample size must be between 0 and {length}"),
-        ));
+        return Err(SqlError::invalid_parameter(format!("sample size must be between 0 and {length}")));
     };
     for position in 0..wanted {
         interrupt::checkpoint();

@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("byteaSetBit", |bytes: &[u8], at: i64, value: i32| {
         let (byte, bit) = bit_at(bytes, at)?;
         if !(0..=1).contains(&value) {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
+            return Err(SqlError::invalid_parameter("new bit must be 0 or 1"));
         }
         let mut out = bytes.to_vec();
         out[byte] = out[byte] & !(1 << bit) | (value as u8) << bit;
@@ -54,7 +54,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("pg_convert", |bytes: &[u8], from: &str, to: &str| convert(bytes, from, to)),
     scalar!("length_in_encoding", |bytes: &[u8], name: &str| {
         if Encoding::named(name).is_none() {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid encoding name \"{name}\"")));
+            return Err(SqlError::invalid_parameter(format!("invalid encoding name \"{name}\"")));
         }
         char_count(utf8_text(&convert(bytes, name, "UTF8")?)?) as i32
     }),
@@ -62,8 +62,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 
 fn convert(bytes: &[u8], from: &str, to: &str) -> SqlResult<Vec<u8>> {
     let converter = |name: &str, side: &str| {
-        let invalid =
-            || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid {side} encoding name \"{name}\""));
+        let invalid = || SqlError::invalid_parameter(format!("invalid {side} encoding name \"{name}\""));
         Encoding::named(name).ok_or_else(invalid)?.converter()
     };
     let (from, to) = (converter(from, "source")?, converter(to, "destination")?);
@@ -132,7 +131,7 @@ fn bit_at(bytes: &[u8], at: i64) -> SqlResult<(usize, u32)> {
 }
 
 fn unknown_encoding(format: &str) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized encoding: \"{format}\""))
+    SqlError::invalid_parameter(format!("unrecognized encoding: \"{format}\""))
 }
 
 fn encode(bytes: &[u8], format: &str) -> SqlResult<String> {
@@ -185,7 +184,7 @@ pub(super) fn encode_base64(out: &mut String, bytes: &[u8]) {
 
 pub(super) fn decode_base64(text: &str) -> SqlResult<Vec<u8>> {
     let invalid_end = || {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid base64 end sequence")
+        SqlError::invalid_parameter("invalid base64 end sequence")
             .with_hint("Input data is missing padding, is truncated, or is otherwise corrupted.")
     };
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
@@ -197,10 +196,7 @@ pub(super) fn decode_base64(text: &str) -> SqlResult<Vec<u8>> {
                 0
             }
             '=' => {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    "unexpected \"=\" while decoding base64 sequence",
-                ));
+                return Err(SqlError::invalid_parameter("unexpected \"=\" while decoding base64 sequence"));
             }
             _ if padding > 0 => return Err(invalid_end()),
             _ => u8::try_from(c)
@@ -208,10 +204,7 @@ pub(super) fn decode_base64(text: &str) -> SqlResult<Vec<u8>> {
                 .and_then(|c| BASE64.iter().position(|have| *have == c))
                 .map(|at| at as u32)
                 .ok_or_else(|| {
-                    SqlError::new(
-                        sqlstate::INVALID_PARAMETER_VALUE,
-                        format!("invalid symbol \"{c}\" found while decoding base64 sequence"),
-                    )
+                    SqlError::invalid_parameter(format!("invalid symbol \"{c}\" found while decoding base64 sequence"))
                 })?,
         };
         bits = bits << 6 | value;

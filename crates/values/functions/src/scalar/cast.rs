@@ -389,7 +389,7 @@ fn from_jsonb(document: &Jsonb, to: SqlType) -> SqlResult<Datum> {
             Jsonb::Number(_) => "numeric",
             other => other.type_name(),
         };
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot cast jsonb {found} to type {to}"))
+        SqlError::invalid_parameter(format!("cannot cast jsonb {found} to type {to}"))
     };
     Ok(match (document, to) {
         (Jsonb::Bool(value), SqlType::BOOL) => Datum::Bool(*value),

@@ -92,7 +92,7 @@ enum Width {
 }
 
 fn too_few() -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "too few arguments for format()")
+    SqlError::invalid_parameter("too few arguments for format()")
 }
 
 fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
@@ -162,8 +162,7 @@ fn format(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
 /// Parses the text after the `%`.
 fn directive(text: &str) -> SqlResult<(Directive, &str)> {
     let unterminated = || {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "unterminated format() type specifier")
-            .with_hint("For a single \"%\" use \"%%\".")
+        SqlError::invalid_parameter("unterminated format() type specifier").with_hint("For a single \"%\" use \"%%\".")
     };
     let number = |text: &str| -> SqlResult<Option<(usize, usize)>> {
         let len = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -179,10 +178,7 @@ fn directive(text: &str) -> SqlResult<(Directive, &str)> {
     let mut rest = text;
     let mut found = Directive { position: None, left: false, width: None, kind: ' ' };
     let numbered = |position: usize| match position {
-        0 => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            "format specifies argument 0, but arguments are numbered from 1",
-        )),
+        0 => Err(SqlError::invalid_parameter("format specifies argument 0, but arguments are numbered from 1")),
         n => Ok(n),
     };
     if let Some((value, len)) = number(rest)? {
@@ -207,10 +203,7 @@ fn directive(text: &str) -> SqlResult<(Directive, &str)> {
                     Width::Arg(Some(numbered(value)?))
                 }
                 Some(_) => {
-                    return Err(SqlError::new(
-                        sqlstate::INVALID_PARAMETER_VALUE,
-                        "width argument position must be ended by \"$\"",
-                    ));
+                    return Err(SqlError::invalid_parameter("width argument position must be ended by \"$\""));
                 }
                 None => Width::Arg(None),
             });
@@ -222,9 +215,7 @@ fn directive(text: &str) -> SqlResult<(Directive, &str)> {
     found.kind = rest.chars().next().ok_or_else(unterminated)?;
     if !matches!(found.kind, 's' | 'I' | 'L') {
         let message = format!("unrecognized format() type specifier \"{}\"", found.kind);
-        return Err(
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint("For a single \"%\" use \"%%\".")
-        );
+        return Err(SqlError::invalid_parameter(message).with_hint("For a single \"%\" use \"%%\"."));
     }
     Ok((found, &rest[1..]))
 }
@@ -235,8 +226,7 @@ fn parse_ident(args: &[&Datum]) -> SqlResult<Datum> {
         return Ok(Datum::Null);
     };
     let invalid = |detail: Option<String>| {
-        let error =
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("string is not a valid identifier: \"{name}\""));
+        let error = SqlError::invalid_parameter(format!("string is not a valid identifier: \"{name}\""));
         detail.map_or_else(|| error.clone(), |detail| error.clone().with_detail(detail))
     };
     let (mut parts, mut rest) = (Vec::new(), name.trim_start());

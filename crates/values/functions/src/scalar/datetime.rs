@@ -169,10 +169,9 @@ fn interval_zone(i: &Interval, ctx: &EvalContext<'_>) -> SqlResult<TimeZone> {
     if i.months != 0 || i.days != 0 {
         let mut shown = String::new();
         write_interval(&mut shown, i, ctx.settings.interval_style);
-        return Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("interval time zone \"{shown}\" must not include months or days"),
-        ));
+        return Err(SqlError::invalid_parameter(format!(
+            "interval time zone \"{shown}\" must not include months or days"
+        )));
     }
     Ok(TimeZone::fixed((i.micros / SECOND) as i32))
 }
@@ -349,11 +348,11 @@ fn zone_or_offset(name: &str) -> SqlResult<TimeZone> {
         Some(offset) => Ok(TimeZone::fixed(offset)),
         None if name.starts_with(|c: char| c.is_ascii_digit()) => {
             let message = format!("invalid input syntax for type numeric time zone: \"{name}\"");
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            Err(SqlError::invalid_parameter(message)
                 .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."))
         }
         None if name.strip_prefix(['+', '-']).is_some_and(|digits| digits.parse::<u32>().is_ok()) => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("numeric time zone \"{name}\" out of range")))
+            Err(SqlError::invalid_parameter(format!("numeric time zone \"{name}\" out of range")))
         }
         None => zone(name),
     }

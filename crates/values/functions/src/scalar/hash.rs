@@ -48,10 +48,7 @@ fn algorithm(name: &str) -> SqlResult<Algorithm> {
         "sha512" => Algorithm::Sha512,
         "sha1" => Algorithm::Sha1,
         _ => {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("Cannot use \"{name}\": No such hash algorithm"),
-            ));
+            return Err(SqlError::invalid_parameter(format!("Cannot use \"{name}\": No such hash algorithm")));
         }
     })
 }

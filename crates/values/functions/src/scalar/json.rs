@@ -55,9 +55,8 @@ const TEXT_STEPS: Table = &[
     scalar!("json_typeof", |json: &str| parse_structure(json)?.type_name()),
     scalar!("json_array_length", |json: &str| match parse_structure(json)?.kind {
         NodeKind::Array(elements) => Ok(elements.len() as i32),
-        NodeKind::Object(_) =>
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
+        NodeKind::Object(_) => Err(SqlError::invalid_parameter("cannot get array length of a non-array")),
+        _ => Err(SqlError::invalid_parameter("cannot get array length of a scalar")),
     }),
 ];
 
@@ -75,9 +74,8 @@ const STEPS: Table = &[
     scalar!("jsonb_typeof", |json: &Jsonb| json.type_name()),
     scalar!("jsonb_array_length", |json: &Jsonb| match json {
         Jsonb::Array(elements) => Ok(elements.len() as i32),
-        Jsonb::Object(_) =>
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array")),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot get array length of a scalar")),
+        Jsonb::Object(_) => Err(SqlError::invalid_parameter("cannot get array length of a non-array")),
+        _ => Err(SqlError::invalid_parameter("cannot get array length of a scalar")),
     }),
 ];
 
@@ -153,9 +151,7 @@ const QUESTIONS: Table = &[
 pub(crate) fn elements_of<'n, 'a>(node: &'n Node<'a>, name: &str) -> SqlResult<&'n [Node<'a>]> {
     match &node.kind {
         NodeKind::Array(elements) => Ok(elements),
-        NodeKind::Object(_) => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a non-array")))
-        }
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("cannot call {name} on a scalar"))),
+        NodeKind::Object(_) => Err(SqlError::invalid_parameter(format!("cannot call {name} on a non-array"))),
+        _ => Err(SqlError::invalid_parameter(format!("cannot call {name} on a scalar"))),
     }
 }

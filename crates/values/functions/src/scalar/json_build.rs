@@ -201,14 +201,14 @@ pub(crate) fn key_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlRe
 }
 
 fn not_a_key() -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json")
+    SqlError::invalid_parameter("key value must be scalar, not array, composite, or json")
 }
 
 fn even(args: &[&Datum], name: &str) -> SqlResult<()> {
     if args.len().is_multiple_of(2) {
         return Ok(());
     }
-    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "argument list must have even number of elements")
+    Err(SqlError::invalid_parameter("argument list must have even number of elements")
         .with_hint(format!("The arguments of {name}() must consist of alternating keys and values.")))
 }
 
@@ -219,11 +219,8 @@ fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
         let at = number * 2;
         out.push_str(if number > 0 { ", " } else { "" });
         if pair[0].is_null() {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("argument {} cannot be null", at + 1),
-            )
-            .with_hint("Object keys should be text."));
+            return Err(SqlError::invalid_parameter(format!("argument {} cannot be null", at + 1))
+                .with_hint("Object keys should be text."));
         }
         // Writing to a string cannot fail.
         let _ = escape_into(&mut out, &key_of(pair[0], call.arg_type(at), call.ctx)?);
@@ -239,10 +236,7 @@ fn build_object(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Jsonb> {
     let pair = |(number, pair): (usize, &[&Datum])| {
         let at = number * 2;
         if pair[0].is_null() {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("argument {}: key must not be null", at + 1),
-            ));
+            return Err(SqlError::invalid_parameter(format!("argument {}: key must not be null", at + 1)));
         }
         let key = key_of(pair[0], call.arg_type(at), call.ctx)?;
         Ok((Arc::from(key), jsonb_of(pair[1], call.arg_type(at + 1), call.ctx)?))

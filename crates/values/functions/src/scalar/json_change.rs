@@ -29,9 +29,8 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
             }
             Ok(Jsonb::Array(elements))
         }
-        Jsonb::Object(_) =>
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
+        Jsonb::Object(_) => Err(SqlError::invalid_parameter("cannot delete from object using integer index")),
+        _ => Err(SqlError::invalid_parameter("cannot delete from scalar")),
     }),
     scalar!("jsonb_delete_path", |json: &Jsonb, path: &ArrayValue| changed(json, |json| delete_path(json, path))),
     scalar!("jsonb_set", |json: &Jsonb, path: &ArrayValue, new: &Jsonb, create: bool| {
@@ -47,8 +46,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
                               treatment: Option<&str>| {
         let (Some(json), Some(path), Some(create)) = (json, path, create) else { return Ok(Datum::Null) };
         let invalid = || {
-            SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
+            SqlError::invalid_parameter(
                 "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
             )
         };
@@ -87,11 +85,7 @@ fn changed(json: &Jsonb, change: impl FnOnce(&mut Jsonb) -> SqlResult<()>) -> Sq
 }
 
 fn no_scalar(json: &Jsonb, message: &str) -> SqlResult<()> {
-    if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) {
-        Ok(())
-    } else {
-        Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
-    }
+    if matches!(json, Jsonb::Object(_) | Jsonb::Array(_)) { Ok(()) } else { Err(SqlError::invalid_parameter(message)) }
 }
 
 fn one_dimension(array: &ArrayValue) -> SqlResult<()> {
@@ -159,7 +153,7 @@ fn delete_keys(json: &Jsonb, keys: &[&str]) -> SqlResult<Jsonb> {
             let kept = |e: &&Jsonb| !matches!(e, Jsonb::String(text) if keys.binary_search(&&**text).is_ok());
             Jsonb::Array(elements.iter().filter(kept).cloned().collect())
         }
-        _ => return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot delete from scalar")),
+        _ => return Err(SqlError::invalid_parameter("cannot delete from scalar")),
     })
 }
 
@@ -208,7 +202,7 @@ fn change_at(json: &mut Jsonb, path: &[Datum], position: usize, change: &Change<
                 (Ok(at), true, Change::Set { new, .. }) => pairs.update(at, |member| *member = (*new).clone()),
                 (Ok(at), true, Change::Delete) => pairs.remove(at),
                 (Ok(_), true, Change::Insert { .. }) => {
-                    return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
+                    return Err(SqlError::invalid_parameter("cannot replace existing key")
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
                 (Err(at), true, Change::Set { new, create: true } | Change::Insert { new, .. }) => {

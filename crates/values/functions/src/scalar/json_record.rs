@@ -31,10 +31,6 @@ pub(crate) const SET_FUNCTIONS: SetTable = &[
     ("jsonb_to_recordset", |call, args| many(call, &Datum::Null, args[0], "jsonb_to_recordset")),
 ];
 
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-}
-
 fn one(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResult<Datum> {
     let ty = row_type(call, base, name)?;
     if document.is_null() {
@@ -47,13 +43,15 @@ fn many(call: &Call<'_>, base: &Datum, document: &Datum, name: &str) -> SqlResul
     let text = if document.is_null() { "[]".to_owned() } else { document.text_form(SqlType::JSON, call.ctx)? };
     let elements = match parse(&text)?.kind {
         NodeKind::Array(elements) => elements,
-        _ if name.starts_with("jsonb") => return Err(invalid(format!("cannot call {name} on a non-array"))),
-        NodeKind::Object(_) => return Err(invalid(format!("cannot call {name} on an object"))),
-        _ => return Err(invalid(format!("cannot call {name} on a scalar"))),
+        _ if name.starts_with("jsonb") => {
+            return Err(SqlError::invalid_parameter(format!("cannot call {name} on a non-array")));
+        }
+        NodeKind::Object(_) => return Err(SqlError::invalid_parameter(format!("cannot call {name} on an object"))),
+        _ => return Err(SqlError::invalid_parameter(format!("cannot call {name} on a scalar"))),
     };
     let convert = |element: &Node<'_>| match element.kind {
         NodeKind::Object(_) => call.check_populated(row(element, base, row_type(call, base, name)?, call.ctx)?),
-        _ => Err(invalid(format!("argument of {name} must be an array of objects"))),
+        _ => Err(SqlError::invalid_parameter(format!("argument of {name} must be an array of objects"))),
     };
     elements.iter().map(convert).collect::<SqlResult<_>>().map(column)
 }
@@ -80,8 +78,8 @@ fn row(object: &Node<'_>, base: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> S
     let columns = ctx.declared_columns(ty)?.ok_or_else(|| unknown_row_type("populate_composite"))?;
     match object.kind {
         NodeKind::Object(_) => {}
-        NodeKind::Array(_) => return Err(invalid("cannot call populate_composite on an array")),
-        _ => return Err(invalid("cannot call populate_composite on a scalar")),
+        NodeKind::Array(_) => return Err(SqlError::invalid_parameter("cannot call populate_composite on an array")),
+        _ => return Err(SqlError::invalid_parameter("cannot call populate_composite on a scalar")),
     }
     if let Datum::Record(base) = base {
         ctx.check_fields(base, ty)?;

@@ -103,7 +103,7 @@ fn large_size_pretty(bytes: &Numeric) -> SqlResult<String> {
 
 /// `10 MB` as a number of bytes.
 fn size_bytes(text: &str) -> SqlResult<i64> {
-    let invalid = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid size: \"{text}\""));
+    let invalid = || SqlError::invalid_parameter(format!("invalid size: \"{text}\""));
     let trimmed = text.trim();
     let end = trimmed
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+' | 'e' | 'E')))

@@ -13,7 +13,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 fn empty_range() -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "lower bound must be less than or equal to upper bound")
+    SqlError::invalid_parameter("lower bound must be less than or equal to upper bound")
 }
 
 /// Both bounds are included. Rejection sampling keeps the distribution uniform.
@@ -34,7 +34,7 @@ pub(super) fn between(low: i64, high: i64, ctx: &EvalContext<'_>) -> SqlResult<i
 fn numeric(low: &Numeric, high: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
     if let Some((name, bound)) = [("lower", low), ("upper", high)].into_iter().find(|(_, bound)| !bound.is_finite()) {
         let message = format!("{name} bound cannot be {}", if bound.is_nan() { "NaN" } else { "infinity" });
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     if low > high {
         return Err(empty_range());

@@ -69,7 +69,7 @@ fn parameter(args: &[&Datum], at: usize, name: &str, least: i32) -> SqlResult<us
 }
 
 fn invalid_parameter(name: &str, value: impl std::fmt::Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid value for parameter \"{name}\": {value}"))
+    SqlError::invalid_parameter(format!("invalid value for parameter \"{name}\": {value}"))
 }
 
 /// The text, the pattern and the flags of a call.
@@ -88,10 +88,7 @@ impl<'a> Search<'a> {
             if letter == 'g' {
                 global = true;
             } else if !options.apply_flag(letter) {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("invalid regular expression option: \"{letter}\""),
-                ));
+                return Err(SqlError::invalid_parameter(format!("invalid regular expression option: \"{letter}\"")));
             }
         }
         Ok(Search { text: argument(args, 0, "")?, pattern: argument(args, 1, "")?, options, global })
@@ -99,10 +96,7 @@ impl<'a> Search<'a> {
 
     fn not_global(self, function: &str) -> SqlResult<Search<'a>> {
         if self.global {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("{function}() does not support the \"global\" option"),
-            ));
+            return Err(SqlError::invalid_parameter(format!("{function}() does not support the \"global\" option")));
         }
         Ok(self)
     }

@@ -107,7 +107,7 @@ fn substring(text: &str, start: i32, len: Option<i32>) -> SqlResult<&str> {
 
 fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> SqlResult<&'a str> {
     if field == 0 {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "field position must not be zero"));
+        return Err(SqlError::invalid_parameter("field position must not be zero"));
     }
     let at = field.unsigned_abs() as usize - 1;
     if delimiter.is_empty() {
@@ -165,7 +165,7 @@ fn translate(text: &str, from: &str, to: &str) -> String {
 fn chr(code: i32) -> SqlResult<String> {
     match code {
         0 => Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "null character not permitted")),
-        ..0 => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "character number must be positive")),
+        ..0 => Err(SqlError::invalid_parameter("character number must be positive")),
         0x11_0000.. => Err(SqlError::new(
             sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("requested character too large for encoding: {code}"),
@@ -222,9 +222,11 @@ fn unistr(text: &str) -> SqlResult<String> {
             (Some(_), _) | (None, 0xdc00..=0xdfff) => {
                 return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair"));
             }
-            (None, _) => out.push(char::from_u32(code).filter(|c| *c != '\0').ok_or_else(|| {
-                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid Unicode code point: {code:04X}"))
-            })?),
+            (None, _) => out.push(
+                char::from_u32(code)
+                    .filter(|c| *c != '\0')
+                    .ok_or_else(|| SqlError::invalid_parameter(format!("invalid Unicode code point: {code:04X}")))?,
+            ),
         }
     }
     if high.is_some() { Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode surrogate pair")) } else { Ok(out) }

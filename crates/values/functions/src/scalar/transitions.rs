@@ -100,9 +100,9 @@ fn add_present(sum: Option<i64>, value: Option<i64>) -> SqlResult<Option<i64>> {
 
 fn elements<'a, T: FromDatum<'a>, const N: usize>(state: &'a ArrayValue) -> SqlResult<[T; N]> {
     let values: Option<Vec<T>> = state.elements.iter().map(|element| T::from_datum(element).ok()).collect();
-    values.and_then(|values| values.try_into().ok()).ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("expected {N}-element {} array", state.element))
-    })
+    values
+        .and_then(|values| values.try_into().ok())
+        .ok_or_else(|| SqlError::invalid_parameter(format!("expected {N}-element {} array", state.element)))
 }
 
 fn add_to_average(state: &ArrayValue, [rows, value]: [i64; 2]) -> SqlResult<Datum> {

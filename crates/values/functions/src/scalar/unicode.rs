@@ -20,10 +20,7 @@ fn normalize(text: &str, form: &str) -> SqlResult<String> {
         "NFKC" => text.nfkc().collect(),
         "NFKD" => text.nfkd().collect(),
         _ => {
-            return Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("invalid normalization form: {form}"),
-            ));
+            return Err(SqlError::invalid_parameter(format!("invalid normalization form: {form}")));
         }
     })
 }

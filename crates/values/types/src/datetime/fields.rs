@@ -39,10 +39,7 @@ impl Source {
 
     fn unknown(self, unit: &str) -> SqlError {
         let unit = unit.to_ascii_lowercase();
-        SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("unit \"{unit}\" not recognized for type {}", self.name()),
-        )
+        SqlError::invalid_parameter(format!("unit \"{unit}\" not recognized for type {}", self.name()))
     }
 
     fn unit(self, written: &str) -> SqlResult<Unit> {

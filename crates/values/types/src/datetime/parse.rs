@@ -329,10 +329,7 @@ impl<'a> Reader<'a> {
             return Ok(self.run_together_time(digits)?);
         }
         self.zone = Some(TimeZone::find(text).ok_or_else(|| {
-            Trouble::Error(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("time zone \"{text}\" not recognized"),
-            ))
+            Trouble::Error(SqlError::invalid_parameter(format!("time zone \"{text}\" not recognized")))
         })?);
         Ok(self.mark(part::ZONE)?)
     }

@@ -60,9 +60,7 @@ impl TimeZone {
 
     /// A name in the database (in any case), an offset in hours, or a POSIX rule. The error is 22023.
     pub fn named(name: &str) -> SqlResult<TimeZone> {
-        TimeZone::find(name).ok_or_else(|| {
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("time zone \"{name}\" not recognized"))
-        })
+        TimeZone::find(name).ok_or_else(|| SqlError::invalid_parameter(format!("time zone \"{name}\" not recognized")))
     }
 
     pub fn find(name: &str) -> Option<TimeZone> {
@@ -104,12 +102,7 @@ impl TimeZone {
 
     /// Parses the argument of `SET TIME ZONE`: a name, or a number of hours east of UTC.
     pub fn from_setting(value: &str) -> SqlResult<TimeZone> {
-        let invalid = || {
-            SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                format!("invalid value for parameter \"TimeZone\": \"{value}\""),
-            )
-        };
+        let invalid = || SqlError::invalid_parameter(format!("invalid value for parameter \"TimeZone\": \"{value}\""));
         match value.trim().parse::<f64>() {
             Ok(hours) if hours.abs() <= 168.0 => Ok(TimeZone::fixed((hours * 3600.0) as i32)),
             _ => TimeZone::find(value).ok_or_else(invalid),

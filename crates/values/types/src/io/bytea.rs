@@ -20,9 +20,9 @@ pub fn parse_hex(text: &str) -> SqlResult<Vec<u8>> {
         if high.is_none() && c.is_ascii_whitespace() {
             continue;
         }
-        let digit = c.to_digit(16).ok_or_else(|| {
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid hexadecimal digit: \"{c}\""))
-        })? as u8;
+        let digit =
+            c.to_digit(16).ok_or_else(|| SqlError::invalid_parameter(format!("invalid hexadecimal digit: \"{c}\"")))?
+                as u8;
         match high.take() {
             None => high = Some(digit),
             Some(high) => out.push(high << 4 | digit),
@@ -30,9 +30,7 @@ pub fn parse_hex(text: &str) -> SqlResult<Vec<u8>> {
     }
     match high {
         None => Ok(out),
-        Some(_) => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid hexadecimal data: odd number of digits"))
-        }
+        Some(_) => Err(SqlError::invalid_parameter("invalid hexadecimal data: odd number of digits")),
     }
 }
 

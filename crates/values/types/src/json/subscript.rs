@@ -93,7 +93,7 @@ fn set(target: &mut Jsonb, steps: &[String], position: usize, value: Jsonb) -> S
                 .ok_or_else(|| error(sqlstate::INVALID_PARAMETER_VALUE, format!("out of range: {index}")))?;
             elements.update(found, |element| set(element, rest, position + 1, value))
         }
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "cannot replace existing key")
+        _ => Err(SqlError::invalid_parameter("cannot replace existing key")
             .with_detail("The path assumes key is a composite object, but it is a scalar value.")),
     }
 }

@@ -78,7 +78,7 @@ impl Bits {
     pub fn with_bit(&self, index: i32, value: i32) -> SqlResult<Bits> {
         let index = self.checked_index(index)?;
         if !matches!(value, 0 | 1) {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "new bit must be 0 or 1"));
+            return Err(SqlError::invalid_parameter("new bit must be 0 or 1"));
         }
         Bits::joined(&[&self.0[..index], &[value == 1], &self.0[index + 1..]])
     }

@@ -59,7 +59,7 @@ impl Inet {
         match u8::try_from(length) {
             Ok(prefix) if prefix <= self.width => Ok(Inet { prefix, ..*self }),
             _ if length == -1 => Ok(Inet { prefix: self.width, ..*self }),
-            _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid mask length: {length}"))),
+            _ => Err(SqlError::invalid_parameter(format!("invalid mask length: {length}"))),
         }
     }
 

@@ -109,7 +109,7 @@ impl CollationRules {
         }
         let unknown = || {
             let message = format!("could not create locale \"{locale}\": No such file or directory");
-            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            SqlError::invalid_parameter(message)
         };
         let parsed = parse_tag(name).filter(|parsed| parsed.id.region.is_some()).ok_or_else(unknown)?;
         Ok(Some(CollationRules::of_language(Provider::Libc, &parsed, "")))
@@ -229,7 +229,7 @@ fn tailoring_candidates(locale: &Locale, kind: &str) -> Vec<String> {
 
 fn invalid_locale(locale: &str) -> SqlError {
     let message = format!("could not open collator for locale \"{locale}\": U_ILLEGAL_ARGUMENT_ERROR");
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    SqlError::invalid_parameter(message)
 }
 
 #[cfg(test)]

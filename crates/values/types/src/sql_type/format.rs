@@ -127,8 +127,7 @@ impl<'a> Words<'a> {
     fn number(&mut self) -> SqlResult<i32> {
         let end = self.rest.char_indices().find(|(at, c)| !(c.is_ascii_digit() || *at == 0 && *c == '-'));
         let (number, rest) = self.rest.split_at(end.map_or(self.rest.len(), |(at, _)| at));
-        let number =
-            number.parse().map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier"))?;
+        let number = number.parse().map_err(|_| SqlError::invalid_parameter("invalid type modifier"))?;
         self.rest = rest.trim_start();
         Ok(number)
     }
@@ -209,15 +208,10 @@ impl<'a> Words<'a> {
     fn float(&mut self) -> SqlResult<SqlType> {
         match self.numbers()?.as_deref() {
             None => Ok(SqlType::FLOAT8),
-            Some([i32::MIN..=0]) => {
-                Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "precision for type float must be at least 1 bit"))
-            }
+            Some([i32::MIN..=0]) => Err(SqlError::invalid_parameter("precision for type float must be at least 1 bit")),
             Some([1..=24]) => Ok(SqlType::FLOAT4),
             Some([25..=53]) => Ok(SqlType::FLOAT8),
-            Some(_) => Err(SqlError::new(
-                sqlstate::INVALID_PARAMETER_VALUE,
-                "precision for type float must be less than 54 bits",
-            )),
+            Some(_) => Err(SqlError::invalid_parameter("precision for type float must be less than 54 bits")),
         }
     }
 
@@ -255,7 +249,7 @@ impl<'a> Words<'a> {
     fn interval(&mut self) -> SqlResult<SqlType> {
         if let Some(numbers) = self.numbers()? {
             let [n] = numbers[..] else {
-                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
+                return Err(SqlError::invalid_parameter("invalid INTERVAL type modifier"));
             };
             return Ok(SqlType::INTERVAL.with_typmod(interval_precision_only(n)?));
         }

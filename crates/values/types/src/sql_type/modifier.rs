@@ -52,15 +52,10 @@ fn type_name(oid: Oid) -> &'static str {
 
 fn length(args: &[i32], name: &str, most: i32) -> SqlResult<i32> {
     match args {
-        [n] if *n < 1 => {
-            Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("length for type {name} must be at least 1")))
-        }
-        [n] if *n > most => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("length for type {name} cannot exceed {most}"),
-        )),
+        [n] if *n < 1 => Err(SqlError::invalid_parameter(format!("length for type {name} must be at least 1"))),
+        [n] if *n > most => Err(SqlError::invalid_parameter(format!("length for type {name} cannot exceed {most}"))),
         [n] => Ok(*n),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
+        _ => Err(SqlError::invalid_parameter("invalid type modifier")),
     }
 }
 
@@ -68,41 +63,35 @@ fn numeric(args: &[i32]) -> SqlResult<i32> {
     let (precision, scale) = match args {
         [precision] => (*precision, 0),
         [precision, scale] => (*precision, *scale),
-        _ => return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid NUMERIC type modifier")),
+        _ => return Err(SqlError::invalid_parameter("invalid NUMERIC type modifier")),
     };
     if !(1..=PRECISION_MAX).contains(&precision) {
         let message = format!("NUMERIC precision {precision} must be between 1 and {PRECISION_MAX}");
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     if !(-PRECISION_MAX..=PRECISION_MAX).contains(&scale) {
         let message = format!("NUMERIC scale {scale} must be between -{PRECISION_MAX} and {PRECISION_MAX}");
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     Ok(((precision << 16) | (scale & 0x7ff)) + HEADER)
 }
 
 fn precision(args: &[i32], name: &str, zone: &str) -> SqlResult<i32> {
     match args {
-        [n] if *n < 0 => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("{name}({n}){zone} precision must not be negative"),
-        )),
+        [n] if *n < 0 => Err(SqlError::invalid_parameter(format!("{name}({n}){zone} precision must not be negative"))),
         // PostgreSQL warns and reduces the precision to the maximum.
         [n] => Ok((*n).min(TIME_PRECISION_MAX)),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid type modifier")),
+        _ => Err(SqlError::invalid_parameter("invalid type modifier")),
     }
 }
 
 /// `[range]` or `[range, precision]`, the range as bits of [`interval_field`].
 fn interval(args: &[i32]) -> SqlResult<i32> {
-    let invalid = || Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid INTERVAL type modifier"));
+    let invalid = || Err(SqlError::invalid_parameter("invalid INTERVAL type modifier"));
     match args {
         [range, ..] if interval_fields(*range).is_none() => invalid(),
         [range] => Ok((*range << 16) | INTERVAL_FULL_PRECISION),
-        [_, n] if *n < 0 => Err(SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("INTERVAL({n}) precision must not be negative"),
-        )),
+        [_, n] if *n < 0 => Err(SqlError::invalid_parameter(format!("INTERVAL({n}) precision must not be negative"))),
         [range, n] => Ok((*range << 16) | (*n).min(TIME_PRECISION_MAX)),
         _ => invalid(),
     }

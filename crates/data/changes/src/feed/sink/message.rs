@@ -105,7 +105,7 @@ pub(in crate::feed) fn describe_row(topic: &str, key: &str, at: Timestamp) -> St
 }
 
 pub(super) fn invalid(problem: impl Display) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid destination of a change feed: {problem}"))
+    SqlError::invalid_parameter(format!("invalid destination of a change feed: {problem}"))
 }
 
 pub(super) fn failed(name: &str, problem: impl Display) -> SqlError {

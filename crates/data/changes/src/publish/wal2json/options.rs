@@ -83,7 +83,7 @@ impl Options {
             "filter-origins" => return Err(SqlError::not_supported("filtering by replication origin")),
             _ => {
                 let message = format!("option \"{name}\" = \"{}\" is unknown", value.unwrap_or("(null)"));
-                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(SqlError::invalid_parameter(message));
             }
         }
         Ok(())

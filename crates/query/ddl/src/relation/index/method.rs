@@ -136,7 +136,7 @@ pub fn check_dimensions(method: IndexMethod, ty: SqlType) -> SqlResult<()> {
         return Err(SqlError::not_supported(format!("a {} index on type bit varying", method.name())));
     }
     if ty.typmod < 1 {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "column does not have dimensions"));
+        return Err(SqlError::invalid_parameter("column does not have dimensions"));
     }
     if ty.typmod > DIMENSIONS_MAX {
         let message = format!("column cannot have more than {DIMENSIONS_MAX} dimensions for {} index", method.name());

@@ -44,7 +44,7 @@ impl<'a, 'o> Peer<'a, 'o> {
             return Ok(());
         }
         let message = format!("must be superuser or have privileges of the {name} role to COPY {direction} a file");
-        Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
+        Err(SqlError::permission_denied(message)
             .with_hint("Anyone can COPY to stdout or from stdin. psql's \\copy command also works for anyone."))
     }
 

@@ -69,7 +69,7 @@ impl Installer<'_> {
                 let message = format!(
                     "extension \"{name}\" has no installation script nor update path for version \"{version}\""
                 );
-                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(SqlError::invalid_parameter(message));
             };
             let control = &package.versions[path[0].0].control;
             authorize(cx, name, control, "create")?;
@@ -105,7 +105,7 @@ impl Installer<'_> {
         let Some(path) = path else {
             let message =
                 format!("extension \"{name}\" has no update path from version \"{from}\" to version \"{to}\"");
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         };
         self.follow(&package, ExtensionDescriptor::clone(&old), &path).await.map(Some)
     }
@@ -192,7 +192,7 @@ impl Installer<'_> {
 }
 
 fn target_version<'a>(package: &'a Package, named: Option<&'a str>) -> SqlResult<&'a str> {
-    let missing = || SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "version to install must be specified");
+    let missing = || SqlError::invalid_parameter("version to install must be specified");
     let version = named.or(package.control.default_version.as_deref()).ok_or_else(missing)?;
     extensions::check_name("extension version", version).map(|()| version)
 }

@@ -24,10 +24,10 @@ pub async fn back_up(
     options.as_of = as_of.map(|at| at.0);
     let is_schedule = options.every_ms.is_some();
     if is_schedule && as_of.is_some() {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "a schedule cannot have AS OF SYSTEM TIME"));
+        return Err(SqlError::invalid_parameter("a schedule cannot have AS OF SYSTEM TIME"));
     }
     if is_schedule && options.take_over {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "a schedule cannot take over a destination")
+        return Err(SqlError::invalid_parameter("a schedule cannot take over a destination")
             .with_hint("Take it over with a single backup first."));
     }
     let store = Store::of_url(url, service.backup.external_dir.as_ref(), true)?;

@@ -88,6 +88,6 @@ fn is_skip(option: &Setting) -> SqlResult<bool> {
     match text(option)?.to_ascii_lowercase().as_str() {
         "retry" => Ok(false),
         "skip" => Ok(true),
-        _ => Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "on_error must be retry or skip")),
+        _ => Err(SqlError::invalid_parameter("on_error must be retry or skip")),
     }
 }

@@ -44,7 +44,7 @@ impl Options {
             }
         }
         if options.backup.every_ms.is_some_and(|every| every < SHORTEST_INTERVAL_MS) {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "every must be at least one second"));
+            return Err(SqlError::invalid_parameter("every must be at least one second"));
         }
         Ok(options)
     }

@@ -148,7 +148,8 @@ pub(super) fn seek_target(offset: i64) -> SqlResult<u64> {
 }
 
 pub(super) fn checked_offset(offset: i64, purpose: &str) -> SqlResult<u64> {
-    u64::try_from(offset).ok().filter(|offset| *offset <= SIZE_MAX).ok_or_else(|| {
-        SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("invalid large object {purpose} target: {offset}"))
-    })
+    u64::try_from(offset)
+        .ok()
+        .filter(|offset| *offset <= SIZE_MAX)
+        .ok_or_else(|| SqlError::invalid_parameter(format!("invalid large object {purpose} target: {offset}")))
 }

@@ -51,7 +51,7 @@ async fn open(access: &Access<'_>, oid: Oid, mode: i64) -> SqlResult<Datum> {
         snapshot = is_visible.then(|| access.ctx.shared.snapshot.clone());
     } else {
         let message = format!("invalid flags for opening a large object: {mode}");
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     access.descriptors(|open| open.open(OpenObject { oid, position: 0, is_writable, snapshot })).map(Datum::Int4)
 }
@@ -107,7 +107,7 @@ impl<'a> Descriptor<'a> {
             SEEK_END => self.size().await?,
             other => {
                 let message = format!("invalid whence setting: {other}");
-                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+                return Err(SqlError::invalid_parameter(message));
             }
         };
         let position = seek_target(offset.wrapping_add_unsigned(origin))?;

@@ -72,7 +72,7 @@ pub(super) fn call<'a>(
 
 async fn get(access: &Access<'_>, object: Oid, offset: i64, length: Option<i64>) -> SqlResult<Datum> {
     let Ok(length) = u64::try_from(length.unwrap_or(i64::MAX)) else {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "requested length cannot be negative"));
+        return Err(SqlError::invalid_parameter("requested length cannot be negative"));
     };
     let size = access.find(object, Privileges::SELECT).await?.size;
     let start = seek_target(offset)?;

@@ -85,7 +85,7 @@ fn check_widths(leading: usize, categories: usize, width: usize) -> SqlResult<()
 }
 
 fn wrong_source() -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid source data SQL statement")
+    SqlError::invalid_parameter("invalid source data SQL statement")
         .with_detail("The provided SQL must return 3 columns: rowid, category, and values.")
 }
 

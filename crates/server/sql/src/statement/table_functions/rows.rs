@@ -29,7 +29,7 @@ pub struct Output<'c> {
 impl<'c> Source<'c> {
     pub fn start(cx: &'c StatementContext, ctx: &'c Context, query: &'c str) -> BoxFuture<'c, SqlResult<Source<'c>>> {
         Box::pin(async move {
-            let not_one = |_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "the source must be a single query");
+            let not_one = |_| SqlError::invalid_parameter("the source must be a single query");
             let [parsed] = <[_; 1]>::try_from(syntax::parse(query)?).map_err(not_one)?;
             let prepared = Arc::new(Prepared::new(query.into(), parsed.statement, Vec::new()));
             let execution = cx.nested(Volatility::Stable)?.start(&prepared, &[]).await?;

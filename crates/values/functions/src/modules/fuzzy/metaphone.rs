@@ -6,12 +6,8 @@ const BYTES_MAX: usize = 255;
 
 /// At most `length` sounds.
 pub fn encode(text: &str, length: i32) -> SqlResult<String> {
-    let too_long = |what: &str| {
-        SqlError::new(
-            sqlstate::INVALID_PARAMETER_VALUE,
-            format!("{what} exceeds the maximum length of {BYTES_MAX} bytes"),
-        )
-    };
+    let too_long =
+        |what: &str| SqlError::invalid_parameter(format!("{what} exceeds the maximum length of {BYTES_MAX} bytes"));
     let length = match usize::try_from(length).unwrap_or(0) {
         _ if text.is_empty() => return Ok(String::new()),
         _ if text.len() > BYTES_MAX => return Err(too_long("argument")),

@@ -55,7 +55,7 @@ fn distance(source: &str, target: &str, costs: [i32; 3], most: i32) -> SqlResult
     }
     if from.max(to) > CHARACTERS_MAX {
         let message = format!("levenshtein argument exceeds maximum length of {CHARACTERS_MAX} characters");
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     // For each prefix of the source, its distance from the part of the target that has been read.
     let mut row: Vec<i64> = (0..=from).map(|length| length as i64 * delete).collect();

@@ -80,7 +80,7 @@ fn inscribed_polygon(a: Circle, corners: i32) -> SqlResult<Polygon> {
         ));
     }
     if corners < 2 {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "must request at least 2 points"));
+        return Err(SqlError::invalid_parameter("must request at least 2 points"));
     }
     let bytes = corners as usize * size_of::<Point>();
     types::size::check_length(bytes)

@@ -173,7 +173,7 @@ fn is_on_line(point: Point, line: Line) -> SqlResult<bool> {
 fn line_between(a: Point, b: Point) -> SqlResult<Line> {
     if a.is_same(b) {
         let message = "invalid line specification: must be two distinct points";
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        return Err(SqlError::invalid_parameter(message));
     }
     Segment(a, b).line()
 }

@@ -49,7 +49,7 @@ pub(super) const FUNCTIONS: Table = &[
 
 fn to_polygon(path: &Path) -> SqlResult<Polygon> {
     if !path.is_closed {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "open path cannot be converted to polygon"));
+        return Err(SqlError::invalid_parameter("open path cannot be converted to polygon"));
     }
     Ok(Polygon(path.points.clone()))
 }

@@ -52,7 +52,7 @@ pub(super) fn missing(kind: &str, oid: Oid) -> SqlError {
 impl Dictionary {
     /// Fails if the options do not suit the template.
     pub fn new(template: Template, options: &[(String, String)]) -> SqlResult<Dictionary> {
-        let invalid = |message: String| Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+        let invalid = |message: String| Err(SqlError::invalid_parameter(message));
         let mut dictionary = Dictionary { template, stemmer: None, stop_words: &[], accepts: true };
         for (position, (name, value)) in options.iter().enumerate() {
             if options[..position].iter().any(|(earlier, _)| earlier == name) {

@@ -240,7 +240,7 @@ fn json_to_vector(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
         Some(Jsonb::Array(flags)) => flags.iter().map(json_flag).collect::<SqlResult<_>>()?,
         Some(Jsonb::Object(_)) => {
             let message = "wrong flag type, only arrays and scalars are allowed";
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            return Err(SqlError::invalid_parameter(message));
         }
         Some(flag) => vec![json_flag(flag)?],
     };
@@ -265,7 +265,7 @@ fn json_flag(flag: &Jsonb) -> SqlResult<String> {
         }
         _ => "flag array element is not a string".to_owned(),
     };
-    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    Err(SqlError::invalid_parameter(message)
         .with_hint("Possible values are: \"string\", \"numeric\", \"boolean\", \"key\", and \"all\"."))
 }
 
@@ -316,7 +316,7 @@ fn weight(letter: &Datum) -> SqlResult<u8> {
         return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "weight array may not contain nulls"));
     };
     let weight = letter.chars().next().and_then(lexeme::weight_of);
-    weight.ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("unrecognized weight: \"{letter}\"")))
+    weight.ok_or_else(|| SqlError::invalid_parameter(format!("unrecognized weight: \"{letter}\"")))
 }
 
 fn set_weight(vector: &TsVector, letter: &Datum, is_chosen: impl Fn(&str) -> bool) -> SqlResult<TsVector> {

@@ -23,10 +23,6 @@ pub(super) struct Options {
     highlight_all: bool,
 }
 
-fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
-}
-
 impl Options {
     /// `name=value` pairs that commas or blanks separate. A value can be quoted.
     pub fn parse(text: &str, ctx: &EvalContext<'_>) -> SqlResult<Options> {
@@ -59,8 +55,10 @@ impl Options {
         }
         match options.min_words {
             _ if options.highlight_all => Ok(options),
-            0 => Err(invalid("MinWords should be positive")),
-            min_words if min_words >= options.max_words => Err(invalid("MinWords should be less than MaxWords")),
+            0 => Err(SqlError::invalid_parameter("MinWords should be positive")),
+            min_words if min_words >= options.max_words => {
+                Err(SqlError::invalid_parameter("MinWords should be less than MaxWords"))
+            }
             _ => Ok(options),
         }
     }
@@ -68,7 +66,7 @@ impl Options {
     fn set(&mut self, name: &str, value: String, ctx: &EvalContext<'_>) -> SqlResult<()> {
         let number = || match Datum::parse(&value, SqlType::INT4, ctx)? {
             Datum::Int4(number @ 0..) => Ok(number as usize),
-            _ => Err(invalid(format!("{name} should be >= 0"))),
+            _ => Err(SqlError::invalid_parameter(format!("{name} should be >= 0"))),
         };
         match &name.to_ascii_lowercase()[..] {
             "maxwords" => self.max_words = number()?,
@@ -81,7 +79,7 @@ impl Options {
             "highlightall" => {
                 self.highlight_all = ["1", "on", "true", "t", "y", "yes"].contains(&&value.to_ascii_lowercase()[..])
             }
-            _ => return Err(invalid(format!("unrecognized headline parameter: \"{name}\""))),
+            _ => return Err(SqlError::invalid_parameter(format!("unrecognized headline parameter: \"{name}\""))),
         }
         Ok(())
     }

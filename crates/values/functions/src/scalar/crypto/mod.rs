@@ -43,7 +43,7 @@ fn unsupported(what: String) -> SqlError {
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+    SqlError::invalid_parameter(message)
 }
 
 /// The error for a PGP message that cannot be read.

@@ -64,10 +64,7 @@ fn container(call: &Call<'_>, form: Form, operands: &[&Datum]) -> SqlResult<Datu
         let (position, value) = (number * width + 1, member[width - 1]);
         let key = match member {
             [Datum::Null, _] if is_binary => {
-                return Err(SqlError::new(
-                    sqlstate::INVALID_PARAMETER_VALUE,
-                    format!("argument {position}: key must not be null"),
-                ));
+                return Err(SqlError::invalid_parameter(format!("argument {position}: key must not be null")));
             }
             [Datum::Null, _] => return Err(null_key()),
             [key, _] => key_of(key, call.arg_type(position), call.ctx)?,

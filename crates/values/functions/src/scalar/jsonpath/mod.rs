@@ -50,7 +50,7 @@ fn evaluate(call: &Call<'_>, args: &[&Datum], uses_zone: bool) -> SqlResult<Outc
     let (root, path) = (<&Jsonb>::from_datum(args[0])?, <&JsonPath>::from_datum(args[1])?);
     let variables = args.get(2).map(|variables| <&Jsonb>::from_datum(variables)).transpose()?;
     if variables.is_some_and(|variables| !matches!(variables, Jsonb::Object(_))) {
-        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "\"vars\" argument is not an object")
+        return Err(SqlError::invalid_parameter("\"vars\" argument is not an object")
             .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
     }
     let mut items = Vec::new();

@@ -48,8 +48,7 @@ fn word(input: &mut Scanner<'_>) -> SqlResult<LabelPattern> {
     if !input.rest.starts_with(label::is_label_char) {
         return Err(syntax_error("operand syntax error"));
     }
-    let pattern =
-        LabelPattern::read(input).map_err(|_| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "word is too long"))?;
+    let pattern = LabelPattern::read(input).map_err(|_| SqlError::invalid_parameter("word is too long"))?;
     if input.rest.starts_with(label::is_label_char) { Err(syntax_error("modifiers syntax error")) } else { Ok(pattern) }
 }
 

@@ -83,7 +83,7 @@ impl Operator {
                 let message = format!(
                     "distance in phrase operator must be an integer value between zero and {DISTANCE_MAX} inclusive"
                 );
-                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+                SqlError::invalid_parameter(message)
             },
         )
     }
