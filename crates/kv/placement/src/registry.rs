@@ -459,10 +459,18 @@ mod tests {
         }
     }
 
+    const EXPIRY: Duration = Duration::from_secs(5);
+
+    fn with_two_nodes() -> Registry {
+        let mut registry = Registry::load(None, EXPIRY, Mono(0)).unwrap();
+        registry.join(NodeId(1), &request(1), Mono(0));
+        registry.join(NodeId(2), &request(2), Mono(0));
+        registry
+    }
+
     #[test]
     fn members_survive_a_leader_change_and_liveness_does_not() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
+        let mut registry = Registry::load(None, EXPIRY, Mono(0)).unwrap();
         assert!(registry.join(NodeId(1), &request(11), Mono(0)));
         assert!(registry.join(NodeId(2), &request(22), Mono(0)));
         assert!(!registry.join(NodeId(2), &request(22), Mono(0)), "a repeated join changes nothing");
@@ -482,7 +490,7 @@ mod tests {
         let live = |registry: &Registry, now| registry.list(now).iter().map(|info| info.live).collect::<Vec<_>>();
         assert_eq!(live(&registry, later), [false, true]);
 
-        let loaded = Registry::load(Some(registry.encode(0)), expiry, later).unwrap();
+        let loaded = Registry::load(Some(registry.encode(0)), EXPIRY, later).unwrap();
         assert_eq!(live(&loaded, later), [true, true]);
         assert_eq!(loaded.with_token(11), Some(NodeId(1)));
 
@@ -551,10 +559,7 @@ mod tests {
 
     #[test]
     fn localities_survive_leaders_and_repeated_joins() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
-        registry.join(NodeId(1), &request(1), Mono(0));
-        registry.join(NodeId(2), &request(2), Mono(0));
+        let mut registry = with_two_nodes();
         let zone = |text: &str| text.parse::<Locality>().unwrap();
         assert_eq!(registry.set_locality(NodeId(2), zone("region=eu,zone=a")), Some(true));
         assert_eq!(registry.set_locality(NodeId(2), zone("region=eu,zone=a")), Some(false));
@@ -563,7 +568,7 @@ mod tests {
         assert_eq!(registry.unheard(), BTreeSet::from([NodeId(1), NodeId(2)]));
 
         let written = codec::encode_record(&registry.localities().into_iter().collect::<Vec<_>>(), 0);
-        let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
+        let mut loaded = Registry::load(Some(registry.encode(0)), EXPIRY, Mono(0)).unwrap();
         assert!(loaded.localities().is_empty());
         loaded.load_localities(written).unwrap();
         assert_eq!(loaded.localities(), BTreeMap::from([(NodeId(2), zone("region=eu,zone=a"))]));
@@ -571,24 +576,20 @@ mod tests {
 
     #[test]
     fn disks_are_low_until_their_nodes_say_otherwise_or_fall_silent() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
+        let mut registry = Registry::load(None, EXPIRY, Mono(0)).unwrap();
         registry.join(NodeId(1), &request(1), Mono(0));
         assert_eq!(registry.set_low_disk(NodeId(9), Some(7)), None);
         assert_eq!(registry.set_low_disk(NodeId(1), Some(7)), Some(true));
         assert_eq!(registry.set_low_disk(NodeId(1), Some(6)), Some(false));
         assert_eq!(registry.low_disks(Mono(0)), BTreeMap::from([(NodeId(1), 6)]));
-        assert!(registry.low_disks(Mono(0) + expiry).is_empty());
+        assert!(registry.low_disks(Mono(0) + EXPIRY).is_empty());
         assert_eq!(registry.set_low_disk(NodeId(1), None), Some(true));
         assert!(registry.low_disks(Mono(0)).is_empty());
     }
 
     #[test]
     fn an_excluded_node_stays_excluded() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
-        registry.join(NodeId(1), &request(1), Mono(0));
-        registry.join(NodeId(2), &request(2), Mono(0));
+        let mut registry = with_two_nodes();
         assert_eq!(registry.encode_lost_nodes(0), None);
         let before = registry.encode(0);
         registry.mark_lost([NodeId(2)]);
@@ -596,19 +597,16 @@ mod tests {
         assert_eq!(registry.sessions_over(NodeId(2)), [(NodeId(2), Timestamp::MAX)]);
 
         // The persisted members may be older.
-        let mut loaded = Registry::load(Some(before), expiry, Mono(0)).unwrap();
+        let mut loaded = Registry::load(Some(before), EXPIRY, Mono(0)).unwrap();
         loaded.load_lost_nodes(registry.encode_lost_nodes(0).unwrap()).unwrap();
         assert!(loaded.is_lost(NodeId(2)) && !loaded.knows(NodeId(2)) && loaded.knows(NodeId(1)));
     }
 
     #[test]
     fn sessions_end_with_their_node_and_hold_the_gc_threshold_down() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
-        registry.join(NodeId(1), &request(1), Mono(0));
-        registry.join(NodeId(2), &request(2), Mono(0));
+        let mut registry = with_two_nodes();
         let status = |node: u64, life: u64, oldest: Option<u64>| {
-            let info = Registry::load(None, expiry, Mono(0)).map(|mut empty| {
+            let info = Registry::load(None, EXPIRY, Mono(0)).map(|mut empty| {
                 empty.join(NodeId(node), &request(node), Mono(0));
                 empty.list(Mono(0)).remove(0)
             });
@@ -627,7 +625,7 @@ mod tests {
         assert_eq!(registry.gc_threshold(Timestamp(900)), Timestamp(499));
         assert_eq!(registry.sessions_over(NodeId(2)), [(NodeId(1), Timestamp(100)), (NodeId(2), Timestamp(200))]);
 
-        let later = Mono(0) + expiry;
+        let later = Mono(0) + EXPIRY;
         let asked = |number| LastTimestamps::from([(NodeId(2), (Timestamp(number), later))]);
         registry.heartbeat(&status(1, 100, None), later);
         assert_eq!(registry.newly_dead(&asked(700), later), [NodeId(2)]);
@@ -641,9 +639,9 @@ mod tests {
         assert_eq!(registry.deaths_to_persist(), None);
 
         let dies_again = |number, now| registry.newly_dead(&asked(number), now).contains(&NodeId(2));
-        assert!(!dies_again(700, later + expiry), "it has begun nothing since");
+        assert!(!dies_again(700, later + EXPIRY), "it has begun nothing since");
         assert!(!dies_again(810, later), "its heartbeat may still come");
-        assert!(dies_again(810, later + expiry));
+        assert!(dies_again(810, later + EXPIRY));
 
         registry.heartbeat(&status(2, 850, None), later);
         assert_eq!(registry.sessions_over(NodeId(2))[1], (NodeId(2), Timestamp(850)), "it lives another life");
@@ -651,10 +649,7 @@ mod tests {
 
     #[test]
     fn draining_ends_with_the_process_and_leaving_does_not() {
-        let expiry = Duration::from_secs(5);
-        let mut registry = Registry::load(None, expiry, Mono(0)).unwrap();
-        registry.join(NodeId(1), &request(1), Mono(0));
-        registry.join(NodeId(2), &request(2), Mono(0));
+        let mut registry = with_two_nodes();
         let infos = registry.list(Mono(0));
         let status = |node: usize, life: u64| NodeStatus {
             node: infos[node - 1].node,
@@ -671,7 +666,7 @@ mod tests {
         assert_eq!(registry.set_mode(NodeId(2), NodeMode::Decommissioning), Some(true));
         assert_eq!(registry.set_mode(NodeId(3), NodeMode::Decommissioning), None);
 
-        let mut loaded = Registry::load(Some(registry.encode(0)), expiry, Mono(0)).unwrap();
+        let mut loaded = Registry::load(Some(registry.encode(0)), EXPIRY, Mono(0)).unwrap();
         loaded.load_modes(codec::encode_record(&Vec::from_iter(registry.modes()), 0)).unwrap();
         assert_eq!(loaded.modes(), registry.modes());
         assert_eq!(loaded.heartbeat(&status(1, 10), Mono(0)), Some(NodeUpdate::default()));

@@ -51,9 +51,7 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
                     let leader = cluster.leader("t02000").await;
                     cluster.restart(leader).await;
                 }
-                3 => {
-                    cluster.restart_all(3).await;
-                }
+                3 => cluster.restart_all(3).await,
                 _ => {}
             }
         }
@@ -71,7 +69,7 @@ async fn a_span_is_emptied_through_splits_and_crashes() {
 
 #[tokio::test(start_paused = true)]
 async fn late_writers_leave_nothing_behind() {
-    let (cluster, client) = replicated(7, 3).await;
+    let (_cluster, client) = replicated(7, 3).await;
     // One transaction is committed but unresolved, and another has not written yet.
     let (txn, late) = (client.0.txn(), client.0.txn());
     // Until the leader has set its low-water mark, new timestamps may be below it.

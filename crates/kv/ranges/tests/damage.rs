@@ -2,21 +2,11 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica, replicated, until};
+use crate::cluster::{Client, Cluster, filled, replica, until};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 
 const RANGE: RangeId = RangeId(2);
-
-async fn three_nodes(seed: u64) -> (Cluster, Client) {
-    let (cluster, client) = replicated(seed, 3).await;
-    for n in 0..50 {
-        client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
-    }
-    // Until the leader has heard its followers.
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    (cluster, client)
-}
 
 /// Replaces the damaged replica, as placement would.
 async fn rebuild(cluster: &Cluster, client: &Client, node: u64, number: u64) {
@@ -37,7 +27,7 @@ async fn rebuild(cluster: &Cluster, client: &Client, node: u64, number: u64) {
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_differs_is_found_and_replaced() {
     for seed in 0..4 {
-        let (mut cluster, client) = three_nodes(300 + seed).await;
+        let (mut cluster, client) = filled(300 + seed, 3).await;
         let leader = cluster.leader("k").await;
         let ids = |nodes: &[u64]| nodes.iter().map(|node| ReplicaId(200 + node)).collect::<Vec<_>>();
         // Writes go on meanwhile: each replica takes its checksum at the same entry.
@@ -71,7 +61,7 @@ async fn a_replica_that_differs_is_found_and_replaced() {
 /// A branch may still read such a version.
 #[tokio::test(start_paused = true)]
 async fn versions_below_the_gc_threshold_are_compared() {
-    let (cluster, client) = three_nodes(305).await;
+    let (cluster, client) = filled(305, 3).await;
     let leader = cluster.leader("k").await;
     let (store, follower) = (cluster.store(leader), 1 + leader % 3);
     store.raise_gc_threshold(RANGE, client.put("k07", "newer").await.unwrap()).await.unwrap();
@@ -82,7 +72,7 @@ async fn versions_below_the_gc_threshold_are_compared() {
 
 #[tokio::test(start_paused = true)]
 async fn a_divergent_leader_steps_down() {
-    let (cluster, client) = three_nodes(310).await;
+    let (cluster, client) = filled(310, 3).await;
     let leader = cluster.leader("k").await;
     cluster.falsify(leader, "k07");
     let found = cluster.store(leader).compare_replicas(RANGE).await.unwrap();
@@ -144,7 +134,7 @@ async fn a_failed_removal_of_divergent_replicas_is_an_error() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_cannot_read_steps_down() {
-    let (cluster, client) = three_nodes(320).await;
+    let (cluster, client) = filled(320, 3).await;
     let leader = cluster.leader("k").await;
     cluster.damage_next_read(leader);
     assert_eq!(client.get("k07").await.unwrap().as_deref(), Some("7"));
@@ -154,7 +144,7 @@ async fn a_leader_that_cannot_read_steps_down() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_that_cannot_read_steps_down() {
-    let (cluster, client) = three_nodes(321).await;
+    let (cluster, client) = filled(321, 3).await;
     let next = 1 + cluster.leader("k").await % 3;
     client.admin("k", AdminRequest::TransferLeader { to: NodeId(next) }).await.unwrap();
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -167,7 +157,7 @@ async fn a_new_leader_that_cannot_read_steps_down() {
 /// A damaged replica that was replaced elsewhere is destroyed, although it hears nothing from its range.
 #[tokio::test(start_paused = true)]
 async fn a_damaged_replica_that_was_removed_is_destroyed() {
-    let (cluster, client) = three_nodes(330).await;
+    let (cluster, client) = filled(330, 3).await;
     let leader = cluster.leader("k").await;
     let follower = 1 + leader % 3;
     cluster.falsify(follower, "k07");
@@ -194,7 +184,7 @@ async fn a_node_stops_if_a_bad_block_prevents_a_new_replica() {
 
 #[tokio::test(start_paused = true)]
 async fn a_comparison_without_a_majority_does_not_mark_the_leader_as_damaged() {
-    let (cluster, client) = three_nodes(350).await;
+    let (cluster, client) = filled(350, 3).await;
     let leader = cluster.leader("k").await;
     cluster.falsify(1 + leader % 3, "k07");
     cluster.falsify(1 + (leader + 1) % 3, "k08");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Cluster, replicated, split_at, text, writes};
+use crate::cluster::{Cluster, replicated, split_at, text, with_leader, writes};
 use keyspace::{NodeId, ReplicaId, Span, Timestamp};
 use ranges::peer_message::PeerMessage;
 use rpc::range::*;
@@ -48,9 +48,7 @@ fn others(leader: u64) -> impl Iterator<Item = u64> {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_commits_below_a_closed_timestamp() {
-    let (cluster, client) = replicated(60, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (cluster, client, leader) = with_leader(60).await;
     let late = client.0.txn();
     let at = client.0.now();
     for node in others(leader) {
@@ -102,9 +100,7 @@ async fn pages_are_those_of_the_leader() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_read_is_final_under_the_next_leader() {
     for seed in 61..65 {
-        let (mut cluster, client) = replicated(seed, 3).await;
-        client.put("a", "1").await.unwrap();
-        let leader = cluster.leader("a").await;
+        let (mut cluster, client, leader) = with_leader(seed).await;
         let late = client.0.txn();
         let at = client.0.now();
         for node in others(leader) {
@@ -168,9 +164,7 @@ async fn closing_waits_for_an_undecided_transaction() {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_lags_behind_waits() {
-    let (cluster, client) = replicated(68, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (cluster, client, leader) = with_leader(68).await;
     let follower = others(leader).next().unwrap();
     tokio::time::sleep(Duration::from_millis(500)).await;
     cluster.isolate(follower, true);
@@ -184,9 +178,7 @@ async fn a_follower_that_lags_behind_waits() {
 /// A replica that is removed while a read waits at it has no rows left, which it must not return as a result.
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_removed_during_a_read_serves_nothing() {
-    let (cluster, client) = replicated(70, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (cluster, client, leader) = with_leader(70).await;
     let follower = others(leader).next().unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
     let at = client.0.now();

@@ -2,20 +2,13 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, others, replica, replicated};
+use crate::cluster::{Cluster, others, replica, with_leader};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use tokio::time::{Instant, sleep};
 
 /// The range of these tests, unless they split it.
 const RANGE: u64 = 2;
-
-async fn three_nodes(seed: u64) -> (Cluster, Client, u64) {
-    let (cluster, client) = replicated(seed, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
-    (cluster, client, leader)
-}
 
 /// No leader exists in a later term than that of a valid lease.
 fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clone) {
@@ -32,7 +25,7 @@ fn check_one_lease(cluster: &Cluster, nodes: impl IntoIterator<Item = u64> + Clo
 #[tokio::test(start_paused = true)]
 async fn an_isolated_leader_serves_until_its_lease_expires() {
     for seed in 0..10 {
-        let (cluster, client, old) = three_nodes(seed).await;
+        let (cluster, client, old) = with_leader(seed).await;
         client.get("a").await.unwrap();
         assert!(cluster.leased(old, RANGE).is_some());
         cluster.isolate(old, true);
@@ -55,7 +48,7 @@ async fn an_isolated_leader_serves_until_its_lease_expires() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_leader_is_replaced_after_the_short_promise() {
     for seed in 0..10 {
-        let (cluster, client, old) = three_nodes(seed).await;
+        let (cluster, client, old) = with_leader(seed).await;
         sleep(Duration::from_millis(1_000 + 37 * seed)).await;
         client.put("a", "2").await.unwrap();
         client.get("a").await.unwrap();
@@ -72,7 +65,7 @@ async fn a_lost_leader_is_replaced_after_the_short_promise() {
 
 #[tokio::test(start_paused = true)]
 async fn a_short_silence_of_the_leader_causes_no_election() {
-    let (cluster, client, leader) = three_nodes(1).await;
+    let (cluster, client, leader) = with_leader(1).await;
     let term = cluster.elected(leader, RANGE);
     for round in 0..20 {
         sleep(Duration::from_millis(1_000 + 7 * round)).await;
@@ -98,7 +91,7 @@ async fn without_leases_nothing_is_answered_without_a_quorum() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_is_renewed_while_it_is_used() {
-    let (cluster, client, leader) = three_nodes(12).await;
+    let (cluster, client, leader) = with_leader(12).await;
     client.get("a").await.unwrap();
     for _ in 0..100 {
         sleep(Duration::from_millis(30)).await;
@@ -113,7 +106,7 @@ async fn a_lease_is_renewed_while_it_is_used() {
 #[tokio::test(start_paused = true)]
 async fn a_lease_is_forfeited_before_a_transfer() {
     for seed in 20..30 {
-        let (cluster, client, mut leader) = three_nodes(seed).await;
+        let (cluster, client, mut leader) = with_leader(seed).await;
         for _ in 0..6 {
             client.get("a").await.unwrap();
             assert!(cluster.leased(leader, RANGE).is_some());
@@ -132,7 +125,7 @@ async fn a_lease_is_forfeited_before_a_transfer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_transfer_leaves_no_lease_until_a_new_term() {
-    let (cluster, client, leader) = three_nodes(31).await;
+    let (cluster, client, leader) = with_leader(31).await;
     client.get("a").await.unwrap();
     let term = cluster.leased(leader, RANGE).unwrap();
     let to = others(leader)[0];
@@ -152,7 +145,7 @@ async fn a_failed_transfer_leaves_no_lease_until_a_new_term() {
 #[tokio::test(start_paused = true)]
 async fn a_restarted_voter_does_not_vote_at_first() {
     for seed in 40..45 {
-        let (mut cluster, client, leader) = three_nodes(seed).await;
+        let (mut cluster, client, leader) = with_leader(seed).await;
         let term = cluster.elected(leader, RANGE);
         let [voter, candidate] = others(leader);
         // One follower hears nothing from the leader, and campaigns repeatedly.
@@ -209,7 +202,7 @@ async fn other_voters_mean_another_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn the_right_side_of_a_split_needs_its_own_lease() {
-    let (cluster, client, leader) = three_nodes(60).await;
+    let (cluster, client, leader) = with_leader(60).await;
     client.put("m", "1").await.unwrap();
     client.get("a").await.unwrap();
     let right_replicas = (301..=303).map(ReplicaId).collect();

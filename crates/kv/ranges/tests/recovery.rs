@@ -4,23 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::{Client, Cluster, replica, replicated, settle};
+use crate::cluster::{Cluster, filled, replica, settle};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span};
 use ranges::recovery::{self, Remains};
 use rpc::range::*;
 use storage::{Batch, Durability, Engine};
 
 const RANGE: RangeId = RangeId(2);
-
-async fn filled(seed: u64, nodes: u64) -> (Cluster, Client) {
-    let (cluster, client) = replicated(seed, nodes).await;
-    for n in 0..50 {
-        client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
-    }
-    // Until all replicas have it.
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    (cluster, client)
-}
 
 /// One batch on the disk of a node that does not run, after its replicas were brought up to date.
 fn change(cluster: &Cluster, node: u64, work: impl FnOnce(&env::Env, &Arc<dyn Engine>, &mut Batch)) {

@@ -8,15 +8,13 @@ use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
 use rpc::{KvError, LinkHealth};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Client, Cluster, replica, replicated, settle, split, until};
+use crate::cluster::{Client, Cluster, replica, settle, split, until, with_leader};
 
 const RANGE: RangeId = RangeId(2);
 
 /// With the leader and a follower.
 async fn three_nodes(seed: u64) -> (Cluster, Client, u64, u64) {
-    let (cluster, client) = replicated(seed, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (cluster, client, leader) = with_leader(seed).await;
     sleep(Duration::from_secs(2)).await;
     (cluster, client, leader, leader % 3 + 1)
 }

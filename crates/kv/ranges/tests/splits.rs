@@ -84,7 +84,7 @@ async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn locks_intents_and_reads_move_to_the_right_side() {
-    let (cluster, client) = replicated(11, 1).await;
+    let (_cluster, client) = replicated(11, 1).await;
     client.put("z", "0").await.unwrap();
     let (holder, other) = (client.0.txn(), client.0.txn());
     client.lock(holder, "y", LockMode::Update, LockWait::NoWait).await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{self, Cluster, replica, replicated, settle, until};
+use crate::cluster::{self, Cluster, replica, replicated, settle, until, with_leader};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 
@@ -116,9 +116,7 @@ async fn an_isolated_leader_serves_nothing_stale() {
 
 #[tokio::test(start_paused = true)]
 async fn a_returning_node_does_not_depose_the_leader() {
-    let (cluster, client) = replicated(22, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (cluster, _client, leader) = with_leader(22).await;
     let term = cluster.store(leader).leader_view(RangeId(2)).unwrap().term;
     let follower = if leader == 1 { 2 } else { 1 };
     for _ in 0..3 {
@@ -177,9 +175,7 @@ async fn a_replica_joins_by_snapshot_becomes_a_voter_and_leads() {
 
 #[tokio::test(start_paused = true)]
 async fn a_removed_replica_destroys_itself() {
-    let (mut cluster, client) = replicated(24, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (mut cluster, client, leader) = with_leader(24).await;
     let away = if leader == 3 { 2 } else { 3 };
     cluster.crash(away);
     let remove = || AdminRequest::ChangeReplicas { add: vec![], remove: vec![ReplicaId(200 + away)] };
@@ -292,9 +288,7 @@ async fn a_voter_is_replaced_through_a_joint_configuration() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stopping_node_transfers_leadership_first() {
-    let (cluster, client) = replicated(40, 3).await;
-    client.put("a", "1").await.unwrap();
-    let old = cluster.leader("a").await;
+    let (cluster, client, old) = with_leader(40).await;
     let left = cluster.store(old).transfer_leaders(Duration::from_secs(5)).await;
     assert_eq!(left, 0);
     let started = tokio::time::Instant::now();
@@ -306,9 +300,7 @@ async fn a_stopping_node_transfers_leadership_first() {
 /// After a restart a replica refuses to vote for a while, and ignores TimeoutNow.
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_a_node_that_just_restarted() {
-    let (mut cluster, client) = replicated(41, 3).await;
-    client.put("a", "1").await.unwrap();
-    let leader = cluster.leader("a").await;
+    let (mut cluster, client, leader) = with_leader(41).await;
     let other = 1 + leader % 3;
     cluster.restart(other).await;
     let mut was_asked = 0;
@@ -372,7 +364,7 @@ async fn an_idle_range_sleeps() {
 /// The order of the responses is that of the log.
 #[tokio::test(start_paused = true)]
 async fn a_small_write_overtakes_a_bulk_load() {
-    let (cluster, client) = replicated(70, 3).await;
+    let (_cluster, client) = replicated(70, 3).await;
     client.put("small", "1").await.unwrap();
     let (large, loaded) = ("v".repeat(500_000), std::cell::Cell::new(0));
     let load = async |part| {

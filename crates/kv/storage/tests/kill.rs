@@ -12,7 +12,7 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::process::{Resource, Rlimit, Signal, getpid, kill_process, setrlimit};
-use storage::{Batch, Durability, Family, RocksEngine, RocksOptions, StoreDirectory};
+use storage::{Batch, Durability, Engine, Family, RocksEngine, RocksOptions, StoreDirectory};
 
 use crate::engines::{all_entries, state_at};
 

@@ -579,6 +579,25 @@ pub async fn replicated(seed: u64, nodes: u64) -> (Cluster, Client) {
     (cluster, client)
 }
 
+/// Like [`replicated`], with fifty rows.
+pub async fn filled(seed: u64, nodes: u64) -> (Cluster, Client) {
+    let (cluster, client) = replicated(seed, nodes).await;
+    for n in 0..50 {
+        client.put(&format!("k{n:02}"), &n.to_string()).await.unwrap();
+    }
+    // Until all replicas have them, and the leader has heard so.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    (cluster, client)
+}
+
+/// Three replicas of a range that has the row "a", and their leader.
+pub async fn with_leader(seed: u64) -> (Cluster, Client, u64) {
+    let (cluster, client) = replicated(seed, 3).await;
+    client.put("a", "1").await.unwrap();
+    let leader = cluster.leader("a").await;
+    (cluster, client, leader)
+}
+
 /// The two of three nodes that are not `leader`.
 pub fn others(leader: u64) -> [u64; 2] {
     match leader {
