@@ -198,7 +198,6 @@ pub fn keywords(kind: ObjectKind) -> &'static str {
         ObjectKind::AccessMethod => "ACCESS METHOD",
         ObjectKind::Server => "SERVER",
         ObjectKind::ForeignDataWrapper => "FOREIGN DATA WRAPPER",
-        ObjectKind::UserMapping => "USER MAPPING",
         ObjectKind::TextSearchDictionary => "TEXT SEARCH DICTIONARY",
         ObjectKind::TextSearchConfiguration => "TEXT SEARCH CONFIGURATION",
         ObjectKind::Transform => "TRANSFORM",

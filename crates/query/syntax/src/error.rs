@@ -28,11 +28,6 @@ impl SyntaxError {
         SyntaxError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
 
-    pub fn with_detail(mut self, detail: impl Into<String>) -> SyntaxError {
-        self.0.detail = Some(detail.into());
-        self
-    }
-
     pub fn with_hint(mut self, hint: impl Into<String>) -> SyntaxError {
         self.0.hint = Some(hint.into());
         self

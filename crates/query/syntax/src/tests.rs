@@ -240,7 +240,9 @@ fn settings_have_their_variables_names() {
     ];
     for (source, expected) in cases {
         let Utility::Set(set) = utility(source) else { panic!("{source}") };
-        let value = set.value.map_or(String::new(), |value| format!("={}", SettingValue::List(value).to_text()));
+        let value = set.value.map_or(String::new(), |value| {
+            format!("={}", value.iter().map(SettingValue::to_text).collect::<Vec<_>>().join(", "))
+        });
         assert_eq!(format!("{}{}{value}", if set.local { "local " } else { "" }, set.name), expected);
     }
     assert!(

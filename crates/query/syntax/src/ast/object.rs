@@ -44,7 +44,6 @@ pub enum ObjectKind {
     AccessMethod,
     Server,
     ForeignDataWrapper,
-    UserMapping,
     TextSearchConfiguration,
     TextSearchDictionary,
     Transform,

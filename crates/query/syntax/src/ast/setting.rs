@@ -29,14 +29,12 @@ pub enum SettingValue {
     Text(String),
     /// With its sign. A 32-bit integer is in canonical form, and any other number is as written.
     Number(String),
-    List(Vec<SettingValue>),
 }
 
 impl SettingValue {
     pub fn to_text(&self) -> String {
         match self {
             SettingValue::Word(text) | SettingValue::Text(text) | SettingValue::Number(text) => text.clone(),
-            SettingValue::List(list) => list.iter().map(SettingValue::to_text).collect::<Vec<_>>().join(", "),
         }
     }
 }
