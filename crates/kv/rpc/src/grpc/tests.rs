@@ -39,6 +39,12 @@ async fn start_on(scheduler: Scheduler, cluster: u64, node: u64, address: Socket
     Process { network, address, echo }
 }
 
+async fn acquainted_pair() -> (Process, Process) {
+    let (one, two) = (start(7, 1).await, start(7, 2).await);
+    introduce(&[&one, &two]);
+    (one, two)
+}
+
 fn introduce(processes: &[&Process]) {
     for one in processes {
         for other in processes {
@@ -75,8 +81,7 @@ fn unreachable(node: u64) -> NetworkError {
 
 #[tokio::test]
 async fn requests_cross() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     let calls = (0..500).map(|count| Echo::ask(&one.network, NodeId(2), count));
     for (count, answer) in future::join_all(calls).await.into_iter().enumerate() {
         assert_eq!(answer, Ok((NodeId(1), count as u32)));
@@ -89,8 +94,7 @@ async fn requests_cross() {
 
 #[tokio::test]
 async fn requests_take_more_connections_under_load_and_timestamps_have_their_own() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     let classes = || Vec::from_iter(one.network.0.links.read().keys().map(|(_, class)| *class));
     let call = || one.network.call(NodeId(2), Request::Cluster(ClusterRequest::ClusterState));
     for _ in 0..2 * PENDING_CALLS_MAX {
@@ -107,16 +111,14 @@ async fn requests_take_more_connections_under_load_and_timestamps_have_their_own
 
 #[tokio::test]
 async fn the_first_raft_message_of_each_lane_arrives() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     one.network.send_raft(NodeId(2), [Lane::Control, Lane::Log, Lane::Snapshot].map(|lane| envelope(lane, 10)).into());
     until(|| two.echo.raft_messages() == 3).await;
 }
 
 #[tokio::test]
 async fn deferred_appends_keep_their_order_and_need_no_later_message() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     let mut sent = Vec::new();
     for lanes in [&[Lane::DeferredLog, Lane::Log][..], &[Lane::DeferredLog], &[Lane::DeferredLog; 2]] {
         for lane in lanes {
@@ -129,8 +131,7 @@ async fn deferred_appends_keep_their_order_and_need_no_later_message() {
 
 #[tokio::test]
 async fn small_appends_do_not_overtake_large_ones() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     let sizes = [3 << 20, 1, 5 << 20, 2];
     // While the link connects, and when it is up.
     for round in 1..=2 {
@@ -142,8 +143,7 @@ async fn small_appends_do_not_overtake_large_ones() {
 
 #[tokio::test]
 async fn a_node_that_is_behind_stops_the_sender_of_appends_and_still_gets_heartbeats() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     let backlog = two.echo.backlog.lock().await;
     until(|| {
         one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 1 << 20)]);
@@ -190,8 +190,7 @@ async fn requests_avoid_a_link_that_backs_off_if_another_is_up() {
 
 #[tokio::test]
 async fn a_dead_peer_is_an_error_at_once_and_a_restarted_one_is_found_again() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     assert!(Echo::ask(&one.network, NodeId(2), 1).await.is_ok());
     two.network.close();
     let begin = Instant::now();
@@ -239,8 +238,7 @@ async fn a_process_without_a_cluster_may_only_send_discovery_requests() {
 #[tokio::test]
 async fn garbage_on_the_port_is_harmless() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     for garbage in [
         &b"GET / HTTP/1.1\r\n\r\n"[..],
         &[0xff; 4096],
@@ -268,8 +266,7 @@ impl Service for Panicking {
 
 #[tokio::test]
 async fn a_panic_of_the_service_ends_the_connection() {
-    let (one, two) = (start(7, 1).await, start(7, 2).await);
-    introduce(&[&one, &two]);
+    let (one, two) = acquainted_pair().await;
     two.network.serve(Arc::new(Panicking));
     let call = tokio::time::timeout(Duration::from_secs(60), Echo::ask(&one.network, NodeId(2), 1));
     assert_eq!(call.await.expect("the call ends"), Err(unreachable(2)));

@@ -13,11 +13,10 @@ use external::Store;
 use futures::future::BoxFuture;
 use serde_json::Value;
 use sql::SqlResult;
-use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
-use super::scripted::RAW_TABLE_IDS;
+use super::scripted::reserve_raw_table_ids;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -113,12 +112,7 @@ impl Feed {
     async fn step(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
         let node = random.below(gateways.len() as u64) as usize;
         if !self.state.lock().has_table {
-            let (gateway, _) = gateways.get_sql(node)?;
-            let client = gateway.txn.clone();
-            gateway
-                .run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await })
-                .await?
-                .ok()?;
+            reserve_raw_table_ids(gateways, node).await?;
             let create = "CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n int)";
             execute(gateways, node, create.to_owned()).await?.ok()?;
             self.state.lock().has_table = true;

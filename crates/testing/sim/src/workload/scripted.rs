@@ -19,6 +19,12 @@ use crate::{Random, World};
 /// The key-value workloads use the first storage ids without allocating them.
 pub(super) const RAW_TABLE_IDS: u32 = 100;
 
+pub(super) async fn reserve_raw_table_ids(gateways: &Gateways, node: usize) -> Option<()> {
+    let (gateway, _) = gateways.get_sql(node)?;
+    let client = gateway.txn.clone();
+    gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await }).await?.ok().map(drop)
+}
+
 pub(super) struct Script {
     pub name: &'static str,
     /// It may run more than once.
@@ -94,10 +100,8 @@ impl Scripted {
     }
 
     async fn create_schema(&self, gateways: &Gateways, node: usize) -> bool {
-        let Some((gateway, _)) = gateways.get_sql(node) else { return false };
-        let client = gateway.txn.clone();
-        let reserved = gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await });
-        matches!(reserved.await, Some(Ok(_))) && self.run_on(gateways, node, self.script.schema.to_owned()).await
+        reserve_raw_table_ids(gateways, node).await.is_some()
+            && self.run_on(gateways, node, self.script.schema.to_owned()).await
     }
 
     async fn keep_running(self, gateways: Gateways, shift: Shift, mut random: Random) {

@@ -13,12 +13,11 @@ use gateway::Server;
 use serde_json::Value;
 use sql::SqlResult;
 use sql::session::replication::{Decoder, Lsn, Message};
-use txn::IdKind;
 
 use super::Shift;
 use super::feed::execute;
 use super::recorder::Recorded;
-use super::scripted::RAW_TABLE_IDS;
+use super::scripted::reserve_raw_table_ids;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -134,12 +133,7 @@ impl Slot {
             (progress.has_table, progress.slot.is_some(), progress.counter)
         };
         if !has_table {
-            let (gateway, _) = gateways.get_sql(node)?;
-            let client = gateway.txn.clone();
-            gateway
-                .run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await })
-                .await?
-                .ok()?;
+            reserve_raw_table_ids(gateways, node).await?;
             execute(gateways, node, CREATE.to_owned()).await?.ok()?;
             self.progress.lock().has_table = true;
         } else if !has_slot {

@@ -17,12 +17,11 @@ use futures::future::BoxFuture;
 use gateway::Server;
 use keyspace::Timestamp;
 use sql::SqlResult;
-use txn::IdKind;
 
 use super::Shift;
 use super::recorder::Recorded;
 use super::rows::is_injected_damage;
-use super::scripted::RAW_TABLE_IDS;
+use super::scripted::reserve_raw_table_ids;
 use super::sql_client::SqlClient;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -112,9 +111,7 @@ impl Backups {
     }
 
     async fn create_schema(&self, gateways: &Gateways, node: usize) -> Option<()> {
-        let (gateway, _) = gateways.get_sql(node)?;
-        let client = gateway.txn.clone();
-        gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await }).await?.ok()?;
+        reserve_raw_table_ids(gateways, node).await?;
         self.run(gateways, node, "cairn", "CREATE DATABASE books").await;
         let created = self.run(gateways, node, "books", SCHEMA).await?;
         // An earlier attempt with an unknown outcome may have created it.
