@@ -62,7 +62,7 @@ pub trait Environment: Send + Sync {
     fn call(&self, function: FunctionId, args: &[&Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
         let _ = (args, ctx);
         let name = procs::by_id(function).map_or("?", |entry| entry.name);
-        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {name} is not supported")))
+        Err(SqlError::not_supported(format!("function {name}")))
     }
 
     /// Resolves a name for one of the reg* types. After `None`, the built-in names are tried.

@@ -443,10 +443,7 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> SqlResult<State> {
         "regr_intercept" => pairs(Relation::Intercept),
         _ if let Some(state) = of_module(entry) => state,
         name => {
-            return Err(SqlError::new(
-                sqlstate::FEATURE_NOT_SUPPORTED,
-                format!("aggregate {name}({argument}) is not supported"),
-            ));
+            return Err(SqlError::not_supported(format!("aggregate {name}({argument})")));
         }
     })
 }

@@ -219,7 +219,7 @@ pub fn check_keys(editor: &Editor<'_>, table: &TableDescriptor, index: &IndexDes
 
 fn column_named<'t>(table: &'t TableDescriptor, name: &Name) -> SqlResult<&'t ColumnDescriptor> {
     table.column_named(name.as_str()).ok_or_else(|| match SystemColumn::named(name.as_str()) {
-        Some(_) => SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "index creation on system columns is not supported"),
+        Some(_) => SqlError::not_supported("index creation on system columns"),
         None => SqlError::new(sqlstate::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")),
     })
 }

@@ -39,7 +39,7 @@ const BCRYPT_SALT_CHARS: usize = 22;
 const BLOCK_BYTES: usize = 16;
 
 fn unsupported(what: String) -> SqlError {
-    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+    SqlError::not_supported(what)
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
