@@ -1,6 +1,6 @@
 //! COPY FROM into relations other than plain tables, and the context of its errors.
 
-use crate::support::{Answer, connect, run, server, two_sessions};
+use crate::support::{Answer, block_on, connect, run, server, two_sessions};
 use sql::SqlResult;
 use sql::session::Session;
 

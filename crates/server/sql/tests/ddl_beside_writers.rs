@@ -167,7 +167,7 @@ async fn nextval_waits_for_a_restart() {
         must(&mut admin, "ALTER SEQUENCE parcel_id_seq CACHE 10").await;
         must(&mut user, next).await;
         must(&mut admin, &format!("BEGIN; {restart}")).await;
-        let (value, ()) = tokio::join!(last_value(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
+        let (value, _) = tokio::join!(last_value(&mut user, next), must(&mut admin, "SELECT pg_sleep(1); COMMIT"));
         assert_eq!(value, "1", "{restart}");
     }
 }
@@ -181,7 +181,7 @@ async fn a_change_of_an_identity_sees_the_values_that_were_allocated_while_it_wa
         must(&mut user, &format!("BEGIN; {next}")).await;
         let alter = format!("ALTER TABLE ticket ALTER id {change}");
         let allocate = format!("SELECT pg_sleep(0.3); {next}; {next}; COMMIT");
-        let (altered, ()) = tokio::join!(last_value(&mut admin, &alter), must(&mut user, &allocate));
+        let (altered, _) = tokio::join!(last_value(&mut admin, &alter), must(&mut user, &allocate));
         assert_eq!(altered, expected, "{change}");
         assert_eq!(last_value(&mut user, next).await, "4", "{change}");
     }

@@ -12,7 +12,7 @@ use sql::session::Session;
 use txn::fake::Fake;
 
 use crate::pair::live_node;
-use crate::support::{Answer, block_on, cluster, connect, new_session, run, server, two_sessions};
+use crate::support::{Answer, block_on, cluster, connect, new_session, run, two_sessions};
 
 const PLAIN: &str = "CREATE TABLE plain (a int, b int, c int, PRIMARY KEY (a, b), UNIQUE (c));
     CREATE INDEX ON plain (b DESC, c)";
