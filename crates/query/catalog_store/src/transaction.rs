@@ -111,12 +111,14 @@ impl TransactionCatalog {
         self.update(|versions| (versions.latest, versions.known_through) = (None, ended));
     }
 
-    /// Ends the transaction. Only its temporary objects stay with the session, which finds the rest in the next version.
-    pub fn commit(&self) {
+    /// Ends the transaction. Its temporary objects stay with the session, which finds the rest in the next version. If the session
+    /// `has_held_cursors`, its changes stay too, because a FETCH prints values without taking a snapshot.
+    pub fn commit(&self, has_held_cursors: bool) {
         self.update(|versions| {
             let current = &versions.current;
             if !is_settled(current) {
-                versions.current = match self.cache.newest().filter(|_| !current.has_temporary_objects()) {
+                let is_needed = has_held_cursors || current.has_temporary_objects();
+                versions.current = match self.cache.newest().filter(|_| !is_needed) {
                     Some(newest) => newest,
                     None => Arc::new(current.after_commit()),
                 };

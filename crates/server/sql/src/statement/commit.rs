@@ -37,7 +37,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     }
     release_advisory_locks(session).await;
     if committed.is_ok() {
-        session.catalog.commit();
+        session.catalog.commit(!session.portals.is_empty());
         session.portals.keep_after_commit();
         session.state.settings(|settings| settings.end_transaction());
         let statistics = block.statistics.take();

@@ -147,6 +147,10 @@ impl Portals {
         Ok(())
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().by_name.is_empty()
+    }
+
     pub fn contains(&self, name: &str) -> bool {
         self.0.lock().by_name.contains_key(name)
     }
