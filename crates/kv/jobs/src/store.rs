@@ -211,7 +211,7 @@ impl Jobs {
                 Err(error) if !crate::is_transient(&error) => return Err(error),
                 _ => self.env.sleep(pause).await,
             }
-            pause = (pause + pause / 2).min(SLOWEST_POLL);
+            pause = (pause + pause / 8).min(SLOWEST_POLL);
         }
     }
 

@@ -23,6 +23,11 @@ impl Transaction {
         self.core().client.pinned_memory.charge()
     }
 
+    /// Lets the commit send its writes as sorted runs from the start, for a batch of a load that other writers rarely meet.
+    pub fn prefer_runs(&self) {
+        self.core().state.lock().inserts.prefers_runs = true;
+    }
+
     /// Buffers writes of the statement that has `snapshot`. A key that must be absent must not have a buffered row.
     pub fn put_batch<'w>(
         &self,

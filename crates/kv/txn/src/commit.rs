@@ -160,7 +160,7 @@ impl<'a> Commit<'a> {
             } else {
                 REQUEST_BYTES_MAX
             },
-            is_eager: core.fast_paths.are_eager(),
+            is_eager: core.fast_paths.are_eager() || state.inserts.prefers_runs,
             was_pushed: false,
             version_key,
             has_version_intent: false,

@@ -11,6 +11,8 @@ pub(crate) struct Inserts {
     pub locked: usize,
     /// True if leaders can ask for its implicit locks.
     pub is_registered: bool,
+    /// See [`Transaction::prefer_runs`](crate::Transaction::prefer_runs).
+    pub prefers_runs: bool,
     /// The written keys about which a leader has asked.
     pub made_explicit: BTreeSet<Key>,
     /// The starts and ends of spans in which it has an intention and no other transaction inserts.

@@ -80,7 +80,7 @@ pub(crate) use plan::ForeignKey;
 pub(crate) use plan::RewritePlan;
 pub(crate) use plan::WritePlan;
 pub use plan::WritePlans;
-pub use rewrite::{CopiedBatch, CopyBatch, copy_batch};
+pub use rewrite::copy::{CopiedBatch, CopyBatch, copy_batch, copy_table};
 pub(crate) use stages::{Stage, Stages};
 pub use subplans::Subplans;
 pub use trigger::{TransitionTable, TriggerCall};

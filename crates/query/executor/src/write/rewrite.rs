@@ -13,17 +13,18 @@
 //! * A transaction that changes or copies a row locks the key of its link, whether or not the link exists.
 //! * Every write of a link counts as a change of its key, so KEY SHARE is enough to keep the job away from a row.
 
+pub(super) mod copy;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use catalog::{Table, TableRewrite};
-use env::BoxFuture;
-use keyspace::{IndexId, Key, PackedWrite, Span, index_span, table_span};
+use catalog::TableRewrite;
+use env::{BoxFuture, FastPath};
+use keyspace::{IndexId, Key, PackedWrite, index_span, table_span};
 use planner::plan::expression;
 use sqlstate::{ErrorKind, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
-use txn::{LockMode, LockSpec, ScanSpec, Snapshot};
+use txn::{LockMode, LockSpec, Snapshot};
 use types::{Datum, Row};
 
 use super::change::{Change, differ};
@@ -34,29 +35,14 @@ use super::planning::evaluable;
 use super::store::{StoreOptions, store};
 use super::writer::row_id;
 use crate::Context;
-use crate::large_values::{ALL, rows_in_group};
+use crate::large_values::ALL;
 use crate::row_format::TableFormat;
-
-/// How long a batch waits for a lock while it holds others. In a deadlock a writer could be the victim.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The lock on a link that stays as it is. Unlike a stronger lock it survives the loss of its leader (protocol rule 19).
 const KEEP_LINK: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::KeyShare) };
 
-/// Consecutive rows that the job copies in one transaction.
-pub struct CopyBatch {
-    /// The first key; `None` for the start of the table.
-    pub from: Option<Key>,
-    /// A batch of one row waits for the writer of that row. A larger one fails with 55P03.
-    pub rows_max: u64,
-}
-
-pub struct CopiedBatch {
-    /// The rows that the batch has passed, including those that had a copy already.
-    pub rows: u64,
-    /// The start of the next batch; `None` at the end of the table.
-    pub next: Option<Key>,
-}
+/// The key of a link, and the key of its copy. `None` deletes the link.
+type Link = (Key, Option<Key>);
 
 /// A change in the old storage. Each version of the row comes with the key of its link.
 struct LinkedChange<'r> {
@@ -76,48 +62,6 @@ impl LinkedChange<'_> {
         let (old, new, copy) = (self.old.as_ref()?.1, self.new.as_ref()?.1, &self.copy.as_ref()?.1);
         (!differ(old, new, inputs)).then(|| copy[position].clone())
     }
-}
-
-/// Copies the rows of a batch that have no copy yet. It does no harm to repeat a batch.
-pub fn copy_batch<'a>(
-    ctx: &'a Context,
-    table: &'a Table,
-    batch: &'a CopyBatch,
-) -> BoxFuture<'a, SqlResult<CopiedBatch>> {
-    Box::pin(async move {
-        let plan = WritePlan::of(ctx, table)?;
-        let rewrite = plan.rewrite.as_deref().ok_or_else(|| missing("rewrite"))?;
-        let (keys, next) = keys_of_batch(ctx, &rewrite.source, batch).await?;
-        let copied = CopiedBatch { rows: keys.len() as u64, next };
-        let links: Vec<Key> = keys.iter().map(|key| rewrite.link_of(key)).collect();
-        ctx.txn().set_lock_timeout((links.len() > 1).then_some(LOCK_TIMEOUT));
-        let found = latest::get(ctx, &links, Some(CLAIM)).await?;
-        ctx.txn().set_lock_timeout(Some(LOCK_TIMEOUT));
-        // The rows may have changed since the scan, so they are read again. The locks on their links now prevent further
-        // changes.
-        let unlinked: Vec<Key> =
-            keys.into_iter().zip(found).filter(|(_, link)| link.is_none()).map(|(key, _)| key).collect();
-        let rows = latest::rows(ctx, &rewrite.source, &unlinked, None, ALL).await?;
-        let insertions: Vec<LinkedChange<'_>> = rows
-            .iter()
-            .map(|(key, row)| LinkedChange { old: None, new: Some((rewrite.link_of(key), row)), copy: None })
-            .collect();
-        rewrite.apply(ctx, ctx.snapshot(), insertions).await?;
-        Ok(copied)
-    })
-}
-
-/// Also returns the start of the next batch.
-async fn keys_of_batch(ctx: &Context, table: &TableFormat, batch: &CopyBatch) -> SqlResult<(Vec<Key>, Option<Key>)> {
-    let all = table.primary().span();
-    let span = Span::new(batch.from.clone().unwrap_or(all.start), all.end);
-    let mut scan = ctx.txn().scan(ScanSpec { rows_max: batch.rows_max + 1, ..latest::scan_spec(ctx, span) });
-    let page = scan.next_page().await?;
-    let count = rows_in_group(page.iter().map(|entry| &entry.value[..])).min(batch.rows_max as usize);
-    let has_more = count < page.len() || count > 0 && !scan.next_page().await?.is_empty();
-    let keys: Vec<Key> = page.into_iter().take(count).map(|entry| entry.key).collect();
-    let next = keys.last().filter(|_| has_more).map(Key::successor);
-    Ok((keys, next))
 }
 
 impl RewritePlan {
@@ -236,28 +180,31 @@ impl RewritePlan {
         }
         let are_links_claimed = !linked.iter().all(|change| change.keeps_key());
         let rows = self.convert(ctx, &linked).await?;
-        let (mut changes, mut links) = (Vec::with_capacity(rows.len()), BTreeMap::<Key, Option<Key>>::new());
+        let (mut changes, mut links) = (Vec::with_capacity(rows.len()), Vec::<Link>::with_capacity(rows.len()));
+        let is_plain = self.target.stages.permit(FastPath::PlainRow);
         for (change, mut new) in linked.into_iter().zip(rows) {
             let (keeps_key, mut new_key) = (change.keeps_key(), None);
             if let Some(row) = &mut new {
-                self.target.compute_generated(ctx, row).await?;
-                self.target.check_types(ctx, None, row)?;
-                self.target.check_row(ctx, row, true).await?;
+                if !(is_plain && self.target.fits_columns(ctx, row) && ctx.fast_paths().take(FastPath::PlainRow)) {
+                    self.target.compute_generated(ctx, row).await?;
+                    self.target.check_types(ctx, None, row)?;
+                    self.target.check_row(ctx, row, true).await?;
+                }
                 new_key = Some(self.target.row_key(row)?);
             }
             let (old_key, old) = change.copy.unzip();
             if !keeps_key || old_key != new_key {
-                // Another row of the batch may have taken over the link.
-                if let Some((link, _)) = change.old.filter(|_| old.is_some()) {
-                    links.entry(link).or_default();
-                }
+                links.extend(change.old.filter(|_| old.is_some()).map(|(link, _)| (link, None)));
                 links.extend(change.new.map(|(link, _)| (link, new_key)));
             }
             changes.push(Change { old_key, ..Change::new(&self.target, old, new) });
         }
+        // A link that one row gives up and another takes over is written, not deleted.
+        links.sort_unstable_by(|a, b| (&a.0, a.1.is_none()).cmp(&(&b.0, b.1.is_none())));
+        links.dedup_by(|later, earlier| later.0 == earlier.0);
         store(ctx, snapshot, &changes, StoreOptions { allows_swaps: true, ..StoreOptions::default() }).await?;
         if !are_links_claimed && !links.is_empty() {
-            let keys: Vec<Key> = links.keys().cloned().collect();
+            let keys: Vec<Key> = links.iter().map(|(link, _)| link.clone()).collect();
             latest::get(ctx, &keys, Some(CLAIM)).await?;
         }
         write_links(ctx, snapshot, &links)?;
@@ -322,7 +269,7 @@ impl RewritePlan {
     }
 }
 
-fn write_links(ctx: &Context, snapshot: Snapshot, links: &BTreeMap<Key, Option<Key>>) -> SqlResult<()> {
+fn write_links(ctx: &Context, snapshot: Snapshot, links: &[Link]) -> SqlResult<()> {
     let writes = links.iter().map(|(link, copy)| {
         let value = copy.as_deref();
         (&link[..], PackedWrite { value, changes_key: true, must_be_absent: false, is_locked: false })

@@ -28,10 +28,11 @@ use crate::statement::{Command, StatementContext, snapshot, transaction};
 const TAG: &str = "ALTER TABLE";
 
 /// The client's settings that apply to the job, but not to the writers that convert rows.
-const STATEMENT_SETTINGS: [&str; 3] = ["lock_timeout", "event_triggers", "session_replication_role"];
+const STATEMENT_SETTINGS: [&str; 4] =
+    ["lock_timeout", "event_triggers", "session_replication_role", "cairn.fast_paths"];
 
-/// A writer waits for the batch that has its row.
-const ROWS_MAX: u64 = 1024;
+/// The most rows of a batch. It usually ends earlier, by its duration or its size.
+const ROWS_MAX: u64 = 32_768;
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -223,14 +224,30 @@ struct CopyStep {
 impl CopyStep {
     async fn apply(&self, cx: &StatementContext) -> SqlResult<CopiedBatch> {
         let snapshot = snapshot::begin_statement(cx).await?;
+        // A partition may have been dropped or detached. The last step checks that every remaining table has its copy.
         let Some(table) = snapshot.catalog.table(self.table).filter(|table| table.is_rewritten_by(self.job)) else {
-            return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, "the table was dropped while it was being rewritten"));
+            return Ok(CopiedBatch { rows: 0, next: None });
         };
-        snapshot.open.used.record(table, TableUse::Write);
         let _as_table_owner = cx.restrict_to(table.owner);
         let ctx = snapshot.executor(cx);
-        cx.guard(copy_batch(&ctx, table, &self.batch)).await.map_err(|error| as_build_error(error, table))
+        match cx.guard(copy_batch(&ctx, table, &self.batch)).await {
+            Ok(copied) => {
+                // The use is recorded last, so that a schema change restarts the batch instead of waiting for it.
+                snapshot.open.used.record(table, TableUse::Write);
+                Ok(copied)
+            }
+            Err(error) => {
+                // The rows are read at the latest timestamp, and may have a label that the batch's catalog lacks.
+                let is_outdated = cx.guard(cx.server().catalogs.latest(None)).await?.base() != snapshot.catalog.base();
+                Err(if is_outdated { gave_way() } else { as_build_error(error, table) })
+            }
+        }
     }
+}
+
+fn gave_way() -> SqlError {
+    let message = "a rewrite has given way to a concurrent transaction";
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, message).retryable(Retry::Transaction)
 }
 
 impl Attempt for CopyStep {
@@ -239,8 +256,7 @@ impl Attempt for CopyStep {
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<CopiedBatch> {
         match in_transaction(cx, self.apply(cx)).await {
             Err(error) if matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED) => {
-                let message = "a rewrite has given way to a concurrent transaction";
-                Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, message).retryable(Retry::Transaction))
+                Err(gave_way())
             }
             result => result,
         }
