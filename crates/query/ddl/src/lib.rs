@@ -68,7 +68,6 @@ pub use self::command::{
 pub use self::context::{
     AfterCommit, AtRewrite, DdlContext, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
 };
-use self::editor::finish::finish;
 use self::editor::{Editor, enclosing};
 pub use self::event_trigger::event_tag;
 pub use self::extension::{ExtensionStep, PLPGSQL};
@@ -126,7 +125,7 @@ pub fn rewrite_step<'a>(
     Box::pin(async move {
         let mut editor = Editor::new(context);
         match step {
-            RewriteStep::Check(statement) => drop(online_rewrite::dry_run(&editor, statement).await?),
+            RewriteStep::Check(statement) => drop(online_rewrite::dry_run(context, statement, None).await?),
             RewriteStep::Begin { statement, job, settings } => {
                 online_rewrite::begin(&mut editor, statement, job, settings).await?
             }
@@ -169,6 +168,12 @@ pub fn discard_temporary(context: DdlContext<'_>) -> BoxFuture<'_, SqlResult<Ddl
         table::temporary::discard(&mut editor)?;
         finish(editor, String::new()).await
     })
+}
+
+/// Ends a statement or a step.
+async fn finish(mut editor: Editor<'_>, tag: String) -> SqlResult<DdlOutcome> {
+    online_rewrite::follow_changes(&mut editor).await?;
+    editor::finish::finish(editor, tag).await
 }
 
 /// Runs a whole statement, and rewrites the tables whose storage it has outdated. Breaks if it has stopped before a rewrite.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{ObjectId, PUBLIC_ROLE, PolicyCommand, PolicyDescriptor, StoredQuery, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{ObjectKind, ObjectName, PolicyClauses, RoleName, SourceExpr};
+use syntax::ast::{ObjectKind, ObjectName, PolicyClauses, RoleName};
 use types::Oid;
 
 use crate::Editor;
@@ -86,7 +86,7 @@ fn apply(
     }
     for (stored, written) in [(&mut policy.using, &clauses.using), (&mut policy.with_check, &clauses.with_check)] {
         if let Some(written) = written {
-            *stored = Some(condition(editor, table, written)?);
+            *stored = Some(condition(editor, table, &written.text)?);
         }
     }
     Ok(())
@@ -101,9 +101,9 @@ fn roles(editor: &mut Editor<'_>, names: &[RoleName]) -> SqlResult<Vec<Oid>> {
     Ok(roles)
 }
 
-fn condition(editor: &Editor<'_>, table: &Table, written: &SourceExpr) -> SqlResult<Arc<StoredQuery>> {
-    let bound =
-        editor.binder().bind_stored(&written.text, |environment| planner::bind::bind_policy(table, environment));
+/// Binds the text of a USING or WITH CHECK condition.
+pub fn condition(editor: &Editor<'_>, table: &Table, text: &str) -> SqlResult<Arc<StoredQuery>> {
+    let bound = editor.binder().bind_stored(text, |environment| planner::bind::bind_policy(table, environment));
     // The position counts from the start of the condition, not of the statement.
     bound.map(Arc::new).map_err(|mut error| {
         error.0.position = None;

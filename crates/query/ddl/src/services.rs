@@ -122,6 +122,9 @@ pub trait Cluster: Send + Sync {
     /// False if the session has ended, or its node is dead.
     fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>>;
 
+    /// The statement of an unfinished online rewrite, and the role that runs it.
+    fn rewrite_statement(&self, job: u64) -> BoxFuture<'_, SqlResult<(String, Oid)>>;
+
     /// Copies or links the data of a database in the transaction, and returns its descriptors under new OIDs and storage ids.
     fn copy_database<'a>(
         &'a self,

@@ -7,7 +7,6 @@ use catalog::builtin;
 use env::BoxFuture;
 use gateway::Server;
 use jobs::{Job, JobKind};
-use prost::Message;
 use sql::proto::RewriteDetails;
 use sql::session::JobSession;
 use sqlstate::{SqlError, SqlResult};
@@ -21,7 +20,7 @@ pub struct Rewrites(pub Arc<Server>);
 impl JobKind for Rewrites {
     fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let details = decode(details)?;
+            let details = RewriteDetails::from_stored(details)?;
             let mut session = self.open(&details).await?;
             let result = session.run_rewrite(job, &details.statement).await;
             session.close().await;
@@ -33,7 +32,7 @@ impl JobKind for Rewrites {
     /// permanently.
     fn revert<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let abandoned = self.abandon(job.id, decode(details)?.database).await;
+            let abandoned = self.abandon(job.id, RewriteDetails::from_stored(details)?.database).await;
             abandoned.map_err(|error| try_again(format!("could not undo a rewrite: {}", error.0.message)))
         })
     }
@@ -66,11 +65,6 @@ impl Rewrites {
         session.close().await;
         result
     }
-}
-
-fn decode(details: Bytes) -> SqlResult<RewriteDetails> {
-    RewriteDetails::decode(details)
-        .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "the arguments of a rewrite cannot be decoded"))
 }
 
 /// A transient error, after which the job runner retries its call.

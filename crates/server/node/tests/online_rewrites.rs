@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use crate::sql_client::{check, connect, connect_to, run, start_cluster};
 
-/// While `closed` has a row, a job that converts `n` by `gate` copies its first batch, and keeps retrying the second.
+/// While `closed` has a row, a job that converts `n` by `gate` copies the rows before 1050, and keeps retrying that one.
 const SCHEMA: &str = "
     CREATE TABLE t (id int PRIMARY KEY, n int, code int UNIQUE, at timestamp DEFAULT '2025-01-01', body text);
     INSERT INTO t SELECT i, i, i FROM generate_series(1, 1100) i;
@@ -137,8 +137,8 @@ async fn a_rewrite_excludes_other_changes_until_it_is_canceled() {
         ("ALTER TABLE CONCURRENTLY t ALTER id TYPE bigint", "55006"),
         ("ALTER FUNCTION gate RENAME TO door", "55006"),
         ("DROP FUNCTION gate CASCADE", "55006"),
-        ("CREATE VIEW v AS SELECT n FROM t", "55006"),
-        ("CREATE POLICY p ON t USING (n > 0)", "55006"),
+        ("CREATE VIEW v AS SELECT scaled(code) FROM t", "55006"),
+        ("CREATE POLICY p ON t USING (scaled(code) > 0)", "55006"),
         ("CREATE POLICY p ON t USING (id > 0)", "0 rows"),
         ("INSERT INTO t VALUES (0, 100000)", "22003"),
         ("INSERT INTO t VALUES (0, 1)", "23505"),
@@ -511,4 +511,134 @@ async fn a_conversion_cannot_change_its_own_table() {
     client.batch_execute(schema).await.unwrap();
     let cases = [("ALTER TABLE CONCURRENTLY t ALTER n TYPE bigint USING f(id)", "55006"), ("SELECT f(1)", "1")];
     check(&client, &cases).await;
+}
+
+/// Runs `during` while the job is held at the gate, and `after` when it has succeeded.
+async fn check_around(setup: &str, changes: &str, during: &[(&str, &str)], after: &[(&str, &str)]) {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    client.batch_execute(setup).await.unwrap();
+    let rewrite = begin_rewrite(connect(cluster.node(0)).await, changes).await;
+    check(&client, during).await;
+    client.batch_execute("CHECK TABLE t; DELETE FROM closed").await.unwrap();
+    assert_eq!(rewrite.await.unwrap(), "0 rows");
+    check(&client, after).await;
+    client.batch_execute("CHECK TABLE t").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_come_and_go_during_a_rewrite() {
+    check_around(
+        "CREATE TABLE older (body text, id int NOT NULL, n int, code int, at timestamp);
+        INSERT INTO older (id, n, code) SELECT i, i, i FROM generate_series(5001, 7000) i;
+        CREATE TABLE unfit (LIKE t); INSERT INTO unfit VALUES (9000, 100000);
+        ALTER TABLE t RENAME TO low; CREATE TABLE t (LIKE low, PRIMARY KEY (id)) PARTITION BY RANGE (id);
+        ALTER TABLE t ATTACH PARTITION low FOR VALUES FROM (0) TO (2000);
+        CREATE TABLE dropped PARTITION OF t FOR VALUES FROM (2000) TO (3000);
+        CREATE TABLE detached PARTITION OF t FOR VALUES FROM (3000) TO (4000);
+        INSERT INTO t VALUES (2000, 0), (3000, 0)",
+        "ALTER code TYPE bigint, ADD number serial",
+        &[
+            ("CREATE TABLE added PARTITION OF t (UNIQUE (code)) FOR VALUES FROM (4000) TO (5000)", "0 rows"),
+            ("INSERT INTO t VALUES (4000, 1, 1)", "1 rows"),
+            ("INSERT INTO t VALUES (4001, 100000)", "22003"),
+            ("ALTER TABLE t ATTACH PARTITION older FOR VALUES FROM (5000) TO (8000)", "0 rows"),
+            ("ALTER TABLE t ATTACH PARTITION unfit FOR VALUES FROM (9000) TO (9001)", "22003"),
+            ("UPDATE t SET id = id - 1000 WHERE id = 5002", "1 rows"),
+            ("DROP TABLE dropped", "0 rows"),
+            ("ALTER TABLE t DETACH PARTITION detached", "0 rows"),
+            ("INSERT INTO detached VALUES (3001, 100000)", "1 rows"),
+            ("ALTER TABLE t ADD note text DEFAULT 'old'", "0 rows"),
+            ("ALTER TABLE added RENAME TO newest", "0 rows"),
+            ("TRUNCATE newest", "55006"),
+            ("ALTER TABLE t RENAME TO u", "55006"),
+            ("DROP TABLE low, older, newest", "55006"),
+        ],
+        &[
+            ("SELECT count(*), count(DISTINCT number), count(note) FROM t", "3101 3101 3101"),
+            ("SELECT id, pg_typeof(code) FROM newest ORDER BY id", "4000 bigint 4002 bigint"),
+            ("SELECT sum(n), pg_typeof(min(n)) FROM older", "11995998 smallint"),
+            ("SELECT count(*), pg_typeof(min(n)) FROM detached", "2 integer"),
+            ("SELECT nextval(pg_get_serial_sequence('t', 'number')) > max(number) FROM t", "t"),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn columns_that_a_rewrite_keeps_can_change() {
+    check_around(
+        "CREATE TYPE mood AS ENUM ('calm'); CREATE INDEX by_time ON t (at);
+        ALTER TABLE t ADD mood mood DEFAULT 'calm', ADD label varchar(5), ADD spare int DEFAULT 1",
+        "ALTER id TYPE bigint, ADD token uuid NOT NULL DEFAULT gen_random_uuid(), DROP IF EXISTS spare",
+        &[
+            ("ALTER TYPE mood ADD VALUE 'glad' BEFORE 'calm'", "0 rows"),
+            ("CREATE TYPE size AS ENUM ('small', 'large')", "0 rows"),
+            ("ALTER TABLE t ADD size size NOT NULL DEFAULT 'small', ADD note text", "0 rows"),
+            ("ALTER TABLE t ALTER label TYPE text, ALTER label SET DEFAULT 'unnamed'", "0 rows"),
+            ("ALTER TABLE t ALTER code SET NOT NULL, ADD CHECK (code < 5000)", "0 rows"),
+            ("ALTER TABLE t RENAME note TO remark", "0 rows"),
+            ("DROP INDEX by_time", "0 rows"),
+            ("UPDATE t SET mood = 'glad', size = 'large', remark = 'new' WHERE id IN (5, 1095)", "2 rows"),
+            ("ALTER TABLE t DROP body", "0 rows"),
+            ("INSERT INTO t (id, n, code) VALUES (0, 0, 0)", "1 rows"),
+            ("GRANT EXECUTE ON FUNCTION gate TO root", "0 rows"),
+            ("ALTER TABLE t ADD token text", "55006"),
+            ("ALTER TABLE t ADD chance float DEFAULT random()", "55006"),
+            ("ALTER TABLE t ADD CHECK (n < 5000)", "55006"),
+            ("ALTER TABLE t DROP n", "55006"),
+            ("ALTER TABLE t RENAME n TO m", "55006"),
+            ("ALTER TABLE t RENAME spare TO needed", "55006"),
+            ("ALTER SCHEMA public RENAME TO private", "55006"),
+        ],
+        &[
+            ("SELECT count(DISTINCT token), count(*) FILTER (WHERE size = 'small') FROM t", "1101 1099"),
+            ("SELECT id, mood, size FROM t WHERE remark = 'new' ORDER BY id", "5 glad large 1095 glad large"),
+            ("SELECT label, pg_typeof(id) FROM t WHERE id = 0", "unnamed bigint"),
+            ("ALTER TABLE t ADD last int DEFAULT 7", "0 rows"),
+            ("SELECT sum(last), count(token), count(remark) FROM t", "7707 1101 2"),
+            ("UPDATE t SET code = 5000 WHERE id = 1", "23514"),
+        ],
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn views_and_policies_can_be_created_during_a_rewrite() {
+    check_around(
+        "CREATE VIEW early AS SELECT code FROM t; CREATE FUNCTION narrow(int) RETURNS int RETURN $1",
+        "ALTER code TYPE bigint",
+        &[
+            ("CREATE VIEW late AS SELECT max(code) FROM early", "0 rows"),
+            ("CREATE POLICY p ON t USING (code > 0)", "0 rows"),
+            ("CREATE VIEW unfit AS SELECT narrow(code) FROM early", "55006"),
+            ("CREATE POLICY unfit ON t USING (narrow(code) > 0)", "55006"),
+            ("CREATE MATERIALIZED VIEW stored AS TABLE late", "55006"),
+            ("CREATE TEMPORARY VIEW own AS SELECT code FROM t", "55006"),
+            ("CREATE TEMPORARY VIEW own AS SELECT id FROM t", "0 rows"),
+        ],
+        &[("SELECT max, pg_typeof(max) FROM late", "1100 bigint")],
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_step_outlasts_the_lock_timeout_and_can_be_canceled() {
+    let (cluster, client) = start(1).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    for (is_canceled, outcome, ty) in [(true, "57014", "integer"), (false, "0 rows", "bigint")] {
+        let (other, writer) = (connect(cluster.node(0)).await, connect(cluster.node(0)).await);
+        other.batch_execute("SET lock_timeout = '100ms'").await.unwrap();
+        let rewrite = begin_rewrite(other, "ALTER id TYPE bigint").await;
+        writer.batch_execute("BEGIN; UPDATE t SET n = 0 WHERE id = 1").await.unwrap();
+        client.batch_execute("DELETE FROM closed").await.unwrap();
+        sleep(Duration::from_secs(20)).await;
+        let job = run(&client, "SELECT job_id FROM cairn.jobs WHERE state = 'running'").await;
+        if is_canceled {
+            client.batch_execute(&format!("CANCEL JOB {job}")).await.unwrap();
+        }
+        writer.batch_execute("COMMIT").await.unwrap();
+        assert_eq!(rewrite.await.unwrap(), outcome);
+        check(&client, &[("SELECT pg_typeof(min(id)) FROM t", ty), ("INSERT INTO closed VALUES (1)", "1 rows")]).await;
+    }
 }

@@ -98,6 +98,13 @@ pub struct TableRewrite {
     pub relations_hash: Option<i64>,
 }
 
+impl TableRewrite {
+    /// The value of `search_path` among its settings.
+    pub fn search_path(&self) -> &str {
+        self.settings.iter().find(|(name, _)| name == "search_path").map_or("", |(_, path)| path.as_str())
+    }
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum RelationKind {
     /// The rows are stored under `storage`, which a rewrite or TRUNCATE replaces.
@@ -226,7 +233,7 @@ impl TableDescriptor {
     }
 
     fn push_column(&mut self, name: &str, ty: SqlType, attnum: i16) -> &mut ColumnDescriptor {
-        let id = self.next_column;
+        let id = self.reserved_columns().map(|id| ColumnId(id.0 + 1)).fold(self.next_column, ColumnId::max);
         self.next_column = ColumnId(id.0 + 1);
         self.columns.push(ColumnDescriptor::new(id, attnum, name, ty));
         self.columns.last_mut().expect("it was just pushed")
@@ -406,6 +413,12 @@ impl TableDescriptor {
     /// The storage that an online rewrite is filling.
     pub fn next_storage(&self) -> Option<TableId> {
         self.rewrite.as_ref()?.target.storage()
+    }
+
+    /// The ids of the columns that an online rewrite will add. Its copies have them already.
+    pub fn reserved_columns(&self) -> impl Iterator<Item = ColumnId> {
+        let planned = self.rewrite.iter().flat_map(|rewrite| &rewrite.target.columns);
+        planned.map(|column| column.id).filter(|id| self.column(*id).is_none())
     }
 
     pub fn is_rewritten_by(&self, job: u64) -> bool {

@@ -21,7 +21,7 @@ pub struct Changes<'e> {
     /// The permanent descriptors among them that have changed since the last flush.
     pub unwritten: &'e BTreeSet<DescriptorId>,
     pub effects: &'e Effects,
-    /// The online rewrite that the statement ends.
+    /// The online rewrite whose statement this is.
     pub own_job: Option<u64>,
 }
 

@@ -35,7 +35,7 @@ pub mod rewrites;
 pub mod roles;
 mod staged;
 pub mod storage;
-mod temporary;
+pub mod temporary;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -37,14 +37,15 @@ pub fn have_changed(catalog: &Catalog, rewrite: &TableRewrite) -> SqlResult<bool
         || indirect_uses(catalog, rewrite).iter().any(|object| !rewrite.uses.contains(object)))
 }
 
-/// The tables, each with its job, whose rows would be converted differently under `after`. That includes a new function or
-/// table that a name in a function's body would mean.
-pub fn redefined_by<'c>(before: &'c Catalog, after: &Catalog, database: Oid) -> Vec<(&'c Table, u64)> {
-    let redefined = before.rewritten_tables(database).filter_map(|table| {
-        let rewrite = table.rewrite.as_deref()?;
-        (definitions(before, rewrite) != definitions(after, rewrite)).then_some((table, rewrite.job))
-    });
-    redefined.collect()
+/// The tables whose rows would be converted differently under `after`. That includes a new function or table that a name in a
+/// function's body would mean.
+pub fn redefined_by<'c>(before: &'c Catalog, after: &Catalog, database: Oid) -> Vec<&'c Table> {
+    let is_redefined = |rewrite: &TableRewrite| {
+        // The table may have gained a column of another type.
+        let roots = direct_uses(before, rewrite);
+        definitions_of(before, rewrite, roots.clone()) != definitions_of(after, rewrite, roots)
+    };
+    before.rewritten_tables(database).filter(|table| table.rewrite.as_deref().is_some_and(is_redefined)).collect()
 }
 
 fn direct_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {
@@ -73,9 +74,11 @@ fn indirect_uses(catalog: &Catalog, rewrite: &TableRewrite) -> Vec<ObjectId> {
 }
 
 fn definitions(catalog: &Catalog, rewrite: &TableRewrite) -> UsedDefinitions {
-    let table = &rewrite.target;
-    let setting = rewrite.settings.iter().find(|(name, _)| name == "search_path").map_or("", |(_, path)| path.as_str());
+    definitions_of(catalog, rewrite, direct_uses(catalog, rewrite))
+}
+
+fn definitions_of(catalog: &Catalog, rewrite: &TableRewrite, roots: Vec<ObjectId>) -> UsedDefinitions {
+    let (table, setting) = (&rewrite.target, split_identifiers(rewrite.search_path(), ',').unwrap_or_default());
     let owner = catalog.role_by_oid(table.owner).map_or("", |role| role.name.as_str());
-    let path = catalog.search_path(table.database, owner, &split_identifiers(setting, ',').unwrap_or_default());
-    UsedDefinitions::of(catalog, table.database, &path.schemas, direct_uses(catalog, rewrite))
+    UsedDefinitions::of(catalog, table.database, &catalog.search_path(table.database, owner, &setting).schemas, roots)
 }

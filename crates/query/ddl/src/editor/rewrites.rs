@@ -1,12 +1,15 @@
 //! The editor's state within an online rewrite, and the changes that other statements must not make while one runs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use catalog::{
-    Catalog, ColumnId, Dependency, DependencyKind, DescriptorId, DescriptorKind, ObjectId, StoredExpr, Table,
-    TableDescriptor,
+    Catalog, ColumnId, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, StoredExpr, Table,
+    TableDescriptor, TypeDefinition,
 };
+use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
+use txn::Transaction;
 use types::Oid;
 
 use super::changes::Changes;
@@ -14,8 +17,8 @@ use super::rewrite_uses;
 
 /// ALTER TABLE reads and writes no rows in either state.
 pub enum OnlineRewrite {
-    /// The statement runs only to list the tables whose rows it would process.
-    Planning(Vec<PlannedRewrite>),
+    /// The statement runs only to list the tables whose rows it would process. `job` is its job, if that has begun.
+    Planning { job: Option<u64>, planned: Vec<PlannedRewrite> },
     /// The job is ending. The statement takes over the storage of `targets`, which have the OIDs of their tables.
     Ending { job: u64, targets: BTreeMap<Oid, Table> },
 }
@@ -29,36 +32,61 @@ pub struct PlannedRewrite {
 impl OnlineRewrite {
     pub fn job(&self) -> Option<u64> {
         match self {
-            OnlineRewrite::Planning(_) => None,
+            OnlineRewrite::Planning { job, .. } => *job,
             OnlineRewrite::Ending { job, .. } => Some(*job),
         }
     }
 }
 
-/// Fails with 55006 if a change that is not flushed yet would invalidate the work of an online rewrite.
-pub fn check_running(changes: Changes<'_>) -> SqlResult<()> {
-    if changes.unwritten.is_empty() {
-        return Ok(());
-    }
-    let (before, own) = (changes.before, changes.own_job);
-    for id in changes.unwritten {
-        let mut affected = invalidated_by(before, changes.after, *id).into_iter();
-        // Only DROP DATABASE changes the tables of another database.
-        if let Some((table, job)) = affected.find(|(it, job)| it.database == changes.database() && Some(*job) != own) {
-            return Err(in_use(table, job));
-        }
-    }
-    let mut affected = rewrite_uses::redefined_by(before, changes.after, changes.database()).into_iter();
-    affected.find(|(_, job)| Some(*job) != own).map_or(Ok(()), |(table, job)| Err(in_use(table, job)))
+/// False while a node of the previous release may run a job. It would fail at the end if a table had changed meanwhile, or if
+/// a view had to be bound again.
+pub fn all_nodes_replan(txn: &Transaction) -> bool {
+    txn.cluster_version() >= V9
 }
 
-/// The tables, each with its job, whose rewrites would fail because a descriptor has been created, changed or dropped.
-fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): DescriptorId) -> Vec<(&'c Table, u64)> {
+/// True for a dependent that ALTER TABLE CONCURRENTLY binds again when a column changes its type.
+pub fn is_bound_again(catalog: &Catalog, dependent: ObjectId) -> bool {
+    let relation = catalog.table(dependent.descriptor().1).filter(|relation| !relation.is_temporary());
+    relation.is_some_and(|relation| match dependent {
+        ObjectId::Relation(_) => matches!(relation.kind, RelationKind::View { .. }),
+        other => matches!(other, ObjectId::Policy { .. }),
+    })
+}
+
+/// Fails with 55006 if a change that is not flushed yet would invalidate the work of an online rewrite. These are the conflicts
+/// that must be found before a statement processes rows. The others are found when the rewrite is planned again.
+pub fn check_running(changes: Changes<'_>) -> SqlResult<()> {
+    let Changes { before, after, own_job, .. } = changes;
+    if changes.unwritten.is_empty() || before.rewritten_tables(changes.database()).next().is_none() {
+        return Ok(());
+    }
+    let (mut baseline, mut affected) = (Catalog::clone(before), Vec::new());
+    for id in changes.edited {
+        let Some((_, old)) = before.get(id.0, id.1) else { continue };
+        match changes.descriptor(*id) {
+            // New labels must not count as a new definition below.
+            Some(new @ Descriptor::Type(_)) if is_equivalent(&old, &new) => baseline.put_own(new),
+            Some(new) if is_equivalent(&old, &new) => {}
+            _ if changes.unwritten.contains(id) => affected.extend(invalidated_by(before, after, *id)),
+            _ => {}
+        }
+    }
+    affected.extend(rewrite_uses::redefined_by(&baseline, after, changes.database()));
+    // Only DROP DATABASE changes the tables of another database.
+    for table in affected.into_iter().filter(|table| table.database == changes.database()) {
+        if let Some(rewrite) = table.rewrite.as_ref().filter(|rewrite| Some(rewrite.job) != own_job) {
+            return Err(in_use(table, rewrite.job));
+        }
+    }
+    Ok(())
+}
+
+/// The tables whose rewrites would fail because a descriptor has been changed or dropped.
+fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): DescriptorId) -> Vec<&'c Table> {
     let mut tables: Vec<&Table> = Vec::new();
-    if let Some(old) = before.table(oid).filter(|_| kind == DescriptorKind::Relation)
-        && after.table(oid).is_none_or(|new| !keeps_definition(old, new))
-    {
-        tables.extend(before.with_descendants(old));
+    if let Some((old, new)) = before.table(oid).zip(after.table(oid)).filter(|_| kind == DescriptorKind::Relation) {
+        let has_new_index = new.indexes.iter().any(|index| old.index(index.id).is_none());
+        tables.extend((has_new_index || (old.storage(), old.owner) != (new.storage(), new.owner)).then_some(old));
     }
     let object = before.object(oid).filter(|object| object.descriptor() == (kind, oid));
     for edge in object.map(|object| before.dependents(object)).unwrap_or_default() {
@@ -69,53 +97,33 @@ fn invalidated_by<'c>(before: &'c Catalog, after: &Catalog, (kind, oid): Descrip
             tables.push(table);
         }
     }
-    for edge in after.get(kind, oid).map(|(_, descriptor)| descriptor.dependencies()).unwrap_or_default() {
-        tables.extend(obstructed_by(before, &edge));
-    }
-    tables.into_iter().filter_map(|table| Some((table, table.rewrite.as_ref()?.job))).collect()
+    tables
 }
 
-/// A table whose rewrite converts or drops the column on which a view, a policy or the like has come to depend. The job would
-/// otherwise fail after it has copied all rows.
-fn obstructed_by<'c>(before: &'c Catalog, edge: &Dependency) -> Option<&'c Table> {
-    let ObjectId::Column { table, column } = edge.referenced else { return None };
-    // A foreign key follows a change of type.
-    if edge.kind != DependencyKind::Normal || matches!(edge.dependent, ObjectId::Constraint { .. }) {
-        return None;
+/// True if two versions of an object mean the same to the statement of a rewrite. They differ only in privileges, in a table's own
+/// rewrite, or in new labels of an enum.
+pub fn is_equivalent(old: &Descriptor, new: &Descriptor) -> bool {
+    let mut new = new.clone();
+    match (old, &mut new) {
+        (Descriptor::Relation(old), Descriptor::Relation(new)) => {
+            let new = Arc::make_mut(new);
+            (new.acl, new.row_type_acl) = (old.acl.clone(), old.row_type_acl.clone());
+            (new.column_acls, new.min_version) = (old.column_acls.clone(), old.min_version);
+            new.rewrite.clone_from(&old.rewrite);
+        }
+        (Descriptor::Routine(old), Descriptor::Routine(new)) => Arc::make_mut(new).acl.clone_from(&old.acl),
+        (Descriptor::Type(old), Descriptor::Type(new)) => {
+            let new = Arc::make_mut(new);
+            new.acl.clone_from(&old.acl);
+            if let (TypeDefinition::Enum(known), TypeDefinition::Enum(labels)) = (&old.kind, &mut new.kind)
+                && known.iter().all(|old| labels.iter().any(|new| (old.oid, &old.name) == (new.oid, &new.name)))
+            {
+                labels.clone_from(known);
+            }
+        }
+        _ => {}
     }
-    let root = before.table(table)?;
-    let name = &root.column(column)?.name;
-    let member = before.with_descendants(root).into_iter().find(|member| replaces_column(member, name))?;
-    before.dependents(edge.referenced).iter().all(|known| known.dependent != edge.dependent).then_some(member)
-}
-
-fn replaces_column(table: &TableDescriptor, name: &str) -> bool {
-    let Some(rewrite) = &table.rewrite else { return false };
-    let Some((old, new)) = table.column_named(name).zip(rewrite.target.column_named(name)) else { return true };
-    (old.id, old.declared_type(), old.collation) != (new.id, new.declared_type(), new.collation)
-        || rewrite.values.iter().any(|(id, _)| *id == old.id)
-}
-
-/// True if only parts have changed on which no copy of a row depends. A field that is not named here is guarded.
-fn keeps_definition(old: &TableDescriptor, new: &TableDescriptor) -> bool {
-    let harmless = old.clone();
-    *old == TableDescriptor {
-        min_version: harmless.min_version,
-        options: harmless.options,
-        triggers: harmless.triggers,
-        foreign_keys: harmless.foreign_keys,
-        foreign_keys_disabled: harmless.foreign_keys_disabled,
-        referenced_by: harmless.referenced_by,
-        replica_identity: harmless.replica_identity,
-        replica_index: harmless.replica_index,
-        acl: harmless.acl,
-        column_acls: harmless.column_acls,
-        row_type_acl: harmless.row_type_acl,
-        row_security: harmless.row_security,
-        force_row_security: harmless.force_row_security,
-        policies: harmless.policies,
-        ..new.clone()
-    }
+    *old == new
 }
 
 pub fn in_use(table: &TableDescriptor, job: u64) -> SqlError {

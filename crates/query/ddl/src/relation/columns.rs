@@ -16,8 +16,8 @@ use syntax::ast::{
 };
 use types::{Collation, Definitions, Oid, SqlType, TypeCategory};
 
-use crate::editor::creation;
 use crate::editor::creation::Destination;
+use crate::editor::{creation, rewrites};
 use crate::relation::sequences::SequenceSpec;
 use crate::relation::{sequences, whole_row};
 use crate::{Editor, names, options};
@@ -367,9 +367,14 @@ pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
     }
 }
 
-/// Fails if a view, trigger, function or generated column uses the column. As in PostgreSQL, those are not bound again.
+/// Fails if a view, trigger, function or generated column uses the column. As in PostgreSQL, those are not bound again, except
+/// the views and policies of ALTER TABLE CONCURRENTLY.
 pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
+    let binds_again = editor.online.is_some() && rewrites::all_nodes_replan(editor.cx.txn);
     for edge in editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id }) {
+        if binds_again && rewrites::is_bound_again(&editor.catalog, edge.dependent) {
+            continue;
+        }
         let depends = |prefix: &str| {
             format!("{prefix}{} depends on column \"{}\"", editor.lookup().describe(edge.dependent), column.name)
         };

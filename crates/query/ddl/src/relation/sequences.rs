@@ -139,7 +139,7 @@ impl SequenceSpec {
     }
 
     /// Bounds that were the old type's follow the new one.
-    fn retype(&mut self, ty: SqlType) -> SqlResult<()> {
+    pub fn retype(&mut self, ty: SqlType) -> SqlResult<()> {
         if !matches!(ty, SqlType::INT2 | SqlType::INT4 | SqlType::INT8) {
             return Err(SqlError::invalid_parameter("sequence type must be smallint, integer, or bigint"));
         }

@@ -13,7 +13,7 @@ use executor::write::{CopiedBatch, CopyBatch, copy_batch};
 use jobs::{Control, Job, JobUpdate, Lease, NewJob};
 use keyspace::Key;
 use prost::Message;
-use sqlstate::{Retry, SqlError, SqlResult};
+use sqlstate::{ErrorKind, Retry, SqlError, SqlResult};
 use syntax::ast::Ddl;
 use types::Oid;
 
@@ -124,7 +124,19 @@ async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, j
         CatalogStep { step, command, lease }.commit(cx).await?;
     }
     copy_rows(cx, job).await?;
-    CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease }.commit(cx).await
+    let finish = CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease };
+    finish.commit(cx).await.map_err(keep_copy)
+}
+
+/// Makes a failure of the last step transient if time can remove its cause, so that the job is retried and keeps its copy.
+fn keep_copy(error: SqlError) -> SqlError {
+    let may_pass = matches!(error.kind(), ErrorKind::LockNotAvailable | ErrorKind::Resources)
+        || error.state() == sqlstate::OBJECT_IN_USE;
+    if !may_pass {
+        return error;
+    }
+    let message = format!("the last step of the rewrite will be retried: {}", error.0.message);
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, message)
 }
 
 async fn tables_of(cx: &StatementContext, job: &Job) -> SqlResult<Vec<Table>> {
@@ -148,7 +160,7 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
                 save(cx, job, &position, fraction(cx, &tables, position.rows).await?).await?;
             }
             let CopiedBatch { rows, next } = copied?;
-            rows_max = (step.batch.rows_max * 2).min(ROWS_MAX);
+            rows_max = (rows * 2).clamp(1, ROWS_MAX);
             position = RewriteCheckpoint {
                 table: table.oid.0 + u32::from(next.is_none()),
                 next_key: next.map(|key| key.to_vec()),

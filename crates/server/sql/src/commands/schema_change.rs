@@ -22,6 +22,7 @@ use types::{EvalContext, Oid, Row, Volatility};
 
 use super::event_triggers::Events;
 use super::{branch, constraints, placement_warning, schema_locks, variable};
+use crate::proto::RewriteDetails;
 use crate::routines;
 use crate::statement::locks::lock_for_query;
 use crate::statement::planning::refuse_user_views;
@@ -492,6 +493,14 @@ impl services::Cluster for Host<'_> {
 
     fn is_session_open(&self, node: NodeId, session: u32) -> BoxFuture<'_, SqlResult<bool>> {
         Box::pin(self.cx.server().is_session_open(node, session))
+    }
+
+    fn rewrite_statement(&self, job: u64) -> BoxFuture<'_, SqlResult<(String, Oid)>> {
+        Box::pin(async move {
+            let details = self.cx.server().job_service()?.jobs.details_of(jobs::TABLE_REWRITE, job).await?;
+            let details = RewriteDetails::from_stored(details)?;
+            Ok((details.statement, Oid(details.role)))
+        })
     }
 
     fn copy_database<'a>(

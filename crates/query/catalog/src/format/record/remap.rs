@@ -15,6 +15,15 @@ pub(crate) trait Remap {
     fn remap(&mut self, _map: OidMap<'_>) {}
 }
 
+impl StoredExpr {
+    /// A copy in which `map` has replaced each OID.
+    pub fn remapped(&self, map: OidMap<'_>) -> StoredExpr {
+        let mut copy = self.clone();
+        copy.remap(map);
+        copy
+    }
+}
+
 impl Descriptor {
     /// A copy in which `map` has replaced each OID: its own, those of its parts, and those that it refers to.
     pub fn remapped(&self, map: OidMap<'_>) -> Descriptor {

@@ -129,7 +129,7 @@ impl Alteration {
 }
 
 /// Converts the default or generation expression to the column's new type.
-fn convert_expressions(editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
+pub(super) fn convert_expressions(editor: &Editor<'_>, column: &mut ColumnDescriptor) -> SqlResult<()> {
     let (name, to) = (column.name.clone(), column.declared_type());
     for (what, stored) in [("default", &mut column.default), ("generation expression", &mut column.generated)] {
         let Some(stored) = stored else { continue };

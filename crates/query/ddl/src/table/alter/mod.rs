@@ -4,6 +4,7 @@ mod alteration;
 mod column;
 mod column_type;
 mod constraint;
+mod dependents;
 mod existing_rows;
 pub mod index;
 mod inherit;
@@ -21,6 +22,7 @@ use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, Name, ObjectKind, 
 use types::Oid;
 
 use self::alteration::{AddedColumns, Alteration, Scope};
+pub use self::online::stored_form;
 use self::order::Step;
 pub use self::recursion::is_inherited;
 use crate::access::{authorize_subcommand, ownership};
@@ -51,6 +53,7 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterTable, at_rewrite: AtRe
                 }
             }
             if alter.concurrently {
+                dependents::follow_types(editor)?;
                 return online::check_referenced_indexes(editor, &editor.table(table.oid)).map(Continue);
             }
             schedule_splits(editor, table.oid, &alter.actions).map(Continue)

@@ -79,7 +79,7 @@ impl Alteration {
         let storage = editor.cx.ids.storage().await?;
         let table = editor.save_table(with_storage(table, storage));
         let values = self.values.iter().map(|(id, value)| (*id, StoredExpr::of_row(&self.original, value.clone())));
-        if let Some(OnlineRewrite::Planning(planned)) = &mut editor.online {
+        if let Some(OnlineRewrite::Planning { planned, .. }) = &mut editor.online {
             let target = Arc::new(target_of(&self.keeping_generated_values(&table)));
             planned.push(PlannedRewrite { target, values: values.collect() });
         }
@@ -90,7 +90,13 @@ impl Alteration {
         let (old, new) = table.storage().zip(target.storage()).expect("only tables with rows are rewritten");
         table.indexes.iter_mut().zip(&target.indexes).for_each(|(index, filled)| index.id = filled.id);
         table.next_index = table.next_index.max(target.next_index);
-        let table = editor.save_table(with_storage(table, new));
+        let mut table = with_storage(table, new);
+        for column in &mut table.columns {
+            // The column may have been added while the rows were copied.
+            column.missing = target.column(column.id).and_then(|filled| filled.missing.clone());
+            table.next_column = table.next_column.max(ColumnId(column.id.0 + 1));
+        }
+        let table = editor.save_table(table);
         if stored_form(&self.keeping_generated_values(&table)) != stored_form(target) {
             return Err(rewrites::outdated(&table));
         }
@@ -195,7 +201,7 @@ fn target_of(table: &TableDescriptor) -> TableDescriptor {
 }
 
 /// Equal for two runs of a statement that have the same effect on rows. Each run allocates OIDs and chooses names.
-fn stored_form(table: &TableDescriptor) -> Vec<u8> {
+pub fn stored_form(table: &TableDescriptor) -> Vec<u8> {
     let mut form = target_of(table);
     for index in &mut form.indexes {
         (index.oid, index.name, index.constraint, index.parent) = (Oid(0), String::new(), None, None);
