@@ -4,7 +4,7 @@
 //!
 //! * the query itself writes to an existing table;
 //! * the transaction writes to the changed table, or afterwards locks it against writers;
-//! * the transaction reads the copy and writes to any existing table. An index build counts as a read.
+//! * the transaction reads the copy and writes to any existing table. Building an index of the copy is no read.
 
 use keyspace::{Span, Timestamp};
 
@@ -64,6 +64,14 @@ impl Copies {
     /// Records a read that begins at `key`.
     pub fn note_read(&mut self, key: &[u8]) {
         self.0.iter_mut().for_each(|copy| copy.was_read |= copy.target.contains(key));
+    }
+
+    pub fn is_unread(&self, target: &Span) -> bool {
+        self.0.iter().any(|copy| copy.target == *target && !copy.was_read)
+    }
+
+    pub fn forget_reads(&mut self, target: &Span) {
+        self.0.iter_mut().filter(|copy| copy.target == *target).for_each(|copy| copy.was_read = false);
     }
 
     pub fn note_locked(&mut self, table: &Span) {

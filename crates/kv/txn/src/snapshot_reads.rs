@@ -31,6 +31,17 @@ impl Transaction {
         SnapshotReads(Some(core))
     }
 
+    /// Runs `work`, which reads `table` only to derive an index of it. If the table is a copy, the index is part of it, and no
+    /// other write can depend on these reads. An error may show rows, so the reads then count.
+    pub async fn derive_from<T, E>(&self, table: Span, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+        let is_unread = self.core().state.lock().dependencies.copies.is_unread(&table);
+        let result = work.await?;
+        if is_unread {
+            self.core().state.lock().dependencies.copies.forget_reads(&table);
+        }
+        Ok(result)
+    }
+
     /// Counts the replacement of a table's storage as a write to that table, although the new storage is owned.
     pub fn note_replaced_table(&self, storage: Span) {
         let state = &mut *self.core().state.lock();

@@ -44,7 +44,7 @@ pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult
     let Some(storage) = table.storage().filter(|_| table.stores_rows()) else { return Ok(true) };
     let (txn, span) = (editor.cx.txn, index_span(storage, IndexId::PRIMARY));
     let mut scan = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) });
-    Ok(scan.next_page().await?.is_empty())
+    Ok(txn.derive_from(table_span(storage), scan.next_page()).await?.is_empty())
 }
 
 /// Copies the rows of `old` to the storage of `new`, which is saved already. `values` computes columns from the visible
@@ -78,7 +78,12 @@ pub async fn copy_rows(
 
 /// Writes the entries of a new index of `table`, which is saved already.
 pub async fn build_index(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
-    storage::own_index(editor, table.storage().expect("only a relation with rows builds an index"), index);
+    let (txn, storage) = (editor.cx.txn, table.storage().expect("only a relation with rows builds an index"));
+    storage::own_index(editor, storage, index);
+    txn.derive_from(table_span(storage), Box::pin(write_entries(editor, table, index))).await
+}
+
+async fn write_entries(editor: &mut Editor<'_>, table: &Table, index: IndexId) -> SqlResult<()> {
     if table.index(index).is_some_and(|index| index.method.is_vector()) {
         editor.flush().await?;
         let _as_owner = run_as_owner(editor, table);
