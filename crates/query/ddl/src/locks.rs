@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 
 use catalog::{Catalog, RelationKind, SearchPath, Table};
 use syntax::ast::{
-    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, ColumnHint, Ddl, DomainChange,
-    DropBehavior, ObjectKind, ObjectName, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
+    AlterTableAction, ColumnChange, ColumnConstraintKind, ColumnDefinition, ColumnHint, CreateTable, Ddl, DomainChange,
+    DropBehavior, ObjectKind, ObjectName, Persistence, ReindexKind, TableConstraint, TableConstraintKind, TableElement,
 };
 use txn::LockMode;
 use types::Oid;
 
 use crate::relation::foreign_keys;
-use crate::table::alter::is_inherited;
+use crate::table::alter::{is_inherited, reaches_descendants};
 use crate::user_type::domain;
 
 /// Readers have their own snapshots, so EXCLUSIVE is the strongest mode that DDL needs.
@@ -53,15 +53,20 @@ impl Locking {
 
 /// The tables to lock, in order. A caller that had to wait for one must reload the catalog and call this again.
 pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Vec<(Table, LockMode)> {
+    if does_nothing(statement, catalog, path) {
+        return Vec::new();
+    }
+    let find = |name: &ObjectName| table_behind(catalog, path, name);
     let mut named: Vec<(Table, LockMode)> = Vec::new();
-    tables_of(statement, &mut |name, mode| named.extend(table_behind(catalog, path, name).map(|table| (table, mode))));
+    tables_of(statement, &find, &mut |name, mode| named.extend(find(name).map(|table| (table, mode))));
     // A statement may name a table any number of times.
     let mut known = BTreeSet::new();
     named.retain(|(table, mode)| known.insert((table.oid, *mode)));
     let reached = reached_by_cascade(statement, catalog, path).into_iter().map(|table| (table, ACCESS_EXCLUSIVE));
     let constrained =
         constrained_by_domain(statement, catalog, path).into_iter().map(|table| (table, LockMode::TableShare));
-    let mut locks = Vec::new();
+    let mut locks =
+        Vec::from_iter(parents_of_dropped(statement, &named, catalog).map(|table| (table, ACCESS_EXCLUSIVE)));
     let linked =
         named.first().filter(|_| changes_partitions(statement)).map(|(table, _)| linked_tables(catalog, table));
     for (table, mode) in named.into_iter().chain(reached).chain(constrained).filter(|(table, _)| !table.is_temporary())
@@ -72,6 +77,10 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
             Some(scheme) => {
                 locks.push((table.clone(), mode));
                 (scheme.default_partition().and_then(|oid| catalog.table(oid)), ACCESS_EXCLUSIVE)
+            }
+            None if locks.is_empty() && spares_descendants(statement, &table) => {
+                locks.push((table, mode));
+                continue;
             }
             None => (Some(&table), mode),
         };
@@ -86,6 +95,53 @@ pub fn locks_needed(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> Ve
     let sequences = altered_identities(statement, catalog, path);
     locks.extend(sequences.into_iter().map(|sequence| (sequence, LockMode::ShareRowExclusive)));
     locks
+}
+
+/// True if the statement is going to be skipped or to fail, because of an object that exists or does not.
+fn does_nothing(statement: &Ddl, catalog: &Catalog, path: &SearchPath) -> bool {
+    match statement {
+        Ddl::CreateTable(create) => is_name_taken(create, catalog, path),
+        Ddl::AlterTable(alter) => table_behind(catalog, path, &alter.name).is_none(),
+        Ddl::Drop(drop) if drop.kind == ObjectKind::Trigger => {
+            let table = drop.names.first().and_then(|name| table_behind(catalog, path, name));
+            table.zip(drop.member.as_ref()).is_none_or(|(table, name)| table.trigger_named(name.as_str()).is_none())
+        }
+        _ => false,
+    }
+}
+
+fn is_name_taken(create: &CreateTable, catalog: &Catalog, path: &SearchPath) -> bool {
+    let schema = match create.name.schema.as_ref().map(|schema| schema.as_str()) {
+        Some("pg_temp") => catalog.temporary_schema(),
+        Some(name) => catalog.schema(path.database, name).map(|schema| schema.oid),
+        None if create.persistence == Persistence::Temporary || path.creates_temporary => catalog.temporary_schema(),
+        None => path.creation(),
+    };
+    schema.is_some_and(|schema| catalog.name_in(schema, create.name.name.as_str()).is_some())
+}
+
+/// True if the statement leaves the partitions and children of the first table that it names as they are.
+fn spares_descendants(statement: &Ddl, table: &Table) -> bool {
+    match statement {
+        Ddl::CreateIndex(create) => create.only,
+        Ddl::CreateTrigger(create) => !create.for_each_row,
+        Ddl::Rename(rename) => rename.object.member.is_none(),
+        Ddl::SetSchema { .. } | Ddl::OwnerTo { .. } => true,
+        Ddl::AlterTable(alter) => alter.actions.iter().all(|action| match action {
+            AlterTableAction::AlterColumn {
+                change: ColumnChange::SetDefault(_) | ColumnChange::DropDefault, ..
+            } => alter.only,
+            _ => !reaches_descendants(table, action) || alter.only && !is_inherited(action),
+        }),
+        _ => false,
+    }
+}
+
+/// The partitioned tables that lose a partition. They are locked first, because writers reach a partition through them.
+fn parents_of_dropped(statement: &Ddl, named: &[(Table, LockMode)], catalog: &Catalog) -> impl Iterator<Item = Table> {
+    let drops_tables = matches!(statement, Ddl::Drop(drop) if drop.kind == ObjectKind::Table);
+    let dropped = named.iter().filter(move |(table, _)| drops_tables && !table.is_temporary());
+    dropped.filter_map(move |(table, _)| catalog.table(table.partition_of?).cloned())
 }
 
 /// The identity sequences whose options the statement changes. The change reads the position of a sequence, so `nextval`
@@ -228,7 +284,11 @@ fn table_behind(catalog: &Catalog, path: &SearchPath, name: &ObjectName) -> Opti
         .cloned()
 }
 
-fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
+fn tables_of(
+    statement: &Ddl,
+    find: &dyn Fn(&ObjectName) -> Option<Table>,
+    found: &mut dyn FnMut(&ObjectName, LockMode),
+) {
     let is_of_table = |kind| {
         matches!(
             kind,
@@ -265,13 +325,19 @@ fn tables_of(statement: &Ddl, found: &mut dyn FnMut(&ObjectName, LockMode)) {
         Ddl::AlterTable(alter) if is_of_table(alter.kind) => {
             let modes = alter.actions.iter().map(mode_of);
             found(&alter.name, modes.reduce(LockMode::with).unwrap_or(ACCESS_EXCLUSIVE));
+            let drops_columns = alter.actions.iter().any(|it| matches!(it, AlterTableAction::DropColumn { .. }));
+            let is_kept =
+                |name: &str| !drops_columns && find(&alter.name).is_some_and(|it| it.column_named(name).is_some());
             for action in &alter.actions {
                 match action {
-                    AlterTableAction::AddColumn { column, .. } => of_column(column, found),
+                    AlterTableAction::AddColumn { column, .. } if !is_kept(column.name.as_str()) => {
+                        of_column(column, found)
+                    }
                     AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
                     AlterTableAction::Inherit(parent) => found(parent, LockMode::ShareUpdateExclusive),
                     AlterTableAction::AttachPartition { partition, .. }
-                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, ACCESS_EXCLUSIVE),
+                    | AlterTableAction::DetachPartition { partition, .. }
+                    | AlterTableAction::AttachIndex(partition) => found(partition, ACCESS_EXCLUSIVE),
                     _ => {}
                 }
             }
@@ -301,6 +367,9 @@ fn mode_of(action: &AlterTableAction) -> LockMode {
     match action {
         AlterTableAction::ValidateConstraint { .. }
         | AlterTableAction::AttachPartition { .. }
+        | AlterTableAction::AttachIndex(_)
+        | AlterTableAction::ClusterOn(_)
+        | AlterTableAction::SetWithoutCluster
         | AlterTableAction::AlterColumn {
             change: ColumnChange::Hint(ColumnHint::Statistics(_) | ColumnHint::Options(_) | ColumnHint::ResetOptions(_)),
             ..

@@ -64,7 +64,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTrigger) -> SqlResul
     }
     insert(&mut table, trigger)?;
     editor.save_table(table);
-    table::alter::propagate(editor, old.oid).await
+    if create.for_each_row { table::alter::propagate(editor, old.oid).await } else { Ok(()) }
 }
 
 fn events(written: &TriggerEvents) -> Vec<TriggerEvent> {

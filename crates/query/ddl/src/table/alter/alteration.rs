@@ -26,6 +26,9 @@ pub(super) struct Alteration {
     /// The descriptor by which the existing rows were written.
     pub(super) original: Table,
     pub(super) scope: Scope,
+    /// The commit fails if another transaction has written to the table.
+    pub(super) keeps_rows: bool,
+    /// Known only if it `keeps_rows`.
     pub(super) is_empty: bool,
     pub(super) must_rewrite: bool,
     /// New values of columns, over the visible columns of `original`.
@@ -42,14 +45,15 @@ impl Alteration {
         must_keep_rows: bool,
     ) -> SqlResult<Alteration> {
         editor.lock_with_dependents(ObjectId::Relation(original.oid));
-        let is_online = editor.online.is_some();
-        if must_keep_rows && !is_online {
+        let keeps_rows = must_keep_rows && editor.online.is_none();
+        if keeps_rows {
             rewrite::keep_rows(editor, &original);
         }
-        let is_empty = if is_online { !original.stores_rows() } else { rewrite::is_empty(editor, &original).await? };
+        let is_empty = if keeps_rows { rewrite::is_empty(editor, &original).await? } else { !original.stores_rows() };
         Ok(Alteration {
             original,
             scope,
+            keeps_rows,
             is_empty,
             must_rewrite: false,
             values: BTreeMap::new(),

@@ -66,6 +66,9 @@ impl Alteration {
         // An empty table needs new storage too. Older snapshots still see its deleted rows, and a vector index has entries.
         self.must_rewrite = self.must_rewrite && table.stores_rows() || has_new_key;
         if self.must_rewrite {
+            if !self.keeps_rows {
+                rewrite::keep_rows(editor, &self.original);
+            }
             storage::replace(editor, &mut table).await?;
             table.columns.iter_mut().for_each(|column| (column.missing, column.was_timestamp) = (None, false));
         }

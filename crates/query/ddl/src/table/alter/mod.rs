@@ -18,13 +18,15 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use catalog::{ObjectId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{AlterTable, AlterTableAction, ColumnChange, Name, ObjectKind, ObjectReference};
+use syntax::ast::{
+    AlterTable, AlterTableAction, ColumnChange, ColumnConstraintKind, Name, ObjectKind, ObjectReference,
+};
 use types::Oid;
 
 use self::alteration::{AddedColumns, Alteration, Scope};
 pub use self::online::stored_form;
 use self::order::Step;
-pub use self::recursion::is_inherited;
+pub use self::recursion::{is_inherited, reaches_descendants};
 use crate::access::{authorize_subcommand, ownership};
 use crate::editor::{kinds, lookup, roles};
 use crate::relation::{columns, inheritance, not_null, partitions, triggers};
@@ -98,7 +100,9 @@ async fn alter_tree(
     }
     if only {
         recursion::leave_to_children(editor, &table, &actions);
-    } else if alter_descendants(editor, table.oid, &actions, added, at_rewrite).await?.is_break() {
+    } else if actions.iter().any(|action| reaches_descendants(&table, action))
+        && alter_descendants(editor, table.oid, &actions, added, at_rewrite).await?.is_break()
+    {
         return Ok(Break(()));
     }
     existing_rows::check_foreign_keys(editor, true).await.map(Continue)
@@ -150,11 +154,8 @@ async fn alter_descendants(
     mut added: AddedColumns,
     at_rewrite: AtRewrite,
 ) -> SqlResult<ControlFlow<()>> {
-    let is_local = |action| {
-        matches!(action, &AlterTableAction::AttachPartition { .. } | &AlterTableAction::DetachPartition { .. })
-    };
     let table = editor.table(table);
-    if actions.iter().any(is_local) || table.stores_rows() && !actions.iter().any(is_inherited) {
+    if table.stores_rows() && actions.is_empty() {
         return Ok(Continue(()));
     }
     for child in inheritance::tree(editor, &table).iter().skip(1) {
@@ -248,21 +249,23 @@ fn check_not_dropped(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<
     Ok(())
 }
 
-/// True if the statement only sets options and validates committed constraints. Concurrent writers enforce those themselves,
-/// so they need not conflict with it.
+/// True if the statement only sets options, adds columns without constraints and validates committed constraints. The rows of
+/// concurrent writers stay valid, so they need not conflict with it.
 async fn allows_writers(editor: &Editor<'_>, table: &TableDescriptor, actions: &[AlterTableAction]) -> SqlResult<bool> {
-    use AlterTableAction::{AlterColumn, ResetOptions, SetOptions, ValidateConstraint};
-    if actions.is_empty()
-        || !actions.iter().all(|it| {
-            matches!(
-                it,
-                ValidateConstraint { .. }
-                    | SetOptions(_)
-                    | ResetOptions(_)
-                    | AlterColumn { change: ColumnChange::Hint(_), .. }
-            )
-        })
-    {
+    use AlterTableAction as Action;
+    let keeps_rows_valid = |action: &Action| match action {
+        Action::AddColumn { column, .. } => {
+            column.constraints.iter().all(|it| matches!(it.kind, ColumnConstraintKind::Null))
+        }
+        Action::AlterColumn { change, .. } => matches!(change, ColumnChange::Hint(_)),
+        Action::ValidateConstraint { .. }
+        | Action::SetOptions(_)
+        | Action::ResetOptions(_)
+        | Action::ClusterOn(_)
+        | Action::SetWithoutCluster => true,
+        _ => false,
+    };
+    if actions.is_empty() || !actions.iter().all(keeps_rows_valid) {
         return Ok(false);
     }
     let committed = editor.cx.used.cache().at(editor.cx.txn.timestamp(), None).await?;

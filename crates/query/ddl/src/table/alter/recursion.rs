@@ -30,6 +30,23 @@ pub fn is_inherited(action: &AlterTableAction) -> bool {
     }
 }
 
+/// Whether the partitions or children of the table may have to follow a subcommand.
+pub fn reaches_descendants(table: &TableDescriptor, action: &AlterTableAction) -> bool {
+    use AlterTableAction as Action;
+    match action {
+        Action::AddColumn { column, .. } => table.column_named(column.name.as_str()).is_none(),
+        Action::DropColumn { name, .. } => table.column_named(name.as_str()).is_some(),
+        Action::AttachPartition { .. }
+        | Action::DetachPartition { .. }
+        | Action::AttachIndex(_)
+        | Action::OwnerTo(_)
+        | Action::ReplicaIdentity(_)
+        | Action::SetRowSecurity(_)
+        | Action::ForceRowSecurity(_) => false,
+        _ => !table.stores_rows() || is_inherited(action),
+    }
+}
+
 pub(super) fn check_action(editor: &Editor<'_>, table: &Table, action: &AlterTableAction, only: bool) -> SqlResult<()> {
     check_against_parents(editor, table, action)?;
     if only && inheritance::has_children(editor, table) {
