@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use types::Oid;
 
+use crate::Catalog;
 use crate::descriptor::Table;
 
 /// A list of up to this many tables is copied and not shared.
@@ -23,6 +24,9 @@ pub enum TableUse {
 
 /// The tables that a statement uses.
 ///
+/// It locks the *certain* ones before it starts. The *possible* ones depend on its rows, and it locks each when it reaches it:
+/// the partitions to which it routes rows, and the other ends of foreign keys.
+///
 /// A long list, such as that of all partitions of a table, is shared. Plans and transactions then handle it in constant time,
 /// and look into it only if there is a concurrent schema change.
 #[derive(Clone, Debug, Default)]
@@ -35,6 +39,9 @@ pub struct TableUses {
     only_checked: BTreeSet<Oid>,
     /// These share no further lists.
     shared: Vec<Arc<TableUses>>,
+    possible: Vec<Arc<TableUses>>,
+    /// The partitioned tables whose existing rows the statement locks or changes.
+    targets: BTreeMap<Oid, TableUse>,
 }
 
 impl TableUses {
@@ -56,18 +63,35 @@ impl TableUses {
         self.only_checked.extend(is_only_checked.then_some(table.oid));
     }
 
-    /// Adds all uses of another list.
-    pub fn share(&mut self, other: Arc<TableUses>) {
-        assert!(other.shared.is_empty(), "shared lists are not nested");
-        if other.own.len() > COPIED_MAX || other.own.iter().any(|(table, _)| table.partition_scheme().is_some()) {
-            return self.shared.push(other);
-        }
-        for (table, how) in &other.own {
-            if other.only_checked.contains(&table.oid) { self.add_for_check(table) } else { self.add(table, *how) }
+    pub fn add_possible(&mut self, uses: Arc<TableUses>) {
+        assert_eq!(uses.lists().count(), 1, "shared lists are not nested");
+        self.possible.push(uses);
+    }
+
+    /// Makes the use apply to those partitions of the table that the plan [scans](TableUses::add_scanned_partitions).
+    pub fn add_target(&mut self, table: &Table, how: TableUse) {
+        if table.partition_scheme().is_some() {
+            let known = self.targets.entry(table.oid).or_insert(how);
+            *known = how.max(*known);
         }
     }
 
-    /// The uses outside shared lists. They include the relations that the statement names.
+    /// Adds the partitions that remain after pruning.
+    pub fn add_scanned_partitions(&mut self, catalog: &Catalog, mut scanned: TableUses) {
+        if !self.targets.is_empty() {
+            for (partition, _) in scanned.own.clone() {
+                let uses = catalog.ancestors(&partition).into_iter().filter_map(|table| self.targets.get(&table.oid));
+                uses.for_each(|how| scanned.add(&partition, *how));
+            }
+        }
+        if scanned.own.len() > COPIED_MAX || scanned.own.iter().any(|(table, _)| table.partition_scheme().is_some()) {
+            self.shared.push(Arc::new(scanned));
+        } else {
+            scanned.own.iter().for_each(|(table, how)| self.add(table, *how));
+        }
+    }
+
+    /// The certain uses outside shared lists. They include the relations that the statement names.
     pub fn own(&self) -> &[(Table, TableUse)] {
         &self.own
     }
@@ -76,7 +100,11 @@ impl TableUses {
         &self.shared
     }
 
-    /// A table may be listed more than once.
+    pub fn certain(&self) -> impl Iterator<Item = &(Table, TableUse)> {
+        self.own.iter().chain(self.shared.iter().flat_map(|list| &list.own))
+    }
+
+    /// The certain and the possible uses. A table may be listed more than once.
     pub fn iter(&self) -> impl Iterator<Item = &(Table, TableUse)> {
         self.lists().flat_map(|list| &list.own)
     }
@@ -99,6 +127,6 @@ impl TableUses {
     }
 
     fn lists(&self) -> impl Iterator<Item = &TableUses> {
-        std::iter::once(self).chain(self.shared.iter().map(|list| &**list))
+        std::iter::once(self).chain(self.shared.iter().chain(&self.possible).map(|list| &**list))
     }
 }

@@ -18,7 +18,7 @@ use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnRes
 use types::Oid;
 
 use crate::cache::CatalogCache;
-use crate::schema_diff::{changed_definition, child_with_new_key, conflict_on, is_unchanged};
+use crate::schema_diff::{changed_definition, child_with_new_key, conflict_on, is_unchanged, without_null_columns};
 
 /// The most shared lists of one transaction. The tables of further ones are recorded one by one.
 const SHARED_MAX: usize = 32;
@@ -26,8 +26,7 @@ const SHARED_MAX: usize = 32;
 /// There is one for each transaction, which gets it through `Transaction::set_schema_guard`.
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
-    /// Whether a table that was only read is checked when the commit timestamp moves.
-    checks_reads: AtomicBool,
+    isolation: Mutex<Isolation>,
     /// The uses of each version of a table.
     used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
     /// More uses: the [shared lists](TableUses::shared) of plans, each with the catalog under which it was first used.
@@ -84,17 +83,15 @@ pub struct TableModes {
 
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
-        let (checks_reads, used, shared, defined, locks, has_temporary) = Default::default();
-        let tables = UsedTables { cache, checks_reads, used, shared, defined, locks, has_temporary };
-        tables.set_isolation(isolation);
-        Arc::new(tables)
+        let (used, shared, defined, locks, has_temporary) = Default::default();
+        Arc::new(UsedTables { cache, isolation: Mutex::new(isolation), used, shared, defined, locks, has_temporary })
     }
 
     pub fn set_isolation(&self, isolation: Isolation) {
-        self.checks_reads.store(isolation == Isolation::Serializable, Ordering::Relaxed);
+        *self.isolation.lock() = isolation;
     }
 
-    /// Records the tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
+    /// Records the certain tables of a plan before it runs. The result allows an undo if the statement has to be planned again.
     pub fn record_all(&self, catalog: &Arc<Catalog>, tables: &TableUses) -> Recorded {
         let record = |(table, how): &(Table, TableUse)| {
             let catalog = (*how == TableUse::Write).then_some(catalog);
@@ -119,7 +116,22 @@ impl UsedTables {
         recorded
     }
 
-    /// Undoes [`UsedTables::record_all`] for a statement that has not run.
+    /// Records a table that a running statement has reached.
+    pub fn record_reached(&self, catalog: &Arc<Catalog>, table: &Table, how: TableUse) -> Recorded {
+        let is_new = self.add(table, how, (how == TableUse::Write).then_some(catalog));
+        Recorded { tables: is_new.then_some(table.oid).into_iter().collect(), shared_lists: 0 }
+    }
+
+    /// False if a running statement has yet to lock and record the table. It does not search the shared lists.
+    pub fn has_use(&self, table: &Table, how: TableUse) -> bool {
+        let covers = |known: &Used| known.covers(table, how, how == TableUse::Write);
+        !can_change(table)
+            || self.used.lock().get(&table.oid).is_some_and(|uses| uses.iter().any(covers))
+            || self.is_defined(table.oid)
+                && self.locks.lock().stated.get(&table.oid).is_some_and(|mode| mode.includes(weak_mode(how)))
+    }
+
+    /// Undoes the recording of tables that no statement has gone on to use.
     pub fn take_back(&self, recorded: Recorded) {
         for _ in 0..recorded.shared_lists {
             self.shared.lock().pop();
@@ -191,8 +203,14 @@ impl UsedTables {
     fn conflict_with(&self, now: &Catalog) -> Option<String> {
         // The catalog may show the transaction's own changes.
         let is_own = |oid: Oid| self.is_defined(oid);
+        let isolation = *self.isolation.lock();
         let changed = |it: &Used| {
-            if now.table(it.table.oid).is_none_or(|now| !is_unchanged(&it.table, now, it.how)) {
+            // A writer would erase the values of a new column, unless it never overwrites a row that is newer than its snapshot.
+            let is_same = |now: &Table| match isolation {
+                Isolation::RepeatableRead => is_unchanged(&it.table, &without_null_columns(&it.table, now), it.how),
+                Isolation::ReadCommitted | Isolation::Serializable => is_unchanged(&it.table, now, it.how),
+            };
+            if !now.table(it.table.oid).is_some_and(is_same) {
                 return Some(conflict_on("Table", &it.table.name));
             }
             let then = it.catalog.as_deref()?;
@@ -203,7 +221,7 @@ impl UsedTables {
             let mut row_types = types.filter(|(kind, oid)| *kind == DescriptorKind::Relation && !is_own(*oid));
             row_types.find_map(|id| changed_definition(then, now, id))
         };
-        let from = if self.checks_reads.load(Ordering::Relaxed) { TableUse::Read } else { TableUse::Lock };
+        let from = if isolation == Isolation::Serializable { TableUse::Read } else { TableUse::Lock };
         self.all_used().iter().filter(|it| it.how >= from && !is_own(it.table.oid)).find_map(changed)
     }
 
@@ -213,8 +231,11 @@ impl UsedTables {
         join(&mut self.locks.lock().stated, table, mode);
     }
 
-    pub fn stated_modes(&self) -> Vec<(Oid, LockMode)> {
-        self.locks.lock().stated.iter().map(|(table, mode)| (*table, *mode)).collect()
+    /// The weak locks that the uses so far stand for.
+    pub fn weak_modes(&self) -> BTreeMap<Oid, LockMode> {
+        let mut modes = self.locks.lock().stated.clone();
+        self.uses().iter().for_each(|(table, how)| join(&mut modes, table.oid, weak_mode(*how)));
+        modes
     }
 
     pub fn hold_lock(&self, table: Oid, mode: LockMode) {
@@ -255,6 +276,15 @@ impl UsedTables {
 
     pub fn cache(&self) -> &Arc<CatalogCache> {
         &self.cache
+    }
+}
+
+/// The table lock that a use implies.
+pub fn weak_mode(how: TableUse) -> LockMode {
+    match how {
+        TableUse::Read => LockMode::AccessShare,
+        TableUse::Lock => LockMode::RowShare,
+        TableUse::Write | TableUse::Define => LockMode::RowExclusive,
     }
 }
 

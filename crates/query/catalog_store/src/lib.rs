@@ -29,6 +29,6 @@ mod upgrade;
 pub use bootstrap::bootstrap;
 pub use cache::CatalogCache;
 pub use change_log::record_changes;
-pub use guard::{Recorded, TableModes, UsedTables};
+pub use guard::{Recorded, TableModes, UsedTables, weak_mode};
 pub use transaction::{CatalogMark, SchemaAnnouncements, TransactionCatalog};
 pub use upgrade::store_conversions;

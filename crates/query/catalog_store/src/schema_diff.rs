@@ -15,8 +15,28 @@ use types::Oid;
 
 /// True if the change from `then` to `now` does not affect this use.
 pub fn is_unchanged(then: &Table, now: &Table, how: TableUse) -> bool {
-    Arc::ptr_eq(then, now)
-        || has_same_rules(then, now, how) && has_same_indexes(then, now, how) && !misses_rewrite(then, now, how)
+    if Arc::ptr_eq(then, now) {
+        return true;
+    }
+    let now = &if how < TableUse::Write { without_null_columns(then, now) } else { now.clone() };
+    has_same_rules(then, now, how) && has_same_indexes(then, now, how) && !misses_rewrite(then, now, how)
+}
+
+/// `now` without the columns that were added since `then`, if a row that lacks them has NULL there and is valid.
+pub(crate) fn without_null_columns(then: &TableDescriptor, now: &Table) -> Table {
+    let is_added = |column: &ColumnDescriptor| column.id >= then.next_column;
+    let is_null = |column: &ColumnDescriptor| {
+        let has_value = column.default.is_some() || column.missing.is_some() || column.generated.is_some();
+        !(has_value || column.not_null || column.hidden || column.domain.is_some())
+    };
+    if !now.is_table()
+        || now.next_column == then.next_column
+        || !now.columns.iter().filter(|it| is_added(it)).all(is_null)
+    {
+        return now.clone();
+    }
+    let columns = now.columns.iter().filter(|column| !is_added(column)).cloned().collect();
+    Arc::new(TableDescriptor { columns, next_column: then.next_column, ..TableDescriptor::clone(now) })
 }
 
 /// The table locks that exclude the writers and row lockers which the change of a relation affects. `catalog` has the change.
@@ -47,12 +67,14 @@ fn lock_on_relation(then: &Table, now: Option<&Table>) -> Option<LockMode> {
 /// Describes a change that a statement has missed, because it used `table` under the catalog `then` when `now` was committed.
 ///
 /// Indexes do not count. A transaction that commits below a new index is seen by its build, and one that commits above it
-/// is checked by [`is_unchanged`].
+/// is checked by [`is_unchanged`]. The same holds for a new column that the statement would have left NULL.
 pub fn missed_by_use(then: &Catalog, now: &Catalog, table: &Table, how: TableUse) -> Option<String> {
     let decides_rows = how == TableUse::Write || matches!(table.kind, RelationKind::View { .. });
     if decides_rows
         && now.supersedes(then, (DescriptorKind::Relation, table.oid))
-        && now.table(table.oid).is_none_or(|now| !has_same_rules(table, now, how) || !has_same_names(table, now))
+        && now.table(table.oid).is_none_or(|now| {
+            !has_same_rules(table, &without_null_columns(table, now), how) || !has_same_names(table, now)
+        })
     {
         return Some(conflict_on("Table", &table.name));
     }
@@ -65,6 +87,14 @@ pub fn missed_by_use(then: &Catalog, now: &Catalog, table: &Table, how: TableUse
     }
     let used = (how == TableUse::Write).then(|| then.definitions_used_by(table))?;
     used.into_iter().find_map(|id| changed_definition(then, now, id))
+}
+
+/// True if a statement that was planned under `then` needs the definitions of `now` for this use.
+pub fn is_outdated(then: &Catalog, now: &Catalog, table: &Table, how: TableUse) -> bool {
+    let is_current = |oid: Oid| !now.supersedes(then, (DescriptorKind::Relation, oid));
+    !is_current(table.oid) && now.table(table.oid).is_none_or(|now| !is_unchanged(table, now, how))
+        || how == TableUse::Write && child_with_new_key(table, then, now, &is_current).is_some()
+        || missed_by_use(then, now, table, how).is_some()
 }
 
 /// Describes the change of a type, a routine or another definition, if it affects the values that a write computes.
@@ -230,14 +260,14 @@ fn erase_definition(mut descriptor: Descriptor) -> Descriptor {
     descriptor
 }
 
-/// The name of a table that has got a foreign key to `table`. `is_own` tells the relations that the transaction has changed.
+/// The name of a table that has got a foreign key to `table`. `is_exempt` tells the relations that are not compared.
 pub(crate) fn child_with_new_key(
     table: &Table,
     then: &Catalog,
     now: &Catalog,
-    is_own: &dyn Fn(Oid) -> bool,
+    is_exempt: &dyn Fn(Oid) -> bool,
 ) -> Option<String> {
-    for oid in table.referenced_by.iter().copied().filter(|oid| !is_own(*oid)) {
+    for oid in table.referenced_by.iter().copied().filter(|oid| !is_exempt(*oid)) {
         let (Some(old), Some(new)) = (then.table(oid), now.table(oid)) else { continue };
         if new.foreign_keys.iter().any(|key| key.target == table.oid && old.foreign_key(key.oid).is_none()) {
             return Some(new.name.clone());
@@ -276,6 +306,13 @@ mod tests {
         assert_eq!(verdicts(|t| t.columns[0].domain = Some(Oid(7))), (true, false), "the writer did not check it");
         let index = IndexDescriptor::new(IndexId(2), Oid(16_401), "t_a_idx", vec![IndexColumn::new(ColumnId(1))]);
         assert_eq!(verdicts(|t| t.indexes.push(index)), (true, false), "the writer did not maintain the index");
+        let add_column = |t: &mut TableDescriptor, missing: Option<&str>| {
+            let column = ColumnDescriptor::new(t.next_column, 3, "c", SqlType::INT4);
+            t.columns.push(ColumnDescriptor { missing: missing.map(str::to_owned), ..column });
+            t.next_column.0 += 1;
+        };
+        assert_eq!(verdicts(|t| add_column(t, None)), (true, false), "the writer would erase its values");
+        assert_eq!(verdicts(|t| add_column(t, Some("1"))), (false, false), "the reader has missed its values");
         assert_eq!(verdicts(|t| t.referenced_by.push(Oid(5))), (true, false), "the writer did not look for children");
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, Table, TableDescriptor, TableUse};
 use env::{Budget, Env, FastPath, FastPaths, Reservation};
 use functions::Expr;
 use keyspace::Key;
@@ -164,6 +164,27 @@ impl Context {
             (shared.deferred, shared.is_schema_change) = (self.shared.deferred.clone(), self.shared.is_schema_change);
             *self = context;
         }
+    }
+
+    /// Call it before using a partition or the other end of a foreign key. It waits for a schema change of the table, and
+    /// restarts the statement if the table's definition is no longer that of this catalog.
+    pub async fn lock_table(&self, table: &Table, how: TableUse) -> SqlResult<()> {
+        let session = self.session()?;
+        if session.has_locked(table, how) { Ok(()) } else { session.lock_table(self, table, how).await }
+    }
+
+    /// The same statement at a fresh timestamp and under its catalog. `None` if the transaction cannot move.
+    pub(crate) async fn advanced(&self) -> SqlResult<Option<Context>> {
+        let session = self.session()?;
+        if !session.advance(self).await? {
+            return Ok(None);
+        }
+        let mut context = self.with_catalog(session.session_catalog());
+        let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
+        let snapshot = Snapshot { timestamp: self.txn().timestamp().at, ..self.snapshot() };
+        shared.snapshot = Arc::new(self.txn().register(snapshot));
+        (shared.deferred, shared.is_schema_change) = (self.shared.deferred.clone(), self.shared.is_schema_change);
+        Ok(Some(context))
     }
 
     /// The same statement, reading through another transaction and its catalog.

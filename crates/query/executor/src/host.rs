@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, TableDescriptor};
+use catalog::{Catalog, ColumnId, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
 use functions::{Expr, Routine};
 use sqlstate::SqlResult;
@@ -48,7 +48,7 @@ pub trait Host: Send + Sync {
 
 /// The session that runs a statement.
 pub trait Session:
-    Calls + Authority + SessionSettings + StatementState + SystemViews + Statistics + Send + Sync
+    Calls + Authority + SessionSettings + StatementState + TableLocking + SystemViews + Statistics + Send + Sync
 {
     /// `None` if the statement must not shuffle.
     fn shuffling(&self) -> Option<Shuffling>;
@@ -148,6 +148,16 @@ pub trait StatementState {
 
     /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
     fn is_check_pending(&self, constraint: Oid) -> bool;
+}
+
+/// Locks the tables that a statement reaches while it runs. See [`Context::lock_table`].
+pub trait TableLocking {
+    fn has_locked(&self, table: &Table, how: TableUse) -> bool;
+
+    fn lock_table<'a>(&'a self, ctx: &'a Context, table: &'a Table, how: TableUse) -> BoxFuture<'a, SqlResult<()>>;
+
+    /// Moves the transaction and the session's catalog to a fresh timestamp. Returns false if the transaction cannot move.
+    fn advance<'a>(&'a self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<bool>>;
 }
 
 /// The rows of the system catalogs and views.

@@ -15,7 +15,6 @@ use peers::{
     TransactionRow,
 };
 use session_locks::LockHolders;
-use session_locks::tables::modes_of;
 use settings::{Kind, SettingId, Value};
 use txn::{Isolation, LockHandle, LockMode};
 use types::Oid;
@@ -186,11 +185,7 @@ impl LockHolders for Registry {
     fn users_of(&self, announcement: Announcement) -> Vec<(LockHandle, LockMode)> {
         let open = self.with_proxies().into_iter().filter_map(|session| session.open());
         let conflicting = |open: OpenTransaction| {
-            let used = open.used.upgrade()?;
-            let uses = used.uses();
-            let modes = uses.iter().flat_map(|(table, how)| modes_of(table, *how)).chain(used.stated_modes());
-            let of_table = modes.filter(|(table, _)| *table == announcement.table);
-            let mode = of_table.map(|(_, mode)| mode).reduce(LockMode::with)?;
+            let mode = *open.used.upgrade()?.weak_modes().get(&announcement.table)?;
             let is_other = open.handle.id().is_some_and(|id| id != announcement.owner);
             (is_other && !mode.is_compatible_with(announcement.mode)).then_some((open.handle, mode))
         };
@@ -264,13 +259,6 @@ impl SessionView for Registry {
             let open = session.open()?;
             let (sight, used) = (open.handle.look(listed)?, open.used.upgrade()?);
             let activity = session.activity(Activity::clone);
-            let mut uses: BTreeMap<Oid, LockMode> = BTreeMap::new();
-            let by_use = used.uses();
-            for (table, mode) in by_use.iter().flat_map(|(table, how)| modes_of(table, *how)).chain(used.stated_modes())
-            {
-                let known = uses.entry(table).or_insert(mode);
-                *known = known.with(mode);
-            }
             Some(TransactionRow {
                 node: self.node,
                 session: session.id,
@@ -289,7 +277,7 @@ impl SessionView for Registry {
                 buffered_bytes: sight.buffered_bytes as u64,
                 unlisted_locks: (sight.lock_count - sight.locks.len()) as u64,
                 locks: sight.locks,
-                uses: uses.into_iter().collect(),
+                uses: used.weak_modes().into_iter().collect(),
             })
         };
         self.with_proxies().iter().filter_map(row).collect()

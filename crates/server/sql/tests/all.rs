@@ -25,6 +25,7 @@ mod planning_work;
 mod plans;
 mod privileges;
 mod psql;
+mod reached_tables;
 mod read_committed;
 mod repeatable_read_ddl;
 mod sessions;

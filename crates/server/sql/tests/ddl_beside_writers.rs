@@ -109,6 +109,35 @@ async fn a_write_does_not_miss_a_definition_that_was_committed_before_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_nullable_column_fails_an_older_writer_only_if_that_would_erase_a_value() {
+    let fill = "UPDATE trip_3 SET note = 'x'";
+    // What the older transaction does first, what others do after the change, its write, and the outcome.
+    let cases = [
+        ("", "TABLE trip_3", "INSERT INTO trip_3 VALUES (3, 1)", "ok"),
+        ("", "TABLE trip", "INSERT INTO trip VALUES (1, 1)", "ok"),
+        ("", "TABLE trip_3", "DO 'BEGIN INSERT INTO trip_3 VALUES (3, 1); END'", "ok"),
+        ("TABLE trip_3", "TABLE trip_3", "UPDATE trip_3 SET n = 1", "ok"),
+        (
+            "",
+            "INSERT INTO unrelated VALUES (1)",
+            "INSERT INTO trip_3 VALUES (3, 1); INSERT INTO trip VALUES (1, 1)",
+            "ok",
+        ),
+        ("TABLE trip_3", fill, "UPDATE trip_3 SET n = 1", "40001"),
+    ];
+    for (level, (first, others, write, expected)) in
+        LEVELS[1..].iter().flat_map(|level| cases.map(|case| (level, case)))
+    {
+        let [mut admin, mut old, _] = sessions().await;
+        take_snapshot(&mut old, level).await;
+        must(&mut old, first).await;
+        must(&mut admin, "ALTER TABLE trip_3 ADD note text; ALTER TABLE trip ADD note text").await;
+        must(&mut admin, others).await;
+        assert_eq!(last_value(&mut old, &format!("{write}; COMMIT")).await, expected, "{level}: {others}; {write}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_change_that_was_rolled_back_leaves_its_table_guarded() {
     let [mut admin, mut old, _] = sessions().await;
     take_snapshot(&mut old, "REPEATABLE READ").await;

@@ -97,7 +97,7 @@ impl Optimiser<'_> {
         };
         (bound.plan, bound.slots) = (plan, planning.slots);
         let (read, dependent) = partitions.finish();
-        bound.tables.share(Arc::new(read));
+        bound.tables.add_scanned_partitions(self.catalog, read);
         let entries: Vec<(Arc<StatisticsEntry>, Validity)> = entries.take();
         if entries.iter().any(|(entry, _)| entry.current().is_some()) {
             entries.iter().for_each(|(entry, _)| entry.want_statistics());

@@ -3,6 +3,7 @@
 mod candidates;
 mod skip_locked;
 
+use catalog::TableUse;
 use functions::Expr;
 use keyspace::Key;
 use planner::plan::{ApplyKind, JoinKind, LockTarget, Node, Plan};
@@ -251,7 +252,7 @@ async fn keys_in_partitions(ctx: &Context, target: &LockTarget, rows: &Batch) ->
     let mut keys = Vec::with_capacity(table_rows.len());
     for row in table_rows {
         let exists = !row.iter().all(Datum::is_null);
-        keys.push(if exists { Some(plan.key_in_partition(ctx, row).await?) } else { None });
+        keys.push(if exists { Some(plan.key_in_partition(ctx, row, TableUse::Lock).await?) } else { None });
     }
     Ok(keys)
 }

@@ -13,7 +13,7 @@ use planner::plan::counter::Counter;
 use planner::plan::expression::{calls_volatile_routine, is_volatile, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
-use sqlstate::{ErrorKind, SqlError, SqlResult};
+use sqlstate::{ErrorKind, Retry, SqlError, SqlResult};
 use txn::WrittenBy;
 use types::{Datum, FunctionId, Row};
 
@@ -191,6 +191,8 @@ pub struct Modification {
     batches_counter: bool,
     /// The locked input rows that wait until the consumer has got the row before them.
     waiting: InputRows,
+    /// Replaces the caller's context once [`Modification::lock_partitions`] has moved the statement.
+    advanced: Option<Context>,
     count: u64,
 }
 
@@ -235,6 +237,7 @@ impl Modification {
             is_last_write,
             batches_counter,
             waiting,
+            advanced: None,
             count: 0,
         })
     }
@@ -315,10 +318,37 @@ impl Modification {
 
     /// Inserts rows that have the layout of the node's input.
     pub async fn write(&mut self, ctx: &Context, rows: Batch) -> SqlResult<()> {
+        if self.writer.root.partitioning.is_some() && !ctx.session()?.may_restart() {
+            Box::pin(self.lock_partitions(ctx, &rows)).await?;
+        }
+        let advanced = self.advanced.clone();
+        let ctx = advanced.as_ref().unwrap_or(ctx);
         let Some(rows) = self.write_directly(ctx, rows).await? else { return Ok(()) };
         let claims = self.claim_batch(ctx);
         let outcome = self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await;
         claims.finish(ctx, outcome).await.map(drop)
+    }
+
+    /// Locks the partitions of a batch before any of its rows has had an effect. If one has changed, a statement that cannot
+    /// restart goes on under the new schema. The tables that it has written are locked, and so are the same there.
+    async fn lock_partitions(&mut self, ctx: &Context, rows: &Batch) -> SqlResult<()> {
+        let mut next = 0;
+        while next < rows.len() {
+            let ctx = self.advanced.as_ref().unwrap_or(ctx);
+            match self.writer.root.lock_route(ctx, rows.row(next)).await {
+                Ok(()) => next += 1,
+                Err(error) if error.0.retry == Retry::Statement => {
+                    let advanced = ctx.advanced().await?.ok_or(error)?;
+                    self.writer.root = WritePlan::by_oid(&advanced, self.node.table.oid)?;
+                    self.writer.snapshot = advanced.snapshot();
+                    self.stages = self.stages | self.writer.root.stages;
+                    // A new partition may take some of the earlier rows.
+                    (self.advanced, next) = (Some(advanced), 0);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the rows if they need the whole pipeline.
@@ -335,6 +365,7 @@ impl Modification {
 
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
+        let ctx = self.advanced.as_ref().unwrap_or(ctx);
         let mut queue = self.queue.lock().await;
         if !self.writer.root.triggers.is_empty() {
             Box::pin(queue.end(ctx, &self.writer.root, &self.writer.assigned, &self.node.operation.events())).await?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{IndexDescriptor, PartitionScheme, Table};
+use catalog::{IndexDescriptor, PartitionScheme, Table, TableUse};
 use functions::Expr;
 use keyspace::{IndexId, Key};
 use sqlstate::{SqlError, SqlResult};
@@ -32,7 +32,7 @@ impl Partitioning {
         Ok(Partitioning { table: table.clone(), key, bounds: PartitionBounds::of(&ctx.shared.catalog, table, scheme)? })
     }
 
-    async fn find(&self, ctx: &Context, row: &Row) -> SqlResult<Option<Oid>> {
+    async fn find(&self, ctx: &Context, row: &[Datum]) -> SqlResult<Option<Oid>> {
         let values = ctx.compute(&self.key, row).await?;
         let found = self.bounds.find(&values)?.zip(self.table.partition_scheme());
         Ok(found.map(|(position, scheme)| scheme.partitions[position].table))
@@ -68,25 +68,57 @@ impl ParentLink {
 
 impl WritePlan {
     /// The leaf partition that a row of this table belongs to, and the row in its layout. 23514 if there is none.
-    pub(super) async fn route(self: &Arc<Self>, ctx: &Context, mut row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+    /// The partitions on the way are locked for the use, if there is one.
+    pub(super) async fn route(
+        self: &Arc<Self>,
+        ctx: &Context,
+        mut row: Row,
+        how: Option<TableUse>,
+    ) -> SqlResult<(Arc<WritePlan>, Row)> {
         let mut plan = self.clone();
         while let Some(partitioning) = &plan.partitioning {
             let Some(table) = partitioning.find(ctx, &row).await? else {
                 return Err(plan.no_partition(ctx, &ctx.compute(&partitioning.key, &row).await?));
             };
             plan = WritePlan::by_oid(ctx, table)?;
+            if let Some(how) = how {
+                ctx.lock_table(&plan.table, how).await?;
+            }
             row = plan.parent.as_ref().ok_or_else(|| missing("partitioned table"))?.to_partition(row);
         }
         Ok((plan, row))
     }
 
+    /// Takes the locks that the insertion of a row with these visible columns needs in [`WritePlan::route`].
+    pub(super) async fn lock_route(self: &Arc<Self>, ctx: &Context, row: &[Datum]) -> SqlResult<()> {
+        let Some(partitioning) = &self.partitioning else { return Ok(()) };
+        let Some(partition) = partitioning.find(ctx, row).await? else { return Ok(()) };
+        let plan = WritePlan::by_oid(ctx, partition)?;
+        ctx.lock_table(&plan.table, TableUse::Write).await?;
+        if plan.partitioning.is_some() {
+            let mut row = row.to_vec();
+            row.resize(self.width, Datum::Null);
+            Box::pin(plan.lock_route(ctx, &plan.convert_from(self, row))).await?;
+        }
+        Ok(())
+    }
+
     /// The leaf partition or member that stores an existing row of this table, and the row in its layout.
-    pub(super) async fn locate(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
+    pub(super) async fn locate(
+        self: &Arc<Self>,
+        ctx: &Context,
+        row: Row,
+        how: TableUse,
+    ) -> SqlResult<(Arc<WritePlan>, Row)> {
         if self.table.is_hierarchy() {
             return self.member_row(ctx, &row);
         }
-        let (partition, row) =
-            if self.routes_by_routine { Box::pin(self.search(ctx, row)).await? } else { self.route(ctx, row).await? };
+        let (partition, row) = if self.routes_by_routine {
+            Box::pin(self.search(ctx, row)).await?
+        } else {
+            self.route(ctx, row, None).await?
+        };
+        ctx.lock_table(&partition.table, how).await?;
         // In a descriptor of an earlier release, a table with a primary key never has the row id of its partitions.
         if row.get(partition.visible).is_some_and(Datum::is_null) {
             let message = format!("partition \"{}\" lacks the primary key of its table", partition.table.name);
@@ -98,7 +130,7 @@ impl WritePlan {
 
     /// A user function in a partition key may have given another result when the row was stored, so the route is verified.
     async fn search(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<(Arc<WritePlan>, Row)> {
-        let routed = match self.route(ctx, row.clone()).await {
+        let routed = match self.route(ctx, row.clone(), None).await {
             Err(error) if error.state() != sqlstate::CHECK_VIOLATION => return Err(error),
             routed => routed,
         };
@@ -131,8 +163,8 @@ impl WritePlan {
     }
 
     /// The primary key that a row of this partitioned table has in its partition.
-    pub async fn key_in_partition(self: &Arc<Self>, ctx: &Context, row: Row) -> SqlResult<Key> {
-        let (partition, row) = self.locate(ctx, row).await?;
+    pub async fn key_in_partition(self: &Arc<Self>, ctx: &Context, row: Row, how: TableUse) -> SqlResult<Key> {
+        let (partition, row) = self.locate(ctx, row, how).await?;
         partition.row_key(&row)
     }
 

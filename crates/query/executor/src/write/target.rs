@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use catalog::TableUse;
 use keyspace::Key;
 use planner::plan::write::{MergeAction, Operation};
 use planner::plan::{self, ApplyKind, JoinKind, Node, Plan};
@@ -96,7 +97,9 @@ impl Input {
             for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
                 row.key = Some(match root.routes_rows() {
                     false => root.row_key(&row.values)?,
-                    true => Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec())).await?,
+                    true => {
+                        Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec(), TableUse::Write)).await?
+                    }
                 });
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::{TriggerEvent, TriggerTiming};
+use catalog::{TableUse, TriggerEvent, TriggerTiming};
 use env::FastPath;
 use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
@@ -125,14 +125,14 @@ impl Writer {
     async fn route(&self, ctx: &Context, change: &mut Change) -> SqlResult<()> {
         let root = &self.root;
         if let Some(old) = change.old.take() {
-            let (partition, old) = root.locate(ctx, old).await?;
+            let (partition, old) = root.locate(ctx, old, TableUse::Write).await?;
             change.new = change.new.take().map(|new| partition.convert_from(root, new));
             (change.plan, change.old) = (partition, Some(old));
         } else if let Some(new) = change.new.take() {
             if root.parent.is_some() && !root.is_within_bounds(ctx, &new).await? {
                 return Err(root.out_of_bounds(ctx, &new));
             }
-            let (partition, new) = root.route(ctx, new).await?;
+            let (partition, new) = root.route(ctx, new, Some(TableUse::Write)).await?;
             (change.plan, change.new) = (partition, Some(new));
         }
         Ok(())

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 
-use catalog::{Table, TableUse};
 use env::sync::Mutex;
 use keyspace::{NodeId, TxnId};
 use peers::Announcement;
@@ -120,17 +119,6 @@ impl TableLocks {
     pub fn of_node(&self, node: NodeId) -> Vec<Announcement> {
         self.listed.lock().values().filter(|it| it.node == node).copied().collect()
     }
-}
-
-/// The tables and weak lock modes that a use of `table` implies. Foreign key checks read the referenced table.
-pub fn modes_of(table: &Table, how: TableUse) -> impl Iterator<Item = (Oid, LockMode)> {
-    let own = match how {
-        TableUse::Read => LockMode::AccessShare,
-        TableUse::Lock => LockMode::RowShare,
-        TableUse::Write | TableUse::Define => LockMode::RowExclusive,
-    };
-    let targets = table.foreign_keys.iter().filter(move |_| how == TableUse::Write).map(|key| key.target);
-    std::iter::once((table.oid, own)).chain(targets.map(|target| (target, LockMode::RowShare)))
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ use txn::{LockMode, PreparedTxn, TxnError};
 use types::Oid;
 
 use self::announced::NO_NODE;
-pub use self::announced::{TableLocks, modes_of};
+pub use self::announced::TableLocks;
 use crate::Locks;
 
 /// The pause between two attempts to reach a node.
@@ -92,10 +92,8 @@ impl Announcer {
         if announced.is_empty() {
             return Vec::new();
         }
-        let mut modes = used.stated_modes();
-        modes.extend(used.uses().iter().flat_map(|(table, how)| modes_of(table, *how)));
-        modes.retain(|(table, _)| announced.contains(table));
-        modes.into_iter().map(|(table, mode)| (table_lock_key(table), mode)).collect()
+        let modes = used.weak_modes().into_iter().filter(|(table, _)| announced.contains(table));
+        modes.map(|(table, mode)| (table_lock_key(table), mode)).collect()
     }
 
     /// Tells every node that a type or a routine is about to change, so that older transactions look for the new version.

@@ -4,10 +4,14 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{
-    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, TableDescriptor, TriggerEvent,
+    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, Table, TableDescriptor,
+    TableUse, TriggerEvent,
 };
+use catalog_store::UsedTables;
 use env::{BoxFuture, Budget};
-use executor::host::{Authority, Calls, Session, SessionSettings, StatementState, Statistics, SystemViews};
+use executor::host::{
+    Authority, Calls, Session, SessionSettings, StatementState, Statistics, SystemViews, TableLocking,
+};
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
 use executor::{CallMemo, Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
@@ -23,8 +27,8 @@ use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 use super::context::Caller;
 use super::restricted::Restriction;
 use super::settings_mark::MarkedSettings;
-use super::snapshot::StatementSnapshot;
-use super::{Planned, RoutineCall, StatementContext};
+use super::snapshot::{self, StatementSnapshot};
+use super::{Planned, RoutineCall, StatementContext, locks};
 
 /// A session's share of the node's temporary files.
 #[derive(Default)]
@@ -40,6 +44,7 @@ struct RunningCall {
 struct SessionHost {
     cx: StatementContext,
     functions: Functions,
+    used: Arc<UsedTables>,
 }
 
 /// The context in which the executor runs `planned`, or other work of the statement. Its parameters are left empty.
@@ -69,6 +74,7 @@ pub fn executor_context(
         host: Arc::new(SessionHost {
             cx: cx.clone(),
             functions: functions.within(status, cx.trigger_depth, planned.cloned(), Some(open.ctids.clone())),
+            used: open.used.clone(),
         }),
         statement_time: cx.started_at,
         transaction_time,
@@ -185,7 +191,11 @@ impl Host for SessionHost {
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
-        Arc::new(SessionHost { cx: self.cx.clone(), functions: self.functions.with_catalog(catalog) })
+        Arc::new(SessionHost {
+            cx: self.cx.clone(),
+            functions: self.functions.with_catalog(catalog),
+            used: self.used.clone(),
+        })
     }
 
     fn session(&self) -> Option<&dyn Session> {
@@ -371,6 +381,26 @@ impl StatementState for SessionHost {
 
     fn is_check_pending(&self, constraint: Oid) -> bool {
         self.cx.session.block_is(|block| block.deferred.has_pending(constraint))
+    }
+}
+
+impl TableLocking for SessionHost {
+    fn has_locked(&self, table: &Table, how: TableUse) -> bool {
+        self.used.has_use(table, how)
+    }
+
+    fn lock_table<'a>(&'a self, ctx: &'a Context, table: &'a Table, how: TableUse) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(locks::lock_reached(&self.cx, &ctx.shared.catalog, table, how))
+    }
+
+    fn advance<'a>(&'a self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<bool>> {
+        Box::pin(async move {
+            let has_moved = ctx.txn().try_advance().await?;
+            if has_moved {
+                snapshot::catalog_at(&self.cx, ctx.txn().timestamp()).await?;
+            }
+            Ok(has_moved)
+        })
     }
 }
 

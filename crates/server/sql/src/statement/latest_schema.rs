@@ -5,7 +5,8 @@
 //! nodes, like a table lock, so the latest catalog is fetched only if there was an announcement since the transaction began.
 //!
 //! * New enum labels and the new names of sequences become usable.
-//! * A SERIALIZABLE write moves its transaction past a change of indexes or partitions.
+//! * A SERIALIZABLE write moves its transaction past a change of indexes or partitions, and past new columns.
+//! * A statement restarts if it reaches a table that has changed since it was planned.
 //! * A transaction that has written under any other outdated definition fails its commit with 40001.
 //! * An error that an outdated definition may have caused becomes a 40001, so that the client retries.
 
@@ -13,8 +14,8 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DescriptorKind, Table, TableUse, TableUses};
 use catalog_store::SchemaAnnouncements;
-use catalog_store::schema_diff::{changed_definition, is_unchanged, missed_by_use};
-use sqlstate::{Retry, SqlError, SqlResult};
+use catalog_store::schema_diff::{changed_definition, is_outdated, is_unchanged, missed_by_use};
+use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, TxnError};
 use types::Oid;
 
@@ -44,29 +45,76 @@ pub(super) fn known(cx: &StatementContext) -> Option<Arc<Catalog>> {
     cx.session.catalog.known_latest().filter(|_| cx.session.block_is(keeps_snapshot))
 }
 
-/// True if a plan locks or writes a table that has other indexes or partitions in `latest`, or whose online rewrite
-/// has begun or ended.
+/// True if a plan locks or writes a table that has had an online change in `latest`.
 pub(super) fn misses_online_change(planned: &Planned, catalog: &Catalog, latest: &Catalog) -> bool {
-    let is_outdated = |(old, how): &(Table, TableUse)| {
-        let differs = |new: &Table| {
-            old.partition_scheme() != new.partition_scheme()
-                || old.children != new.children
-                || (old.indexes != new.indexes || old.next_storage() != new.next_storage())
-                    && !is_unchanged(old, new, *how)
-        };
-        latest.supersedes(catalog, (DescriptorKind::Relation, old.oid)) && latest.table(old.oid).is_some_and(differs)
+    let is_changed = |(old, how): &(Table, TableUse)| {
+        newer(old, catalog, latest).is_some_and(|new| is_online_change(old, new, *how))
     };
-    planned.locks && planned.tables.iter().any(is_outdated)
+    planned.locks && planned.tables.certain().any(is_changed)
+}
+
+/// True if a writer should move to `latest` if it can, because a table that it may use has new columns or an online change.
+pub(super) fn is_behind(tables: &TableUses, catalog: &Catalog, latest: &Catalog) -> bool {
+    tables.iter().any(|(old, how)| {
+        newer(old, catalog, latest)
+            .is_some_and(|new| new.next_column != old.next_column || is_online_change(old, new, *how))
+    })
+}
+
+/// True if the table has other indexes or partitions, or its online rewrite has begun or ended.
+fn is_online_change(old: &Table, new: &Table, how: TableUse) -> bool {
+    old.partition_scheme() != new.partition_scheme()
+        || old.children != new.children
+        || (old.indexes != new.indexes || old.next_storage() != new.next_storage()) && !is_unchanged(old, new, how)
+}
+
+/// The version that has replaced a table of `catalog`.
+fn newer<'a>(table: &Table, catalog: &Catalog, latest: &'a Catalog) -> Option<&'a Table> {
+    latest.table(table.oid).filter(|_| latest.supersedes(catalog, (DescriptorKind::Relation, table.oid)))
 }
 
 /// Records that a plan which is about to run under `catalog` writes under an outdated definition, if it does.
 pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &Catalog, latest: &Catalog) {
-    if tables.iter().any(|(_, how)| *how == TableUse::Write)
-        && let Some(missed) = tables.iter().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how))
+    if tables.certain().any(|(_, how)| *how == TableUse::Write)
+        && let Some(missed) = tables.certain().find_map(|(table, how)| missed_by_use(catalog, latest, table, *how))
     {
         note(cx, Some(missed));
         note_outdated_write(cx);
     }
+}
+
+/// Compares a table that a running statement has just locked with its latest version. A transaction that cannot move to that
+/// version goes on under its own, as after [`check_write`].
+pub(super) async fn check_reached(
+    cx: &StatementContext,
+    open: &Open,
+    catalog: &Catalog,
+    table: &Table,
+    how: TableUse,
+    has_waited: bool,
+) -> SqlResult<()> {
+    let Some(latest) = cx.session.catalog.known_latest() else { return Ok(()) };
+    // The statement may be about to enforce a foreign key that the lock's holder has dropped.
+    let has_other_keys =
+        has_waited && newer(table, catalog, &latest).is_some_and(|new| new.foreign_keys != table.foreign_keys);
+    if !has_other_keys && !is_outdated(catalog, &latest, table, how) {
+        return Ok(());
+    }
+    if has_waited || open.txn.isolation() == Isolation::ReadCommitted || Box::pin(open.txn.try_advance()).await? {
+        return Err(restart());
+    }
+    // The guard sees only later changes, and a nested statement may have moved the transaction past this one.
+    if Box::pin(open.used.cache().at(open.txn.timestamp(), None)).await?.base() != catalog.base() {
+        return Err(restart());
+    }
+    note(cx, missed_by_use(catalog, &latest, table, how));
+    note_outdated_write(cx);
+    Ok(())
+}
+
+/// The error that has a statement planned again under the latest schema.
+pub(super) fn restart() -> SqlError {
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_hint(TRY_AGAIN).retryable(Retry::Statement)
 }
 
 pub(super) fn note_outdated_write(cx: &StatementContext) {

@@ -1,13 +1,14 @@
-//! Takes a statement's table locks. [`gateway::table_locks`] explains the protocol.
+//! Takes a statement's table locks. [`session_locks::tables`] explains the protocol.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::{Catalog, Table, TableUses};
+use catalog::{Catalog, Table, TableUse, TableUses};
 use catalog_store::rows::table_lock_key;
+use catalog_store::weak_mode;
 use keyspace::{Span, TxnId, table_span};
-use session_locks::tables::{DEFINITIONS, modes_of};
-use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
+use session_locks::tables::DEFINITIONS;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait};
 use types::Oid;
 
@@ -36,7 +37,7 @@ pub fn require_current_copies(open: &Open, table: &Table, mode: LockMode) {
     }
 }
 
-/// Records the plan's tables and takes their weak locks. Returns false if the statement must be planned again, because
+/// Records the plan's certain tables and takes their weak locks. Returns false if the statement must be planned again, because
 /// `snapshot` may have moved.
 pub async fn lock_for_plan(
     cx: &StatementContext,
@@ -55,6 +56,16 @@ pub async fn lock_for_plan(
     if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
         Box::pin(wait_for_plan(cx, &wanted(), snapshot)).await?;
         return Ok(false);
+    }
+    if planned.locks && !cx.session.block_is(Block::may_advance) {
+        latest_schema::refresh(cx, false).await?;
+        let latest = latest_schema::known(cx);
+        if latest.is_some_and(|latest| latest_schema::is_behind(&planned.tables, &snapshot.catalog, &latest))
+            && Box::pin(cx.guard(open.txn.try_advance())).await?
+        {
+            Box::pin(snapshot::reload(cx, snapshot)).await?;
+            return Ok(false);
+        }
     }
     let recorded = open.used.record_all(&snapshot.catalog, &planned.tables);
     let are_announced = table_locks.are_announced();
@@ -90,6 +101,41 @@ pub async fn lock_for_plan(
     }
     cx.session.block(|block| block.has_queried = true);
     Ok(true)
+}
+
+/// Records a table that a running statement has reached, and takes its weak lock. The statement was planned under `catalog`,
+/// and must restart if the table has changed since.
+pub async fn lock_reached(
+    cx: &StatementContext,
+    catalog: &Arc<Catalog>,
+    table: &Table,
+    how: TableUse,
+) -> SqlResult<()> {
+    let Some(open) = &cx.session.open().filter(|open| !open.txn.is_historic()) else { return Ok(()) };
+    let (table_locks, mode) = (&cx.server().locks.tables, weak_mode(how));
+    let wanted = &[(table.oid, mode)];
+    let mut has_waited = false;
+    loop {
+        let ends = table_locks.ends();
+        let is_announced = table_locks.were_announced() && table_locks.is_against(table.oid, mode, open.txn.id());
+        if is_announced && !contested(cx, open, wanted).is_empty() {
+            has_waited |= take(cx, open, table.oid, mode, BLOCK).await?;
+        }
+        latest_schema::refresh(cx, is_announced).await?;
+        latest_schema::check_reached(cx, open, catalog, table, how, has_waited).await?;
+        let recorded = open.used.record_reached(catalog, table, how);
+        let is_contested = table_locks.are_announced()
+            && (!contested(cx, open, wanted).is_empty() || !are_still_held(cx, open, wanted).await?);
+        if is_contested || table_locks.ends() != ends {
+            open.used.take_back(recorded);
+            continue;
+        }
+        // A table that the transaction has defined gets no use.
+        if recorded.is_empty() {
+            open.used.record_mode(table.oid, mode);
+        }
+        return Ok(());
+    }
 }
 
 /// Fails if the transaction has lost its locks with its node (protocol.md, rule 59), and waits while that is unknown.
@@ -128,8 +174,7 @@ pub async fn lock_for_query(cx: &StatementContext, catalog: &Arc<Catalog>, table
     }
     if has_waited && !open.txn.keeps_snapshot() {
         open.used.take_back(recorded);
-        let error = SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_hint(TRY_AGAIN);
-        return Err(error.retryable(Retry::Statement));
+        return Err(latest_schema::restart());
     }
     latest_schema::refresh(cx, has_waited).await?;
     if let Some(latest) = latest_schema::known(cx) {
@@ -139,7 +184,7 @@ pub async fn lock_for_query(cx: &StatementContext, catalog: &Arc<Catalog>, table
 }
 
 fn weak_locks_of(tables: &TableUses) -> Vec<(Oid, LockMode)> {
-    tables.iter().flat_map(|(table, how)| modes_of(table, *how)).collect()
+    tables.certain().map(|(table, how)| (table.oid, weak_mode(*how))).collect()
 }
 
 /// Takes the weak locks that conflict with an announced one. While it waits for one, it holds none of the others.
@@ -168,17 +213,22 @@ async fn wait_for_plan(
     if !may_advance {
         latest_schema::refresh(cx, true).await?;
     }
-    if has_waited || may_advance { after_wait(cx, snapshot).await } else { Ok(()) }
+    if may_advance || has_waited && cx.is_nested() {
+        return after_wait(cx, snapshot).await;
+    }
+    // A transaction whose reads have changed may still commit at its snapshot.
+    if has_waited && cx.guard(open.txn.try_advance()).await? {
+        snapshot::reload(cx, snapshot).await?;
+    }
+    Ok(())
 }
 
 /// The tables among `wanted` on which the transaction holds a weak lock, although no statement has used them yet.
 fn unused_locks(open: &Open, wanted: &[(Oid, LockMode)]) -> BTreeSet<Oid> {
     let tables = wanted.iter().map(|(table, _)| *table);
     let mut held: BTreeSet<Oid> = tables.filter(|table| open.used.lock_held(*table).is_some_and(is_weak)).collect();
-    let uses = open.used.uses();
-    for (table, _) in uses.iter().flat_map(|(table, how)| modes_of(table, *how)).chain(open.used.stated_modes()) {
-        held.remove(&table);
-    }
+    let used = open.used.weak_modes();
+    held.retain(|table| !used.contains_key(table));
     held
 }
 
@@ -243,7 +293,7 @@ pub async fn within_lock_timeout(
 pub fn may_be_contested(cx: &StatementContext, planned: &Planned) -> bool {
     let locks = &cx.server().locks.tables;
     locks.were_announced()
-        && weak_locks_of(&planned.tables).into_iter().any(|(table, mode)| locks.is_against(table, mode, TxnId(0)))
+        && planned.tables.iter().any(|(table, how)| locks.is_against(table.oid, weak_mode(*how), TxnId(0)))
 }
 
 /// The weak locks that the transaction lacks, and that conflict with an announced one.
@@ -292,8 +342,7 @@ async fn catch_up(cx: &StatementContext, snapshot: &mut StatementSnapshot, has_w
         cx.guard(txn.restart_statement()).await?;
     } else if has_waited && (cx.is_read_only || txn.isolation() != txn::Isolation::ReadCommitted) {
         // Only the outermost statement can move to a later timestamp. It keeps the lock when it restarts.
-        let error = SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED).with_hint(TRY_AGAIN);
-        return Err(error.retryable(Retry::Statement));
+        return Err(latest_schema::restart());
     }
     snapshot::reload(cx, snapshot).await
 }

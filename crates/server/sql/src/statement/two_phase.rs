@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use catalog::Table;
 use catalog_store::rows::{parse_table_lock_key, table_lock_key};
 use keyspace::{Span, table_span};
-use session_locks::tables::{Announcer, modes_of};
+use session_locks::tables::Announcer;
 use sqlstate::{Notice, Retry, SqlError, SqlResult};
 use txn::{AdvisoryLock, Isolation, Keep, LockMode, NotPrepared, Preparation, PreparedTxn, TableLock, Transaction};
 use types::Oid;
@@ -144,8 +144,7 @@ async fn lock_tables(
     // ROW SHARE also keeps TRUNCATE and rewrites from changing what the transaction has read.
     let keeps_reads = open.txn.isolation() == Isolation::Serializable && open.txn.is_writer();
     let weakest = if keeps_reads { LockMode::RowShare } else { LockMode::AccessShare };
-    let mut wanted = open.used.stated_modes();
-    wanted.extend(open.used.uses().iter().flat_map(|(table, how)| modes_of(table, *how)));
+    let mut wanted = Vec::from_iter(open.used.weak_modes());
     wanted.extend(open.txn.locks().into_iter().filter_map(|(key, mode)| Some((parse_table_lock_key(&key)?, mode))));
     let mut modes: BTreeMap<Oid, LockMode> = BTreeMap::new();
     for (table, mode) in wanted {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use catalog::{ReferentialAction, SearchPath, TriggerEvent};
+use catalog::{ReferentialAction, SearchPath, TableUse, TriggerEvent};
 use functions::{Expr, ExprDefinitions};
 use sqlstate::SqlResult;
 use txn::{LockMode, Snapshot};
@@ -73,6 +73,9 @@ impl<'a> Cascade<'a> {
     }
 
     async fn run(&self, ctx: &Context, queue: &mut AfterQueue) -> SqlResult<Vec<Oid>> {
+        for table in ctx.shared.catalog.partition_tree(&self.plan.table) {
+            ctx.lock_table(table, TableUse::Write).await?;
+        }
         // The table's defaults, checks and BEFORE triggers run as its owner. AFTER triggers are only queued here.
         let _as_owner = ctx.session()?.run_as(ctx.shared.catalog.owner_of_code(&self.plan.table)?);
         let mut writer = Writer::new(self.plan.clone(), ctx.snapshot(), &self.columns);

@@ -5,6 +5,7 @@
 //! repeated for the keys that it has not had yet.
 
 use bytes::Bytes;
+use catalog::TableUse;
 use keyspace::{Key, Span, Timestamp};
 use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Isolation, LockMode, LockSpec, ScanSpec};
@@ -13,6 +14,7 @@ use types::rows::{WHOLE_ROW, take_tuple};
 use types::{Datum, Row, SqlType};
 
 use super::access::ChildAccess;
+use super::key::original_key;
 use crate::hash_key::{KeyMap, KeySet, has_null};
 use crate::row_format::{decode_row, malformed};
 use crate::spans::SpanScans;
@@ -69,6 +71,11 @@ impl<'k> Children<'k> {
             period: None,
         };
         if !parent_keys.is_empty() {
+            // A schema change also locks a partitioned table before its partitions.
+            let (declaring, _) = original_key(&ctx.shared.catalog, key.child.table(), &key.descriptor);
+            for table in [declaring, key.child.table()] {
+                ctx.lock_table(table, TableUse::Lock).await?;
+            }
             children.search(ctx).await?;
         }
         Ok(children)

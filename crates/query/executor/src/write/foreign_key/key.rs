@@ -155,6 +155,9 @@ impl ForeignKey {
     }
 
     async fn parents_exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
+        if let Some(how) = read.table_use() {
+            ctx.lock_table(&self.parent.table, how).await?;
+        }
         match self.descriptor.period {
             true => Box::pin(self.are_covered(ctx, &keys, read)).await,
             false => self.parent.exist(ctx, keys, read).await,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use catalog::{Catalog, ColumnId, Table};
+use catalog::{Catalog, ColumnId, Table, TableUse};
 use keyspace::Key;
 use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
@@ -21,6 +21,13 @@ pub(super) enum ParentRead {
     Locked,
     /// The statement's snapshot, without locks: for validating existing rows.
     Snapshot,
+}
+
+impl ParentRead {
+    /// A validation is part of a schema change, which has taken its own table locks.
+    pub(super) fn table_use(self) -> Option<TableUse> {
+        matches!(self, ParentRead::Locked).then_some(TableUse::Lock)
+    }
 }
 
 impl Parents {
@@ -55,7 +62,7 @@ impl Parents {
     pub(super) async fn exist(&self, ctx: &Context, keys: Vec<Option<Row>>, read: ParentRead) -> SqlResult<Vec<bool>> {
         let entries = match self.table.stores_rows() {
             true => self.entries(ctx, keys)?,
-            false => Box::pin(self.entries_in_partitions(ctx, keys)).await?,
+            false => Box::pin(self.entries_in_partitions(ctx, keys, read)).await?,
         };
         let wanted: Vec<Key> = entries.iter().flatten().cloned().collect();
         let found = match read {
@@ -79,14 +86,19 @@ impl Parents {
     }
 
     /// A unique key includes the partition keys of all levels, so it determines the partition.
-    async fn entries_in_partitions(&self, ctx: &Context, keys: Vec<Option<Row>>) -> SqlResult<Vec<Option<Key>>> {
+    async fn entries_in_partitions(
+        &self,
+        ctx: &Context,
+        keys: Vec<Option<Row>>,
+        read: ParentRead,
+    ) -> SqlResult<Vec<Option<Key>>> {
         let root = WritePlan::of(ctx, &self.table)?;
         let mut entries = vec![None; keys.len()];
         for (entry, key) in entries.iter_mut().zip(keys) {
             let Some(key) = key else { continue };
             let mut row = vec![Datum::Null; root.width];
             self.place(key, &mut row);
-            let (partition, row) = match root.route(ctx, row).await {
+            let (partition, row) = match root.route(ctx, row, read.table_use()).await {
                 // No partition accepts the key.
                 Err(error) if error.state() == sqlstate::CHECK_VIOLATION => continue,
                 routed => routed?,

@@ -8,16 +8,12 @@ use functions::Expr;
 use super::Pending;
 use crate::bind::Binder;
 use crate::plan::{Apply, ApplyKind, Join, LockTarget, Node, Plan, Scan};
-use catalog::{Table, TableUse, TableUses};
+use catalog::{Table, TableUse};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, Distinctness, LockStrength, Locking};
 
 /// The columns of the relation that OF names. `None` means every table below the plan.
 type Named<'n> = Option<&'n [usize]>;
-
-/// The key under which the catalog keeps the uses of a locking clause.
-#[derive(PartialEq)]
-struct LockedPartitions;
 
 /// The items of FROM that locking clauses apply to. They need the UPDATE privilege, and UPDATE policies restrict them.
 #[derive(Default)]
@@ -172,14 +168,7 @@ impl Binder<'_> {
             LockStrength::Update => keyspace::LockMode::Update,
         };
         self.uses(table, TableUse::Lock);
-        if table.partition_scheme().is_some() {
-            let partitions = self.catalog().derived(table, LockedPartitions, |catalog| {
-                let mut uses = TableUses::default();
-                catalog.partition_tree(table).into_iter().for_each(|partition| uses.add(partition, TableUse::Lock));
-                uses
-            });
-            self.findings.tables.share(partitions);
-        }
+        self.findings.tables.add_target(table, TableUse::Lock);
         let wait = match locking.wait {
             ast::LockWait::Block => keyspace::LockWait::Block { timeout: None },
             ast::LockWait::NoWait => keyspace::LockWait::NoWait,

@@ -1,5 +1,5 @@
-//! The tables that a write affects besides the one that it names. The transaction locks them, and its commit checks that
-//! their schemas still hold.
+//! The tables that a write may affect besides the one that it names. The executor locks each when it reaches it, and nested
+//! schema changes must leave all of them alone.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use types::Oid;
 
 use crate::bind::Binder;
 use crate::plan::Modify;
+use crate::plan::write::Operation;
 
 /// A way in which rows of a table change.
 enum Effect {
@@ -34,6 +35,10 @@ impl Binder<'_> {
         if !is_in_tree && table.foreign_keys.is_empty() && table.referenced_by.is_empty() {
             return;
         }
+        self.use_default_partition_bounds(table);
+        if !matches!(node.operation, Operation::Insert(_)) {
+            self.findings.tables.add_target(table, TableUse::Write);
+        }
         let change = Change {
             inserts: events.contains(&TriggerEvent::Insert),
             deletes: events.contains(&TriggerEvent::Delete),
@@ -44,7 +49,19 @@ impl Binder<'_> {
             affected.use_changed_tables(table, &change);
             affected.uses
         });
-        self.findings.tables.share(affected);
+        self.findings.tables.add_possible(affected);
+    }
+
+    /// The bounds of a default partition change when a sibling is attached.
+    fn use_default_partition_bounds(&mut self, table: &Table) {
+        let catalog = self.catalog();
+        let mut next = catalog.partition_bound(table);
+        while let Some((parent, bound)) = next {
+            if *bound == PartitionBound::Default {
+                self.findings.tables.add(parent, TableUse::Lock);
+            }
+            next = catalog.partition_bound(parent);
+        }
     }
 }
 
@@ -56,7 +73,6 @@ struct Affected<'a> {
 
 impl Affected<'_> {
     fn use_changed_tables(&mut self, root: &Table, change: &Change) {
-        self.use_default_partition_bounds(root);
         let assigned = change.assigned.iter().filter_map(|position| root.visible_columns().nth(*position));
         let assigned: Vec<_> = assigned.map(|column| &column.name).collect();
         let mut effects = Vec::new();
@@ -75,17 +91,6 @@ impl Affected<'_> {
             }
         }
         self.use_foreign_keys(effects);
-    }
-
-    /// The bounds of a default partition change when a sibling is attached.
-    fn use_default_partition_bounds(&mut self, table: &Table) {
-        let mut next = self.catalog.partition_bound(table);
-        while let Some((parent, bound)) = next {
-            if *bound == PartitionBound::Default {
-                self.uses.add(parent, TableUse::Lock);
-            }
-            next = self.catalog.partition_bound(parent);
-        }
     }
 
     /// The tables in which the effect makes foreign key checks look for parent rows, and lock them.

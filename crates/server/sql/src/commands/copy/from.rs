@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, RelationKind, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
+use catalog::{Catalog, RelationKind, Table, TableUse, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use copy::{Load, Options, ParseScope, copied_columns, insert};
 use executor::PlanRef;
 use gateway::Effect;
@@ -48,10 +48,15 @@ pub async fn run(
     let (catalog, format, width) = (&snapshot.catalog, options.format, columns.len());
     let load = Load::new(catalog, &cx.search_path(catalog), &table, columns, &copy.options, options)?;
     let plan = PlanRef::within(invocation.planned.clone(), |planned| &planned.plan);
+    let planned = invocation.planned.clone();
     let ctx = runner::executor_context(cx, &snapshot, invocation);
     let work = async {
         // The client does not send its data again, so the statements of triggers must restart by themselves.
         if matches!(peer, Peer::Client(_)) {
+            // The referenced tables are locked while a change of one can still restart the COPY.
+            for (table, how) in planned.tables.iter().filter(|(_, how)| *how == TableUse::Lock) {
+                ctx.lock_table(table, *how).await?;
+            }
             cx.state().note_effect(Effect::Irreversible);
         }
         let mut source = peer.source(cx, format, width).await?;
