@@ -25,6 +25,7 @@ mod isolation_runner;
 mod kafka_broker;
 mod large_objects;
 mod limits;
+mod lock_matrix;
 mod logins;
 mod long_transactions;
 mod manual;

@@ -9,7 +9,7 @@
 #![allow(dead_code, reason = "each user needs a part")]
 
 pub mod compare;
-mod connection;
+pub mod connection;
 mod print;
 pub mod spec;
 
