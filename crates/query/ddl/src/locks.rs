@@ -45,6 +45,11 @@ impl Locking {
             {
                 Locking::Concurrently
             }
+            Ddl::AlterDomain { .. } => Locking::Together,
+            Ddl::Drop(drop) if drop.kind == ObjectKind::Schema => Locking::Together,
+            Ddl::Reindex(reindex) if matches!(reindex.kind, ReindexKind::Schema | ReindexKind::Database) => {
+                Locking::Together
+            }
             _ if changes_partitions(statement) => Locking::Together,
             _ => Locking::InOrder,
         }

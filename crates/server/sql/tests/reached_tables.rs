@@ -42,7 +42,8 @@ fn beside(level: &str, change: &str, seconds: u32, write: &str, copied: &'static
         run(&mut writer, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await.unwrap();
         let migrate = async {
             run(&mut admin, "SELECT pg_sleep(1)").await.unwrap();
-            run(&mut admin, &format!("BEGIN; {change}; SELECT pg_sleep({seconds}); COMMIT")).await.unwrap();
+            let hold = if seconds > 0 { format!("SELECT pg_sleep({seconds})") } else { String::new() };
+            run(&mut admin, &format!("{change}; {hold}")).await.unwrap();
         };
         let (outcome, ()) = tokio::join!(outcome(&mut writer, write, copied), migrate);
         run(&mut writer, "ROLLBACK").await.unwrap();
@@ -121,7 +122,11 @@ fn copy_does_not_wait_for_other_partitions() {
 }
 
 #[test]
-fn a_write_does_not_deadlock_with_the_drop_of_its_partition() {
-    let write = "INSERT INTO trip VALUES (1, slowly(2)); COMMIT";
-    assert_eq!(beside("READ COMMITTED", "DROP TABLE trip_1", 0, write, ""), "ok");
+fn a_write_does_not_deadlock_with_a_change_of_both_its_tables() {
+    for (change, write) in [
+        ("DROP TABLE trip_other", "INSERT INTO trip VALUES (9, slowly(2)); COMMIT"),
+        ("REINDEX SCHEMA public", "INSERT INTO pet VALUES (slowly(2)); COMMIT"),
+    ] {
+        assert_eq!(beside("READ COMMITTED", change, 0, write, ""), "ok", "{change}");
+    }
 }
