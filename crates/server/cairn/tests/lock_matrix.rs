@@ -9,7 +9,7 @@ use scratch_postgres::Postgres;
 use tokio_postgres::Config;
 
 use crate::isolation_runner::connection::Connection;
-use crate::process::Node;
+use crate::process::temporary_node;
 
 /// The interval at which the server is asked whether a running statement is blocked.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -57,8 +57,7 @@ fn lines_of(file: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn only_what_waits_in_postgresql_waits() {
-    let folder = tempfile::tempdir().expect("a folder can be made");
-    let (node, server) = (Node::start(folder.path(), &[]), Postgres::start(&[]));
+    let ((_folder, node), server) = (temporary_node(&[]), Postgres::start(&[]));
     let (mut cairn, mut postgres) = (Sessions::open(&node.url).await, Sessions::open(&server.url).await);
     let accesses = lines_of("accesses.sql");
     let mut longer_waits = BTreeSet::new();

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use sql::session::Session;
 
 use crate::pair::pair;
-use crate::support::{Answer, block_on, connect, run};
+use crate::support::{Answer, connect, must};
 
 const SCHEMA: &str = "
     CREATE TABLE owner (id int PRIMARY KEY, code int UNIQUE); INSERT INTO owner VALUES (1, 1), (2, 2);
@@ -33,27 +33,25 @@ async fn outcome(session: &mut Session, text: &str, copied: &'static str) -> Str
 }
 
 /// Runs the write beside the change, which begins after one second and stays open for `seconds`.
-fn beside(level: &str, change: &str, seconds: u32, write: &str, copied: &'static str) -> String {
-    block_on(async {
-        let [first, second] = pair().await;
-        let (mut admin, mut writer) = (connect(&first).await, connect(&second).await);
-        run(&mut admin, SCHEMA).await.unwrap();
-        // After this query a retry of the whole transaction cannot hide a failure.
-        run(&mut writer, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await.unwrap();
-        let migrate = async {
-            run(&mut admin, "SELECT pg_sleep(1)").await.unwrap();
-            let hold = if seconds > 0 { format!("SELECT pg_sleep({seconds})") } else { String::new() };
-            run(&mut admin, &format!("{change}; {hold}")).await.unwrap();
-        };
-        let (outcome, ()) = tokio::join!(outcome(&mut writer, write, copied), migrate);
-        run(&mut writer, "ROLLBACK").await.unwrap();
-        run(&mut admin, CHECK).await.unwrap();
-        outcome
-    })
+async fn beside(level: &str, change: &str, seconds: u32, write: &str, copied: &'static str) -> String {
+    let [first, second] = pair().await;
+    let (mut admin, mut writer) = (connect(&first).await, connect(&second).await);
+    must(&mut admin, SCHEMA).await;
+    // After this query a retry of the whole transaction cannot hide a failure.
+    must(&mut writer, &format!("BEGIN ISOLATION LEVEL {level}; SELECT 1")).await;
+    let migrate = async {
+        must(&mut admin, "SELECT pg_sleep(1)").await;
+        let hold = if seconds > 0 { format!("SELECT pg_sleep({seconds})") } else { String::new() };
+        must(&mut admin, &format!("{change}; {hold}")).await;
+    };
+    let (outcome, ()) = tokio::join!(outcome(&mut writer, write, copied), migrate);
+    must(&mut writer, "ROLLBACK").await;
+    must(&mut admin, CHECK).await;
+    outcome
 }
 
-#[test]
-fn a_write_honours_the_new_definition() {
+#[tokio::test(start_paused = true)]
+async fn a_write_honours_the_new_definition() {
     let cases = [
         ("CREATE UNIQUE INDEX ON trip_1 (n)", "INSERT INTO trip VALUES (1, slowly(1))", "23505"),
         ("CREATE INDEX ON trip_2_1 (n)", "INSERT INTO trip VALUES (2, slowly(1)); COMMIT", "ok"),
@@ -75,31 +73,39 @@ fn a_write_honours_the_new_definition() {
     // The change has committed when the write reaches the table, or makes it wait.
     for ((change, write, expected), seconds) in cases.into_iter().flat_map(|case| [(case, 0), (case, 3)]) {
         for level in ["READ COMMITTED", "SERIALIZABLE"] {
-            assert_eq!(beside(level, change, seconds, write, ""), expected, "{level}, {seconds} s: {change}; {write}");
+            assert_eq!(
+                beside(level, change, seconds, write, "").await,
+                expected,
+                "{level}, {seconds} s: {change}; {write}"
+            );
         }
     }
 }
 
-#[test]
-fn a_write_that_cannot_restart_does_not_commit_under_the_old_definition() {
+#[tokio::test(start_paused = true)]
+async fn a_write_that_cannot_restart_does_not_commit_under_the_old_definition() {
     let cases = [
         ("CREATE INDEX ON trip_1 (n)", "INSERT INTO trip VALUES (1, slowly(2)); COMMIT"),
         ("CREATE INDEX ON car (owner)", "UPDATE owner SET id = slowly(3) WHERE id = 1; COMMIT"),
         ("TRUNCATE pet; INSERT INTO pet VALUES (2)", "UPDATE owner SET code = slowly(3) WHERE id = 2; COMMIT"),
     ];
     for ((change, write), seconds) in cases.into_iter().flat_map(|case| [(case, 0), (case, 3)]) {
-        assert_eq!(beside("REPEATABLE READ", change, seconds, write, ""), "40001", "{seconds} s: {change}; {write}");
+        assert_eq!(
+            beside("REPEATABLE READ", change, seconds, write, "").await,
+            "40001",
+            "{seconds} s: {change}; {write}"
+        );
     }
 }
 
-#[test]
-fn a_key_that_was_dropped_during_the_wait_is_not_enforced() {
+#[tokio::test(start_paused = true)]
+async fn a_key_that_was_dropped_during_the_wait_is_not_enforced() {
     let write = "UPDATE owner SET code = slowly(3) WHERE id = 1; COMMIT";
-    assert_eq!(beside("READ COMMITTED", "ALTER TABLE pet DROP CONSTRAINT owned", 3, write, ""), "ok");
+    assert_eq!(beside("READ COMMITTED", "ALTER TABLE pet DROP CONSTRAINT owned", 3, write, "").await, "ok");
 }
 
-#[test]
-fn copy_goes_on_under_the_new_definition() {
+#[tokio::test(start_paused = true)]
+async fn copy_goes_on_under_the_new_definition() {
     let cases = [
         ("CREATE UNIQUE INDEX ON trip_1 (n)", "trip", "2\t1\n1\t1\n", "", "23505"),
         ("CREATE INDEX ON trip_2_1 (n)", "trip", "1\t1\n2\t1\n", "", "ok"),
@@ -110,23 +116,23 @@ fn copy_goes_on_under_the_new_definition() {
     for (change, table, copied, query, expected) in cases {
         for level in ["READ COMMITTED", "SERIALIZABLE"] {
             let write = format!("DO 'BEGIN PERFORM pg_sleep(2); END'; COPY {table} FROM STDIN; COMMIT; {query}");
-            assert_eq!(beside(level, change, 3, &write, copied), expected, "{level}: {change}");
+            assert_eq!(beside(level, change, 3, &write, copied).await, expected, "{level}: {change}");
         }
     }
 }
 
-#[test]
-fn copy_does_not_wait_for_other_partitions() {
+#[tokio::test(start_paused = true)]
+async fn copy_does_not_wait_for_other_partitions() {
     let write = "SET lock_timeout = 1; DO 'BEGIN PERFORM pg_sleep(2); END'; COPY trip FROM STDIN; COMMIT";
-    assert_eq!(beside("SERIALIZABLE", "TRUNCATE trip_1", 3, write, "2\t1\n"), "ok");
+    assert_eq!(beside("SERIALIZABLE", "TRUNCATE trip_1", 3, write, "2\t1\n").await, "ok");
 }
 
-#[test]
-fn a_write_does_not_deadlock_with_a_change_of_both_its_tables() {
+#[tokio::test(start_paused = true)]
+async fn a_write_does_not_deadlock_with_a_change_of_both_its_tables() {
     for (change, write) in [
         ("DROP TABLE trip_other", "INSERT INTO trip VALUES (9, slowly(2)); COMMIT"),
         ("REINDEX SCHEMA public", "INSERT INTO pet VALUES (slowly(2)); COMMIT"),
     ] {
-        assert_eq!(beside("READ COMMITTED", change, 0, write, ""), "ok", "{change}");
+        assert_eq!(beside("READ COMMITTED", change, 0, write, "").await, "ok", "{change}");
     }
 }
