@@ -3,7 +3,7 @@
 //! Point keys are looked up together. Spans are read page by page, many of them in one request ([`source`]).
 //! If the index is not covering, the rows of each page are fetched by their primary keys.
 //!
-//! A large scan whose consumer reads all rows runs as a [`fragment`].
+//! A large scan runs as a [`fragment`] if its consumer reads all rows, or its limit is far away.
 //!
 //! Ranges evaluate the filter where they can. Only rows that pass it are locked, by their keys in the primary index: in
 //! the same request if the ranges know which rows these are, and otherwise in a second one.
@@ -180,7 +180,7 @@ impl Scan {
     async fn start_at(&mut self, ctx: &Context, reader: Reader, targets: Targets) -> SqlResult<State> {
         if ctx.is_large(&self.node)
             && self.lock.is_none()
-            && self.demand.rows() == usize::MAX
+            && (self.demand.rows() == usize::MAX || self.node.has_rare_matches)
             && let Some(scan) = Box::pin(self.open_fragment(ctx, &targets)).await?
         {
             return Ok(State::Fragment(Box::new(scan)));

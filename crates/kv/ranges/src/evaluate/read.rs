@@ -28,8 +28,6 @@ const NARROWED_ROWS_MAX: u64 = 256;
 const LOOKUPS_MIN: usize = 16;
 /// Intents in the span of one page. The work for a page then does not grow with the size of an unresolved transaction.
 const PAGE_INTENTS_MAX: usize = 4000;
-/// The most bytes that narrowing visits, since they are then read again.
-const AHEAD_BYTES_MAX: usize = 64 << 10;
 
 pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {
     if read.lock.is_some() && read.txn.is_none() {
@@ -160,7 +158,7 @@ fn span_of(op: &ReadOp) -> Span {
     }
 }
 
-/// Estimates where a scan will end. The rows are read again for the response, within these bounds.
+/// Estimates where a scan or its page will end. The rows are read again for the response, within these bounds.
 fn narrow(
     request: &Evaluation<'_>,
     ticket: &Ticket,
@@ -177,7 +175,7 @@ fn narrow(
         if !program.is_present() {
             return Ok(Visit::Take { bytes: row.key.len() + row.value.len() + ROW_OVERHEAD });
         }
-        if visited >= AHEAD_BYTES_MAX {
+        if visited >= VISITED_BYTES_MAX {
             return Ok(Visit::StopBefore);
         }
         visited += row.key.len() + row.value.len() + ROW_OVERHEAD;

@@ -86,6 +86,7 @@ impl Scan {
             reverse: false,
             ordered: false,
             limit_hint: None,
+            has_rare_matches: false,
             rows_read: 0.0,
             filter_only: Vec::new(),
             lock: None,

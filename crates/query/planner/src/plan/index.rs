@@ -32,7 +32,7 @@ pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
 impl Scan {
     /// The estimated rows that the ranges could process in columns. It is 0 unless the scan reads to its end without locks.
     pub fn bulk_rows(&self) -> usize {
-        let is_bounded = matches!(self.limit_hint, Some(functions::Expr::Const { .. }));
+        let is_bounded = matches!(self.limit_hint, Some(functions::Expr::Const { .. })) && !self.has_rare_matches;
         if self.lock.is_none() && !is_bounded { self.rows_read.ceil() as usize } else { 0 }
     }
 

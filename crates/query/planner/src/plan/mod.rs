@@ -209,6 +209,8 @@ pub struct Scan {
     /// The most rows that the consumer reads. It bounds what is fetched and does not change the result. It may have
     /// parameters, and NULL means no bound.
     pub limit_hint: Option<Expr>,
+    /// The filter is expected to discard so many rows before `limit_hint` is reached that the scan counts as one without a limit.
+    pub has_rare_matches: bool,
     /// The estimated number of entries in `ranges`; 0 in a plan that has not been optimised.
     pub rows_read: f64,
     /// The columns that only the filter reads. They may be NULL in the output.

@@ -5,18 +5,20 @@ use sqlstate::SqlResult;
 use types::{Datum, SqlType, operators};
 
 use crate::optimise::analysis::estimate::number;
+use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
 use crate::optimise::logical::PassContext;
 use crate::plan::expression::is_volatile;
-use crate::plan::{ApplyKind, JoinKind, Node, Plan};
+use crate::plan::failure::can_fail;
+use crate::plan::{ApplyKind, JoinKind, Node, Plan, Scan};
 
 pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     if let Some((input, rows_max)) = limited_input(plan) {
-        push(input, &rows_max);
+        push(input, &rows_max, cx);
     }
     if let Node::Apply(apply) = &mut plan.node
         && let Some(rows) = apply.kind.rows_needed()
     {
-        push(&mut apply.inner, &count(rows.cast_signed()));
+        push(&mut apply.inner, &count(rows.cast_signed()), cx);
     }
     cx.each_input(plan, push_limits)
 }
@@ -54,24 +56,34 @@ fn together(limit: &Expr, offset: &Expr) -> Option<Expr> {
 }
 
 /// No more than `rows_max` rows of the plan will be read.
-fn push(plan: &mut Plan, rows_max: &Expr) {
+fn push(plan: &mut Plan, rows_max: &Expr, cx: &PassContext<'_>) {
     match &mut plan.node {
         Node::Project { input, .. } | Node::Barrier { input } | Node::InitPlan { body: input, .. } => {
-            push(input, rows_max)
+            push(input, rows_max, cx)
         }
-        Node::Append(append) => append.inputs.iter_mut().for_each(|input| push(input, rows_max)),
+        Node::Append(append) => append.inputs.iter_mut().for_each(|input| push(input, rows_max, cx)),
         // These may discard input rows, so the limit goes no further.
         Node::Sort { limit, .. } | Node::LockRows { limit, .. } if limit.is_none() => *limit = Some(rows_max.clone()),
-        Node::Scan(scan) => match (scan.limit_hint.as_ref().and_then(number), number(rows_max)) {
-            (known, Some(rows)) => scan.limit_hint = Some(count(rows.min(known.unwrap_or(rows)).cast_signed())),
-            (None, None) if depends_only_on_parameters(rows_max) => scan.limit_hint = Some(rows_max.clone()),
-            (_, None) => {}
-        },
+        Node::Scan(scan) => {
+            match (scan.limit_hint.as_ref().and_then(number), number(rows_max)) {
+                (known, Some(rows)) => scan.limit_hint = Some(count(rows.min(known.unwrap_or(rows)).cast_signed())),
+                (None, None) if depends_only_on_parameters(rows_max) => scan.limit_hint = Some(rows_max.clone()),
+                (_, None) => {}
+            }
+            scan.has_rare_matches = has_rare_matches(scan, plan.rows, cx);
+        }
         // Each outer row yields at least one row.
-        Node::LookupJoin { input, kind: JoinKind::Left, .. } => push(input, rows_max),
-        Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => push(&mut apply.outer, rows_max),
+        Node::LookupJoin { input, kind: JoinKind::Left, .. } => push(input, rows_max, cx),
+        Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => push(&mut apply.outer, rows_max, cx),
         _ => {}
     }
+}
+
+/// The filter passes about `matches` rows in all. It must not be able to fail, because a scan in columns tests rows beyond the limit.
+fn has_rare_matches(scan: &Scan, matches: f64, cx: &PassContext<'_>) -> bool {
+    let (Some(filter), Some(limit), estimator) = (&scan.filter, &scan.limit_hint, cx.estimator()) else { return false };
+    let share_read = estimator.count(limit).map_or(0.0, |wanted| (wanted / matches.max(1.0)).min(1.0));
+    estimator.size_of_scan(scan).rows * share_read > COLUMNAR_ROWS_MIN && !can_fail(filter)
 }
 
 /// Whether a scan that evaluates the count again is sure to get the same value.
