@@ -25,6 +25,7 @@ mod expressions;
 mod hash_key;
 pub mod host;
 pub mod incremental;
+mod intake;
 mod kept_tables;
 pub mod large_objects;
 pub mod large_values;

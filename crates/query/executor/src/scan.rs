@@ -40,6 +40,7 @@ use self::source::Source;
 use crate::approximation::Approximation;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
+use crate::intake::Intake;
 use crate::large_values::is_unread;
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, key_targets};
@@ -81,9 +82,9 @@ struct Running {
     reader: Reader,
     source: Source,
     limit: Option<u64>,
-    /// The entries of a page whose rows have not been fetched yet, and how many were fetched last.
+    /// The entries of a page whose rows have not been fetched yet.
     unfetched: Vec<(Key, Bytes)>,
-    fetched_last: usize,
+    intake: Intake,
     pending: Option<Box<PendingRows>>,
 }
 
@@ -201,7 +202,14 @@ impl Scan {
         }
         let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
         let source = Source::open(ctx, &request, targets, self.approximation.take()).await?;
-        Ok(State::Running(Running { reader, source, limit, unfetched: Vec::new(), fetched_last: 0, pending: None }))
+        Ok(State::Running(Running {
+            reader,
+            source,
+            limit,
+            unfetched: Vec::new(),
+            intake: Intake::default(),
+            pending: None,
+        }))
     }
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
@@ -290,7 +298,7 @@ impl Scan {
 }
 
 impl Running {
-    /// Where each entry costs a fetch of its row, a page is returned in growing parts, the first as large as the demand.
+    /// Where each entry costs a fetch of its row, a page is returned in parts that follow the demand.
     async fn next_page(
         &mut self,
         ctx: &Context,
@@ -307,8 +315,9 @@ impl Running {
             page = read;
         }
         if lock.is_none() && !self.reader.is_covering() {
-            self.fetched_last = demand.rows().max(self.fetched_last * 2).min(page.entries.len());
-            self.unfetched = page.entries.split_off(self.fetched_last);
+            let count = self.intake.next_size(demand.rows(), 1.0).min(page.entries.len());
+            self.intake.count_taken(count);
+            self.unfetched = page.entries.split_off(count);
         }
         Ok(Some(page))
     }
@@ -397,6 +406,9 @@ impl Operator for Scan {
                 self.state = self.start(ctx).await?;
             }
             while let Some((batch, outcome)) = self.read(ctx).await? {
+                if let State::Running(running) = &mut self.state {
+                    running.intake.count_produced(batch.len());
+                }
                 if let Some(batch) = self.error.batch(batch, outcome)? {
                     return Ok(Some(batch));
                 }

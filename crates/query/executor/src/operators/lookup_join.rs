@@ -14,22 +14,27 @@ use self::lookups::{Lookups, Matches, Quota};
 use super::join::{JoinCondition, push_left_only};
 use crate::deferred_error::DeferredError;
 use crate::expressions::{Evaluator, Predicate};
+use crate::intake::Intake;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
 use crate::scan::{KeyedRow, lock};
+use crate::scope::Opener;
 use crate::speculation::WIDTH_MAX;
 use crate::stepping::Step;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 
 pub struct LookupJoin {
     input: BufferedInput,
+    /// It never exceeds `demand`, since producing an input row may have a side effect.
+    input_demand: Demand,
     input_width: usize,
     test: MatchTest,
     lookups: Option<Lookups>,
     demand: Demand,
     step: Step,
-    /// How many input rows were last looked up together. It starts at the demand, and doubles.
-    keys_max: usize,
+    intake: Intake,
+    /// The estimated output rows for each input row.
+    fan_out: f64,
     /// Input rows. The lookups are for those from `position` on.
     outer: Batch,
     position: usize,
@@ -42,31 +47,34 @@ struct MatchTest {
     scan: PlanRef<Scan>,
     filter: Option<Predicate>,
     condition: JoinCondition,
-    /// Set in a semi or anti join that may test its input rows in any order: the candidates to read for each at first.
-    first_candidates: Option<usize>,
+    /// True in a semi or anti join that may test its input rows in any order.
+    tests_ahead: bool,
 }
 
 impl LookupJoin {
-    pub fn new(input: BoxOperator, kind: JoinKind, plan: &PlanRef, demand: &Demand, step: Step) -> LookupJoin {
+    pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand, step: Step) -> SqlResult<LookupJoin> {
+        let (input, kind) = (plan.input(0), *node_part!(plan, Node::LookupJoin { kind, .. } => kind));
         assert!(!matches!(kind, JoinKind::Right | JoinKind::Full), "a lookup join cannot find unmatched table rows");
         let scan = node_part!(plan, Node::LookupJoin { scan, .. } => &**scan);
         let filter = scan.try_map(|scan| scan.filter.as_ref()).map(Predicate::new);
         let condition = node_part!(plan, Node::LookupJoin { condition, .. } => condition).transpose();
         let tests_ahead =
             !kind.returns_right() && scan.lock.is_none() && Evaluator::for_node(&plan.node) == Evaluator::Synchronous;
-        let first_candidates = tests_ahead.then_some(if filter.is_none() && condition.is_none() { 1 } else { 2 });
-        LookupJoin {
-            input: BufferedInput::new(input),
-            input_width: plan.node.input_list()[0].width(),
-            test: MatchTest { kind, scan, filter, condition: JoinCondition::new(condition), first_candidates },
+        let input_demand = if demand.is_always_all() { Demand::default() } else { Demand::at_most(demand.rows()) };
+        Ok(LookupJoin {
+            input: BufferedInput::new(opener(&input, scope, &input_demand)?),
+            input_demand,
+            input_width: input.width(),
+            test: MatchTest { kind, scan, filter, condition: JoinCondition::new(condition), tests_ahead },
             lookups: None,
             demand: demand.clone(),
             step,
-            keys_max: 0,
+            intake: Intake::default(),
+            fan_out: plan.rows / input.rows.max(1.0),
             outer: Batch::default(),
             position: 0,
             error: DeferredError::default(),
-        }
+        })
     }
 
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
@@ -81,13 +89,14 @@ impl LookupJoin {
                     break;
                 }
                 if self.position == self.outer.len() {
-                    self.keys_max = self.demand.rows().max(self.keys_max * 2).min(WIDTH_MAX);
-                    let Some(outer) = self.input.next(ctx, self.keys_max).await? else { break };
+                    let size = self.intake.next_size(self.demand.rows(), self.fan_out);
+                    self.input_demand.set(size.min(self.demand.rows()));
+                    let Some(outer) = self.input.next(ctx, size.min(WIDTH_MAX)).await? else { break };
+                    self.intake.count_taken(outer.len());
                     (self.outer, self.position) = (outer, 0);
                 }
                 ctx.yield_if_due().await?;
-                let quota = self.test.first_candidates.map_or(Quota::InAll(self.demand.rows()), Quota::ForEach);
-                lookups.begin(ctx, &self.outer, self.position, quota).await?;
+                lookups.begin(ctx, &self.outer, self.position, self.test.quota(self.demand.rows())).await?;
                 continue;
             };
             let left = self.outer.row(self.position);
@@ -109,7 +118,7 @@ impl LookupJoin {
             if output.len() >= self.demand.rows() {
                 break;
             }
-            if self.test.first_candidates.is_some() {
+            if self.test.tests_ahead {
                 for (matches, at) in lookups.pending.iter_mut().zip(self.position..) {
                     if let Err(error) = self.test.join(ctx, self.outer.row(at), matches, output).await {
                         matches.fail(error);
@@ -123,6 +132,12 @@ impl LookupJoin {
 }
 
 impl MatchTest {
+    /// The table rows to fetch at first, for a consumer that needs `demand` rows.
+    fn quota(&self, demand: usize) -> Quota {
+        let candidates = if self.filter.is_none() && self.condition.is_absent() { 1 } else { 2 };
+        if self.tests_ahead { Quota::ForEach(candidates) } else { Quota::InAll(demand.saturating_mul(candidates)) }
+    }
+
     /// Joins an input row with the rows that have been fetched for it. A semi or anti join only notes the first match.
     async fn join(
         &mut self,
@@ -170,6 +185,7 @@ impl Operator for LookupJoin {
             self.error.raise()?;
             let mut output = Batch::default();
             let outcome = self.fill(ctx, &mut output).await;
+            self.intake.count_produced(output.len());
             self.error.batch(output, outcome)
         })
     }

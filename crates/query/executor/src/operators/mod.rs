@@ -95,7 +95,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
             Box::new(join::ExistenceJoin::open(plan, scope, open_for, demand, step)?)
         }
         Node::Join(_) => Box::new(join::Join::open(plan, scope, open_for, demand, step)?),
-        Node::LookupJoin { kind, .. } => Box::new(lookup_join::LookupJoin::new(streamed()?, *kind, plan, demand, step)),
+        Node::LookupJoin { .. } => Box::new(lookup_join::LookupJoin::open(plan, scope, open_for, demand, step)?),
         Node::Apply(_) => apply::open(streamed()?, plan, scope, open_for, demand, step),
         Node::Aggregate { ordered, .. } => {
             Box::new(aggregate::Aggregation::over(plan, in_order(*ordered)?, scope).for_demand(demand))

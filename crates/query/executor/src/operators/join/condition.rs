@@ -19,7 +19,7 @@ impl JoinCondition {
         JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
-    pub(super) fn is_absent(&self) -> bool {
+    pub fn is_absent(&self) -> bool {
         self.predicate.is_none()
     }
 

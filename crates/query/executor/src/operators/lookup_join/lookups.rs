@@ -108,11 +108,14 @@ impl Lookups {
     pub async fn begin(&mut self, ctx: &Context, outer: &Batch, first: usize, quota: Quota) -> SqlResult<()> {
         debug_assert!(self.pending.is_empty(), "the earlier input rows have been joined");
         self.has_copies = false;
-        self.quota = match (self.quota, quota) {
-            (Quota::InAll(reached), Quota::InAll(rows)) => Quota::InAll(reached.max(rows.saturating_mul(GROWTH))),
-            _ => quota,
+        // An entry costs less than its row, so the first pages have some to spare.
+        let expected;
+        (self.quota, expected) = match (self.quota, quota) {
+            (Quota::InAll(reached), Quota::InAll(rows)) => {
+                (Quota::InAll(reached.max(rows)), reached.max(rows.saturating_mul(GROWTH)))
+            }
+            (_, Quota::ForEach(rows) | Quota::InAll(rows)) => (quota, rows),
         };
-        let (Quota::ForEach(expected) | Quota::InAll(expected)) = self.quota;
         let (mut points, mut targets, mut key_bytes) = (Vec::new(), 0, 0);
         self.pending.reserve(outer.len() - first);
         for at in first..outer.len() {
