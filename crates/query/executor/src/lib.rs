@@ -17,6 +17,7 @@ mod batch;
 mod cancel;
 pub mod change_notes;
 mod context;
+mod cte_index;
 mod ctid;
 mod deferred_error;
 mod demand;

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
+use types::Datum;
 
 use crate::PlanRef;
 use crate::approximation::Approximation;
-use crate::batch::Batch;
+use crate::batch::{BATCH_BYTES, Batch};
 use crate::context::Context;
+use crate::cte_index::{CteIndexes, Probe};
 use crate::demand::Demand;
 use crate::kept_tables::{KeptTables, Loan};
 use crate::operator::BoxOperator;
@@ -78,6 +80,10 @@ impl Scope {
     /// The scope of an input that runs many times.
     pub(crate) fn repeating(&self) -> Scope {
         Scope { kept_tables: Some(self.kept_tables.clone().unwrap_or_default()), ..self.clone() }
+    }
+
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.kept_tables.is_some()
     }
 
     /// The hash table of the root of `plan`, as an earlier run has left it.
@@ -158,6 +164,7 @@ pub(crate) struct CteBuffer {
     /// The demand on `operator`, set by the reader that needs more rows than are buffered.
     demand: Demand,
     rows: Spool,
+    indexes: CteIndexes,
     is_done: bool,
     /// The reader that met this error may never raise it. The operator cannot continue, so later readers get it too.
     failure: Option<SqlError>,
@@ -171,6 +178,7 @@ impl CteBuffer {
             operator,
             demand,
             rows: Spool::new(meter),
+            indexes: CteIndexes::default(),
             is_done: false,
             failure: None,
             freezers: Arc::default(),
@@ -184,8 +192,40 @@ impl CteBuffer {
 
     /// The batch that starts at `position`, for a reader that needs `rows_needed` rows. Advances `position`.
     pub async fn read(&mut self, ctx: &Context, position: &mut usize, rows_needed: usize) -> SqlResult<Option<Batch>> {
+        self.compute_through(ctx, *position, rows_needed).await?;
+        self.rows.batch_at(position)
+    }
+
+    /// Like [`CteBuffer::read`], but may pass over the rows that lack the `key` which `probe` wants.
+    pub async fn find(
+        &mut self,
+        ctx: &Context,
+        probe: &Probe,
+        key: &[Datum],
+        position: &mut usize,
+        rows_needed: usize,
+    ) -> SqlResult<Option<Batch>> {
+        while let Some(index) = self.indexes.updated(ctx, probe, &self.rows).await? {
+            let (mut batch, mut bytes) = (Batch::default(), 0);
+            while !batch.is_full()
+                && bytes < BATCH_BYTES
+                && let Some(found) = index.next_match(key, position.checked_sub(1))
+            {
+                batch.push_parts(&[&self.rows.row(found)?[..]]);
+                (bytes, *position) = (bytes + batch.bytes_from(batch.len() - 1), found + 1);
+            }
+            if !batch.is_empty() || self.is_done {
+                return Ok(batch.non_empty());
+            }
+            self.compute_through(ctx, self.rows.len(), rows_needed).await?;
+        }
+        self.read(ctx, position, rows_needed).await
+    }
+
+    /// Buffers the row at `position`, if there is one.
+    async fn compute_through(&mut self, ctx: &Context, position: usize, rows_needed: usize) -> SqlResult<()> {
         self.demand.set(rows_needed);
-        while !self.is_done && self.rows.len() <= *position {
+        while !self.is_done && self.rows.len() <= position {
             if Arc::strong_count(&self.freezers) > 1 {
                 return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a subquery has run ahead of a WITH query"));
             }
@@ -194,7 +234,7 @@ impl CteBuffer {
                 None => self.is_done = true,
             }
         }
-        self.rows.batch_at(position)
+        Ok(())
     }
 
     async fn compute(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {

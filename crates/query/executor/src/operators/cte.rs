@@ -8,6 +8,7 @@ use planner::plan::counter::hides_count;
 use planner::plan::{Cte, Node, Plan};
 use sqlstate::SqlResult;
 
+use crate::cte_index::Probe;
 use crate::plan_ref::node_part;
 use crate::scope::{CteBuffer, Opener, SharedCte};
 use crate::write::StatementWrites;
@@ -114,16 +115,35 @@ pub struct CteScan {
     cte: SharedCte,
     demand: Demand,
     position: usize,
+    probe: Option<Probe>,
 }
 
 impl CteScan {
     pub fn new(cte: SharedCte, demand: &Demand) -> CteScan {
-        CteScan { cte, demand: demand.clone(), position: 0 }
+        CteScan { cte, demand: demand.clone(), position: 0, probe: None }
+    }
+
+    /// The input of a filter that runs many times, if that is a CTE whose rows it can look up.
+    pub fn below_filter(filter: &PlanRef, scope: &Scope, demand: &Demand) -> Option<BoxOperator> {
+        let Node::Filter { input, .. } = &filter.node else { return None };
+        let (Node::CteScan { id }, true) = (&input.node, scope.is_repeated()) else { return None };
+        let probe = Probe::of(node_part!(filter, Node::Filter { condition, .. } => condition))?;
+        Some(scope.measured(input, Box::new(CteScan { probe: Some(probe), ..CteScan::new(scope.cte(*id), demand) })))
     }
 }
 
 impl Operator for CteScan {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move { self.cte.lock().await.read(ctx, &mut self.position, self.demand.rows()).await })
+        NextBatch::new(async move {
+            let mut cte = self.cte.lock().await;
+            if let Some(probe) = &self.probe
+                && ctx.fast_paths().are_enabled()
+                && let Some(key) = probe.wanted_key(ctx)
+            {
+                return cte.find(ctx, probe, &key, &mut self.position, self.demand.rows()).await;
+            }
+            self.probe = None;
+            cte.read(ctx, &mut self.position, self.demand.rows()).await
+        })
     }
 }

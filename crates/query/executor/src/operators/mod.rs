@@ -86,7 +86,8 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
         Node::FunctionScan { ordinality, .. } => Box::new(function_scan::FunctionScan::new(plan, *ordinality)),
         Node::Filter { .. } => {
             let condition = node_part!(plan, Node::Filter { condition, .. } => condition);
-            Box::new(filter::Filter::new(streamed()?, condition, demand, step))
+            let input = cte::CteScan::below_filter(plan, scope, demand).map_or_else(streamed, Ok)?;
+            Box::new(filter::Filter::new(input, condition, demand, step))
         }
         Node::Barrier { .. } => streamed()?,
         Node::Project { .. } => Box::new(project::Project::new(streamed()?, plan, demand).with_step(step)),

@@ -1,11 +1,18 @@
 //! Substitutes a CTE for its only reader, unless it modifies rows or calls a volatile function.
 //!
 //! `MATERIALIZED` prevents that, as in PostgreSQL. With `NOT MATERIALIZED`, each of several readers gets a copy.
+//!
+//! A correlated subquery would compute the CTE again in each run, so it gets the definition only if its conditions narrow that.
+//! Otherwise the CTE is computed once, and the executor indexes its rows.
 
+use functions::Expr;
 use sqlstate::SqlResult;
 
-use crate::optimise::logical::{PassContext, renew_ids};
-use crate::plan::{Node, Plan, deeper};
+use crate::optimise::analysis::indexes::is_indexed;
+use crate::optimise::analysis::sargs::conditions_of;
+use crate::optimise::analysis::slots::{bound_by, has_slot};
+use crate::optimise::logical::{ColumnSet, PassContext, refers_to, renew_ids};
+use crate::plan::{Cte, Join, Node, Plan, deeper};
 
 /// The most nodes in all copies of one CTE. A chain of CTEs could otherwise double the plan with each link.
 const COPIED_NODES_MAX: usize = 1000;
@@ -17,9 +24,9 @@ pub fn inline_ctes(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     for index in (0..ctes.len()).rev() {
         cx.check_cancelled()?;
         let id = ctes[index].id;
-        let per_row = if is_plain_join(&ctes[index].plan) { 1 } else { 2 };
-        let later = ctes[index + 1..].iter().map(|cte| reads(&cte.plan, id, per_row));
-        let readers = reads(body, id, per_row) + later.sum::<usize>();
+        let scope = || ctes[index + 1..].iter().map(|cte| &cte.plan).chain([&**body]);
+        let is_narrowed = is_plain_join(&ctes[index].plan) || scope().any(|plan| searches_index(plan, &ctes[index]));
+        let readers: usize = scope().map(|plan| reads(plan, id, if is_narrowed { 1 } else { 2 })).sum();
         let is_wanted = match ctes[index].materialized {
             Some(true) => false,
             Some(false) if readers > 1 => readers * ctes[index].plan.nodes().count() <= COPIED_NODES_MAX,
@@ -63,6 +70,34 @@ fn is_plain_join(plan: &Plan) -> bool {
                 | Node::Barrier { .. }
         )
     })
+}
+
+/// Whether a condition of the plan compares an indexed column of the CTE with an outer row, or with another relation.
+fn searches_index(plan: &Plan, cte: &Cte) -> bool {
+    let Some(reader) = first_reader(plan, cte.id) else { return false };
+    let columns = reader.ids.iter().zip(cte.plan.outputs());
+    let indexed: ColumnSet = columns.filter(|(_, own)| is_indexed(&cte.plan, own.id)).map(|(id, _)| *id).collect();
+    let (mut slots, mut terms) = (Vec::new(), Vec::<&Expr>::new());
+    for node in plan.nodes() {
+        match node {
+            Node::Apply(apply) => slots.extend(bound_by(apply)),
+            Node::Filter { condition, .. } | Node::Join(Join { condition: Some(condition), .. }) => {
+                terms.extend(conditions_of(condition));
+            }
+            _ => {}
+        }
+    }
+    terms.into_iter().any(|term| {
+        refers_to(term, |id| indexed.contains(id))
+            && (has_slot(term, &slots) || refers_to(term, |id| !reader.ids.contains(&id)))
+    })
+}
+
+fn first_reader(plan: &Plan, id: usize) -> Option<&Plan> {
+    match &plan.node {
+        Node::CteScan { id: read } => (*read == id).then_some(plan),
+        node => node.input_list().into_iter().find_map(|input| deeper(|| first_reader(input, id))),
+    }
 }
 
 fn is_inlinable(plan: &Plan) -> bool {

@@ -1,5 +1,5 @@
 //! Runs a subquery that depends on no enclosing query once, even inside a subquery that runs for each row, in the
-//! step of a recursive query, or in ON CONFLICT DO UPDATE.
+//! step of a recursive query, or in ON CONFLICT DO UPDATE. So does a part of such a subquery that groups, sorts or ranks rows.
 //!
 //! It becomes a CTE above the node that repeats it. Like the subquery, a CTE is computed only when a row needs it.
 //! The joins and IN tests that hash such rows are marked, so that the executor can keep their hash tables.
@@ -74,8 +74,12 @@ impl Sharing {
             }
             _ => return cx.each_input(plan, |input, cx| self.outside(input, cx)),
         }
-        if !self.ctes.is_empty() {
-            *plan = Plan::passing(Node::With { ctes: std::mem::take(&mut self.ctes), body: Box::new(plan.take()) });
+        let mut ctes = std::mem::take(&mut self.ctes);
+        for cte in &mut ctes {
+            cx.step(|cx| self.outside(&mut cte.plan, cx))?;
+        }
+        if !ctes.is_empty() {
+            *plan = Plan::passing(Node::With { ctes, body: Box::new(plan.take()) });
         }
         Ok(())
     }
@@ -91,6 +95,11 @@ impl Sharing {
             Node::With { ctes, .. } => ctes.iter_mut().for_each(|cte| self.share(&mut cte.plan)),
             Node::InitPlan { slot, .. } => self.varying.push(*slot),
             _ => {}
+        }
+        // The right input of a hash join is kept as its table.
+        let streamed = if matches!(&plan.node, Node::Join(join) if !join.equal.is_empty()) { 1 } else { usize::MAX };
+        for input in plan.node.inputs_mut().into_iter().take(streamed).filter(|input| is_worth_sharing(input, cx)) {
+            self.share(input);
         }
         cx.each_input(plan, |input, cx| self.inside(input, cx))?;
         let hashed = match &plan.node {
@@ -130,4 +139,17 @@ impl Sharing {
         let name = format!("subquery_{}", usize::MAX - self.next_id);
         self.ctes.push(Cte { id, name, plan: std::mem::replace(subquery, reader), materialized: Some(true) });
     }
+}
+
+/// Whether a part of a subquery costs more than reading its rows again, and running it only once does not show.
+fn is_worth_sharing(plan: &Plan, cx: &PassContext<'_>) -> bool {
+    let is_costly = matches!(
+        plan.node,
+        Node::Aggregate { .. }
+            | Node::Window { .. }
+            | Node::Distinct { .. }
+            | Node::Sort { .. }
+            | Node::SetOperation { .. }
+    );
+    is_costly && plan.is_repeatable() && !(cx.changes_settings && plan.nodes().any(Node::reads_settings))
 }
