@@ -55,6 +55,7 @@ mod speculation;
 mod spill;
 pub mod statistics;
 mod stepping;
+mod unread;
 pub mod vector_index;
 pub mod verify;
 pub mod write;

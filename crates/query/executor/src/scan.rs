@@ -41,7 +41,7 @@ use crate::approximation::Approximation;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::intake::Intake;
-use crate::large_values::is_unread;
+use crate::large_values::has_unread;
 use crate::operator::KeyFilters;
 use crate::spans::{Targets, key_targets};
 use crate::stepping::Step;
@@ -241,9 +241,10 @@ impl Scan {
                     (batch, is_pushed)
                 } else {
                     let mut rows = running.reader.page_rows(ctx, entries, is_pushed, lock.is_some()).await?;
-                    if ctx.has_met_large_values() && rows.iter().any(|keyed| keyed.row.iter().any(is_unread)) {
+                    if ctx.has_met_large_values() && rows.iter().any(|keyed| has_unread(&keyed.row)) {
                         let pending = running.pending.insert(Box::new(PendingRows::new(rows, is_pushed, is_locked)));
-                        pending.choose_columns(ctx, &self.node, self.filter.is_some(), self.consumer.as_ref())?;
+                        let (applies_filter, consumer) = (self.filter.is_some(), self.consumer.as_ref());
+                        pending.choose_columns(ctx, &self.node, &running.reader, applies_filter, consumer)?;
                         return Box::pin(self.read_pending(ctx)).await.map(Some);
                     }
                     if lock.is_some() {

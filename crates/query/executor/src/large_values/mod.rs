@@ -20,6 +20,9 @@
 //! caller that names too few fails. A range cannot load a value, which may be on another node, so `pushed` evaluates such
 //! pages at the gateway.
 //!
+//! The values of a scan's [late columns](planner::plan::Scan::late_columns) stay unread through joins, sorts and temporary
+//! files, until a LIMIT has chosen its rows.
+//!
 //! # Writing
 //!
 //! `write` compares the new row with the old one. A column that is unread or unchanged keeps its reference.
@@ -32,9 +35,11 @@ mod write;
 
 pub(crate) use self::chunks::{chunk_count, missing_chunk};
 pub use self::history::{inline_at, inline_with};
-pub(crate) use self::pushed::{contributing_rows, filter_page, is_undecodable, next_page, reduce_first};
+pub(crate) use self::pushed::{contributing_rows, filter_page, is_undecodable, next_page, reduce_first, unloaded_page};
 pub(crate) use self::read::{
-    ALL, Wanted, decode, group_len, is_unread, load, read_row, read_rows, try_load, unread_bytes,
+    ALL, Wanted, are_all_late, decode, group_len, has_unread, is_late, late_positions, load, load_late, read_row,
+    read_rows, try_load, unread_bytes,
 };
 pub use self::read::{outside_bytes, rows_in_group};
 pub(crate) use self::write::{OldRow, ValueWriter};
+pub(crate) use crate::unread::is_unread;

@@ -18,8 +18,9 @@ use types::rows::{Layout, WHOLE_ROW};
 use types::stored::Malformed;
 use types::{Datum, EvalContext, PushedDown, Row};
 
-use super::read::{ALL, Wanted, decode, group_len, is_unread, load, unread_bytes};
+use super::read::{ALL, Wanted, are_all_late, decode, group_len, has_unread, load, unread_bytes};
 use crate::BATCH_ROWS;
+use crate::unread::is_unread;
 
 /// [`txn::Scan::next_page`] for a scan that may have a program. If the future is dropped, the next call returns the rows.
 pub async fn next_page(scan: &mut txn::Scan) -> SqlResult<Vec<KeyValue>> {
@@ -87,7 +88,7 @@ impl<'s> StoredPages<'s> {
             return Ok(None);
         }
         let rows = page.iter().map(|it| decode(self.layout, &it.key, &it.value)).collect::<SqlResult<Vec<Row>>>()?;
-        self.has_met_value = rows.iter().flatten().any(is_unread);
+        self.has_met_value = rows.iter().any(|row| has_unread(row));
         Ok(Some((page, rows)))
     }
 
@@ -178,6 +179,25 @@ async fn reduce_page(reads: &SideReads, spec: &ScanSpec, fragment: &Fragment) ->
         pages.consume_through(&entries[entries.len() - 1].key);
     }
     Ok((results, pages.left))
+}
+
+/// After a fragment that returns rows has failed on a page: the rows of that page, with the values at the `late` positions
+/// unread. A top-n may have surplus ones. `None` if the page has other large values, and the scan has not advanced.
+pub async fn unloaded_page(scan: &mut txn::Scan, late: &[usize]) -> SqlResult<Option<Vec<Row>>> {
+    let Some(spec) = scan.rest() else { return Ok(None) };
+    let Some(fragment) = Fragment::decode(spec.program.as_deref().ok_or(Malformed)?)? else { return Ok(None) };
+    let reads = SideReads::of(scan);
+    let (mut pages, mut found) = (StoredPages::new(&reads, &spec, &fragment.program.layout), Vec::new());
+    while let Some((entries, mut rows)) = pages.next().await? {
+        if !are_all_late(&rows, late) {
+            return Ok(None);
+        }
+        found.extend(contributing_rows(&fragment, &rows)?.into_iter().map(|number| std::mem::take(&mut rows[number])));
+        pages.consume_through(&entries[entries.len() - 1].key);
+    }
+    txn::yield_now().await;
+    scan.resume_at(pages.left, 0);
+    Ok(Some(found))
 }
 
 /// [`reduce`] for as many rows as can have their large values loaded together.

@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
 use env::BoxFuture;
-use keyspace::{Key, TableId};
-use sqlstate::{SqlError, SqlResult};
+use keyspace::Key;
+use planner::plan::Scan;
+use sqlstate::SqlResult;
 use txn::{KeyValue, SideReads};
-use types::references::{self, Reference, has_references};
+use types::references::{self, has_references};
 use types::rows::{self, Layout};
-use types::{CustomValue, Datum, EvalContext, Row, SqlType};
+use types::{Datum, Row};
 
 use super::chunks::{self, CHUNK_BYTES, chunk_count, chunk_key, missing_chunk, storage_of};
 use crate::row_format::{decode_row, malformed};
+use crate::unread::{Unread, is_unread};
 use crate::{BATCH_ROWS, Context};
 
 /// About so many bytes of large values are requested at once, and returned in one batch.
@@ -23,52 +25,40 @@ pub type Wanted<'w> = &'w (dyn Fn(usize) -> bool + Sync);
 
 pub const ALL: Wanted<'static> = &|_| true;
 
-/// Stands in a row for a value that has not been loaded. It is known only not to be NULL.
-#[derive(Clone, Debug)]
-pub(super) struct Unread {
-    storage: TableId,
-    pub reference: Reference,
-}
-
-const NOT_LOADED: &str = "a large value is used without having been loaded";
-
-impl CustomValue for Unread {
-    fn ty(&self) -> SqlType {
-        SqlType::UNKNOWN
-    }
-
-    fn write_text(&self, _: &EvalContext<'_>, _: &mut String) -> SqlResult<()> {
-        Err(SqlError::new(sqlstate::INTERNAL_ERROR, NOT_LOADED))
-    }
-
-    fn write_binary(&self, _: &EvalContext<'_>, _: &mut Vec<u8>) -> SqlResult<()> {
-        Err(SqlError::new(sqlstate::INTERNAL_ERROR, NOT_LOADED))
-    }
-
-    fn write_key(&self, _: &mut Vec<u8>) {
-        unreachable!("{NOT_LOADED}");
-    }
-
-    fn store(&self, _: &mut Vec<u8>) {
-        unreachable!("{NOT_LOADED}");
-    }
-
-    fn heap_bytes(&self) -> usize {
-        size_of::<Unread>()
-    }
-}
-
-#[inline]
-pub fn is_unread(value: &Datum) -> bool {
-    value.downcast::<Unread>().is_some()
-}
-
 /// The bytes that loading these columns would add to a row.
 pub fn unread_bytes(row: &[Datum], wanted: Wanted<'_>) -> usize {
     let length = |(position, value): (usize, &Datum)| {
         value.downcast::<Unread>().filter(|_| wanted(position)).map_or(0, |unread| unread.reference.length)
     };
     row.iter().enumerate().map(length).sum()
+}
+
+/// Whether a scan may return the value at `position` unread. [`load_late`] has no layout, so the value must need none.
+pub fn is_late(ctx: &Context, scan: &Scan, layout: &Layout, position: usize) -> bool {
+    let column = scan.columns[position];
+    scan.late_columns.contains(&column)
+        && layout.composites.iter().all(|(id, _)| *id != column.0)
+        && layout.part_types.iter().all(|(id, _)| *id != column.0)
+        && ctx.fast_paths().are_enabled()
+}
+
+/// The positions that [are late](is_late) in the rows of a scan.
+pub fn late_positions(ctx: &Context, scan: &Scan, layout: &Layout) -> Vec<usize> {
+    (0..layout.width).filter(|position| is_late(ctx, scan, layout, *position)).collect()
+}
+
+/// Whether the rows have unread values only at the `late` positions.
+pub fn are_all_late(rows: &[Row], late: &[usize]) -> bool {
+    rows.iter().flat_map(|row| row.iter().enumerate()).all(|(at, value)| !is_unread(value) || late.contains(&at))
+}
+
+/// Loads the values that scans have left unread because they [are late](is_late).
+pub async fn load_late(ctx: &Context, rows: &mut [Row]) -> SqlResult<()> {
+    ctx.load(&Layout::default(), rows, ALL).await
+}
+
+pub fn has_unread(row: &[Datum]) -> bool {
+    row.iter().any(is_unread)
 }
 
 /// The bytes of the large values of a stored row.
@@ -204,8 +194,12 @@ impl Context {
     #[inline]
     pub(crate) fn note_stored_row(&self, row: &[u8]) {
         if has_references(row) {
-            self.shared.has_met_large_values.store(true, Relaxed);
+            self.note_large_values();
         }
+    }
+
+    pub(crate) fn note_large_values(&self) {
+        self.shared.has_met_large_values.store(true, Relaxed);
     }
 
     #[inline]

@@ -9,8 +9,8 @@ use types::references::{self, Reference};
 use types::{Datum, Oid, UserTypeId, rows, stored};
 
 use super::chunks::{CHUNK_BYTES, chunk_count, chunk_key, compress, storage_of};
-use super::read::Unread;
 use crate::row_format::IndexFormat;
+use crate::unread::Unread;
 
 /// The threshold under `cairn.fast_paths = eager`. Tests then have values on both sides of it.
 const EAGER_BYTES: usize = 12;

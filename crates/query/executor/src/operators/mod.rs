@@ -14,6 +14,7 @@ mod incremental_sort;
 mod init_plan;
 mod join;
 mod key_hint;
+mod late_columns;
 mod limit;
 mod lock_rows;
 mod lookup_join;
@@ -60,6 +61,10 @@ pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<Box
             Ok(if may_combine { rebatch::wrap(operator, plan, scope, demand) } else { operator })
         }
     })?;
+    let operator: BoxOperator = match plan.loads_late_columns {
+        true => Box::new(late_columns::LateColumns::new(operator, demand)),
+        false => operator,
+    };
     let operator = scope.measured(plan, operator);
     Ok(match shuffled_stage(plan) {
         Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),

@@ -24,6 +24,7 @@ use self::fetch::RowFetch;
 pub use self::part::Part;
 use self::prefetch::Prefetch;
 use super::{Reader, push_down};
+use crate::large_values::late_positions;
 use crate::operator::KeyFilters;
 use crate::spans::{SkipScan, Targets, scan_targets};
 use crate::{Batch, Context, PlanRef};
@@ -119,6 +120,7 @@ fn open_parts(
     let has_own_writes = parts.iter().flatten().any(|span| txn.has_own_writes(snapshot, span));
     let program = Some(fragment.encode().into());
     let plain = ScanSpec { reverse: node.reverse, program, ..ScanSpec::new(snapshot, Span::default()) };
+    let late = late_positions(ctx, node, &fragment.program.layout);
     let (mut opened, mut bytes_left) = (VecDeque::new(), OWN_BYTES_MAX);
     for spans in parts {
         let mut scans = VecDeque::new();
@@ -136,7 +138,7 @@ fn open_parts(
             }
             scans.push_back(txn.scan(spec).with_own_writes_in_program());
         }
-        opened.push_back(Part::new(scans, fragment.width()));
+        opened.push_back(Part::new(scans, fragment.width()).leaving_unread(late.clone()));
     }
     Ok(Some(opened))
 }
@@ -198,6 +200,9 @@ impl FragmentScan {
             };
             let rows = page.as_ref().map_or(0, |page| page.rows_passed);
             ctx.count_reads(&self.node, u64::from(std::mem::take(&mut self.is_new)), rows);
+            if page.as_ref().is_some_and(|page| page.may_have_unread) {
+                ctx.note_large_values();
+            }
             self.inline_pages = self.inline_pages.saturating_sub(usize::from(page.is_some()));
             match (page, &mut self.fetch) {
                 (Some(page), Some(fetch)) => page.batches.iter().try_for_each(|keys| fetch.add(keys))?,

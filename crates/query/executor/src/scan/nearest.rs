@@ -17,6 +17,7 @@ use types::spatial_keys::{Piece, Region, Target};
 use types::{Datum, SqlType};
 
 use super::reader::Reader;
+use crate::large_values::ALL;
 use crate::row_format::{TableFormat, malformed, missing_index};
 use crate::spans::{SpatialSearch, SpatialSpan};
 use crate::{BATCH_ROWS, Context};
@@ -138,7 +139,7 @@ impl Nearest {
             entries.push((key, value));
         }
         self.measured_total += entries.len();
-        let rows = self.reader.rows(ctx, entries, true).await?;
+        let rows = self.reader.rows(ctx, entries, true, ALL).await?;
         for keyed in rows {
             let distance = match ctx.value(&self.distance, &keyed.row).await? {
                 Datum::Float8(distance) => Some(distance),

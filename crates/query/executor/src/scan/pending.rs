@@ -42,6 +42,7 @@ impl PendingRows {
         &mut self,
         ctx: &Context,
         node: &Scan,
+        reader: &Reader,
         applies_filter: bool,
         consumer: Option<&Consumer>,
     ) -> SqlResult<()> {
@@ -52,6 +53,7 @@ impl PendingRows {
             let is_filter_only = |position: &usize| node.filter_only.contains(&node.columns[*position]);
             self.filter_only = (0..node.columns.len()).filter(is_filter_only).collect();
         }
+        self.unused = (0..node.columns.len()).filter(|position| reader.is_late(ctx, node, *position)).collect();
         if let Some(consumer) = consumer {
             let unused = (consumer.unused_columns)(ctx, &consumer.node)?;
             if !unused.is_empty() && ctx.fast_paths().take(FastPath::UnreadValue) {

@@ -14,7 +14,7 @@ use types::rows::{Layout, WHOLE_ROW, take_tuple};
 use types::{Datum, Row, stored};
 
 use super::push_down;
-use crate::large_values::{ALL, Wanted};
+use crate::large_values::{Wanted, is_late};
 use crate::row_format::{ColumnAccess, IndexFormat, TableFormat, decode_row, malformed, missing_index};
 use crate::{Batch, Context};
 
@@ -113,16 +113,22 @@ impl Reader {
         Ok(Some(Batch::from_values(values, entries.len())))
     }
 
-    /// The rows of index entries, in their order.
+    /// Whether `scan` may return the large value at `position` unread.
+    pub fn is_late(&self, ctx: &Context, scan: &Scan, position: usize) -> bool {
+        is_late(ctx, scan, &self.access.layout, position)
+    }
+
+    /// The rows of index entries, in their order, with the large values of the `wanted` columns.
     pub async fn rows(
         &self,
         ctx: &Context,
         mut entries: Vec<(Key, Bytes)>,
         with_primary_keys: bool,
+        wanted: Wanted<'_>,
     ) -> SqlResult<Vec<KeyedRow>> {
         self.fetch(ctx, &mut entries).await?;
         let mut rows = self.stored_rows(ctx, entries, with_primary_keys).await?;
-        self.load(ctx, &mut rows, ALL).await?;
+        self.load(ctx, &mut rows, wanted).await?;
         Ok(rows)
     }
 

@@ -1,4 +1,6 @@
 //! A temporary file of blocks of rows. Several runs share one file, which is deleted when the last of them is dropped.
+//!
+//! An [`Unread`] value is NULL in its row. It follows the rows of its block, with its position among their values.
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
@@ -11,10 +13,12 @@ use env::{BudgetScope, Reservation};
 use foldhash::quality::FixedState;
 use sqlstate::{SqlError, SqlResult};
 use txn::ScratchFile;
+use types::stored::{self, Malformed};
 use types::{Datum, spilled};
 
 use super::{Meter, SpillResources};
 use crate::Batch;
+use crate::unread::{Unread, is_unread};
 
 /// A block ends with the row that makes it this large. Its buffer then seldom grows beyond 16 KiB.
 pub const BLOCK_BYTES: usize = 15 << 10;
@@ -46,6 +50,7 @@ pub struct Run {
 pub struct RunWriter {
     run: Run,
     block: Vec<u8>,
+    unread: Vec<u8>,
     rows: usize,
 }
 
@@ -60,7 +65,8 @@ impl SpillFile {
     }
 
     pub fn begin_run(&self) -> RunWriter {
-        RunWriter { run: Run { file: self.clone(), blocks: VecDeque::new(), width: 0 }, block: Vec::new(), rows: 0 }
+        let run = Run { file: self.clone(), blocks: VecDeque::new(), width: 0 };
+        RunWriter { run, block: Vec::new(), unread: Vec::new(), rows: 0 }
     }
 
     fn write(&self, bytes: &[u8]) -> SqlResult<u64> {
@@ -90,10 +96,18 @@ impl RunWriter {
             // Start at a power of two, so that the capacity remains one as it doubles.
             self.block.reserve_exact(256);
         }
-        spilled::put_row(&mut self.block, parts.iter().flat_map(|part| part.iter()));
         self.run.width = parts.iter().map(|part| part.len()).sum();
+        let values = parts.iter().flat_map(|part| part.iter());
+        for (position, value) in (self.rows * self.run.width..).zip(values.clone()) {
+            if let Some(unread) = value.downcast::<Unread>() {
+                stored::put_uint(&mut self.unread, position as u64);
+                unread.put(&mut self.unread);
+            }
+        }
+        let null = Datum::Null;
+        spilled::put_row(&mut self.block, values.map(|value| if is_unread(value) { &null } else { value }));
         self.rows += 1;
-        if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
+        if self.block.len() + self.unread.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
     pub fn finish(mut self) -> SqlResult<Run> {
@@ -105,6 +119,7 @@ impl RunWriter {
         if self.rows == 0 {
             return Ok(());
         }
+        self.block.append(&mut self.unread);
         let (offset, first) = (self.run.file.write(&self.block)?, self.rows_written());
         let rows = first..first + std::mem::take(&mut self.rows);
         self.run.blocks.push_back(Block { offset, bytes: self.block.len(), rows, checksum: checksum(&self.block) });
@@ -145,8 +160,17 @@ impl Run {
         for _ in block.rows.clone() {
             spilled::take_row(&mut rest, self.width, &mut values).map_err(|_| damaged())?;
         }
+        restore_unread(rest, &mut values).map_err(|_| damaged())?;
         Ok(Batch::from_values(values, block.rows.len()))
     }
+}
+
+fn restore_unread(mut encoded: &[u8], values: &mut [Datum]) -> Result<(), Malformed> {
+    while !encoded.is_empty() {
+        let position = stored::take_uint(&mut encoded)? as usize;
+        *values.get_mut(position).ok_or(Malformed)? = Datum::custom(Unread::take(&mut encoded)?);
+    }
+    Ok(())
 }
 
 fn checksum(bytes: &[u8]) -> u64 {

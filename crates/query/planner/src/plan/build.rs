@@ -12,7 +12,16 @@ use crate::statistics::TableStatistics;
 
 impl Plan {
     pub fn new(node: Node, fields: Vec<Field>) -> Plan {
-        Plan { node, fields, ids: Vec::new(), rows: 0.0, cost: 0.0, startup_cost: 0.0, hashes_invariant: false }
+        Plan {
+            node,
+            fields,
+            ids: Vec::new(),
+            rows: 0.0,
+            cost: 0.0,
+            startup_cost: 0.0,
+            hashes_invariant: false,
+            loads_late_columns: false,
+        }
     }
 
     /// One row without columns: the input of a SELECT without FROM.
@@ -89,6 +98,7 @@ impl Scan {
             has_rare_matches: false,
             rows_read: 0.0,
             filter_only: Vec::new(),
+            late_columns: Vec::new(),
             lock: None,
             statistics: None,
             is_protected: false,

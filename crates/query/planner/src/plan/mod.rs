@@ -51,6 +51,8 @@ pub struct Plan {
     pub startup_cost: f64,
     /// The node hashes its second input, which has the same rows in every run of the subqueries and recursions around it.
     pub hashes_invariant: bool,
+    /// The large values of the [late columns](Scan::late_columns) below this node are loaded for the rows that it returns.
+    pub loads_late_columns: bool,
 }
 
 /// Copying is recursive and is how plans grow, so it is a checkpoint.
@@ -215,6 +217,8 @@ pub struct Scan {
     pub rows_read: f64,
     /// The columns that only the filter reads. They may be NULL in the output.
     pub filter_only: Vec<ColumnId>,
+    /// The columns that nothing reads below the node that [loads](Plan::loads_late_columns) them. Their large values may stay unread.
+    pub late_columns: Vec<ColumnId>,
     pub lock: Option<(LockMode, LockWait)>,
     pub statistics: Option<Arc<TableStatistics>>,
     /// Row security or a security barrier hides some of the rows, so only leakproof conditions may consult the statistics.

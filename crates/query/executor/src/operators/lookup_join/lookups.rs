@@ -253,15 +253,17 @@ impl Lookups {
 
     async fn fetch(&mut self, ctx: &Context, entries: Vec<(Key, Bytes)>, owners: Vec<usize>) -> SqlResult<u64> {
         let is_locking = self.scan.lock.is_some();
+        let (reader, scan) = (&self.reader, &*self.scan);
+        let is_wanted = |position: usize| !reader.is_late(ctx, scan, position);
         if self.has_copies {
             let (distinct, positions) = without_repeats(&entries);
-            let rows = self.reader.rows(ctx, distinct, is_locking).await?;
+            let rows = reader.rows(ctx, distinct, is_locking, &is_wanted).await?;
             for (at, position) in owners.iter().zip(positions) {
                 let KeyedRow { key, row } = &rows[position];
                 self.pending[*at].rows.push(KeyedRow { key: key.clone(), row: row.clone() });
             }
         } else {
-            let rows = self.reader.rows(ctx, entries, is_locking).await?;
+            let rows = reader.rows(ctx, entries, is_locking, &is_wanted).await?;
             owners.iter().zip(rows).for_each(|(at, row)| self.pending[*at].rows.push(row));
         }
         Ok(owners.len() as u64)

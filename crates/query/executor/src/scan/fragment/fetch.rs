@@ -18,7 +18,7 @@ use types::stored::Malformed;
 
 use super::Wanted;
 use super::part::Page;
-use crate::large_values::{contributing_rows, decode, reduce_first};
+use crate::large_values::{are_all_late, contributing_rows, decode, late_positions, reduce_first};
 use crate::row_format::{TableFormat, missing_index};
 use crate::scan::push_down;
 use crate::{Batch, Context};
@@ -31,6 +31,8 @@ pub struct RowFetch {
     keys: VecDeque<Key>,
     /// The rows that no range has reduced. Their large values are not loaded yet.
     rows: Vec<Row>,
+    /// The positions whose large values may stay unread.
+    late: Vec<usize>,
 }
 
 impl RowFetch {
@@ -48,7 +50,8 @@ impl RowFetch {
         let layout = &format.access(index, &node.columns)?.layout;
         Ok(push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx).map(|mut fragment| {
             fragment.key_filters = wanted.key_filters.clone();
-            RowFetch { format, encoded: fragment.encode().into(), fragment, keys: VecDeque::new(), rows: Vec::new() }
+            let (encoded, late) = (fragment.encode().into(), late_positions(ctx, node, &fragment.program.layout));
+            RowFetch { format, encoded, fragment, keys: VecDeque::new(), rows: Vec::new(), late }
         }))
     }
 
@@ -70,7 +73,10 @@ impl RowFetch {
     /// The result for some of the keys; `None` if none is left.
     pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Page>> {
         let mut page = Page::default();
-        if !self.rows.is_empty() {
+        if !self.rows.is_empty() && !self.late.is_empty() && are_all_late(&self.rows, &self.late) {
+            ctx.note_large_values();
+            page = Page::of_rows(std::mem::take(&mut self.rows));
+        } else if !self.rows.is_empty() {
             let reads = ctx.txn().side_reads(ctx.snapshot());
             let (count, result) = reduce_first(&reads, &self.fragment, &self.rows).await?;
             self.rows.drain(..count);

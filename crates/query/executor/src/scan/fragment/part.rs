@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use columnar::fragment::Tuples;
-use sqlstate::SqlResult;
-use types::Datum;
+use sqlstate::{SqlError, SqlResult};
 use types::stored::Malformed;
+use types::{Datum, Row};
 
-use crate::large_values::next_page;
+use crate::large_values::{is_undecodable, next_page, unloaded_page};
 use crate::row_format::malformed;
 use crate::{BATCH_ROWS, Batch};
 
@@ -15,6 +15,8 @@ pub struct Part {
     /// One for each span that has not been read to its end.
     scans: VecDeque<txn::Scan>,
     width: usize,
+    /// The positions whose large values may stay unread.
+    late: Vec<usize>,
 }
 
 /// The decoded response to one request.
@@ -25,11 +27,17 @@ pub struct Page {
     pub bytes: usize,
     /// The rows that have passed the filter.
     pub rows_passed: u64,
+    pub may_have_unread: bool,
 }
 
 impl Part {
     pub fn new(scans: VecDeque<txn::Scan>, width: usize) -> Part {
-        Part { scans, width }
+        Part { scans, width, late: Vec::new() }
+    }
+
+    /// For a fragment that returns the rows of its scan.
+    pub fn leaving_unread(self, late: Vec<usize>) -> Part {
+        Part { late, ..self }
     }
 
     /// See [`txn::Scan::track_rest`].
@@ -40,7 +48,16 @@ impl Part {
     /// `None` at the end.
     pub async fn next(&mut self) -> SqlResult<Option<Page>> {
         while let Some(scan) = self.scans.front_mut() {
-            let entries = next_page(scan).await?;
+            let entries = match self.late.is_empty() {
+                true => next_page(scan).await?,
+                false => match scan.next_page().await.map_err(SqlError::from) {
+                    Err(error) if is_undecodable(&error) => match Box::pin(unloaded_page(scan, &self.late)).await? {
+                        Some(rows) => return Ok(Some(Page::of_rows(rows))),
+                        None => next_page(scan).await?,
+                    },
+                    outcome => outcome?,
+                },
+            };
             if entries.is_empty() {
                 self.scans.pop_front();
                 // A range on this node responds without suspending the task, and there may be many empty spans.
@@ -58,6 +75,13 @@ impl Part {
 }
 
 impl Page {
+    pub(super) fn of_rows(rows: Vec<Row>) -> Page {
+        let rows = Batch::from(rows);
+        let (bytes, rows_passed, mut rest) = (rows.bytes(), rows.len() as u64, rows.into_iter());
+        let batches = std::iter::from_fn(|| rest.next_batch(BATCH_ROWS)).collect();
+        Page { batches, bytes, rows_passed, may_have_unread: true }
+    }
+
     pub(super) fn add(&mut self, result: &[u8], width: usize) -> Result<(), Malformed> {
         let mut tuples = Tuples::new(result)?;
         self.rows_passed += tuples.rows_passed;

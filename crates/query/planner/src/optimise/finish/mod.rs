@@ -1,6 +1,7 @@
 //! The steps that prepare the chosen plan for the executor. They make no choices.
 
 mod large_scans;
+mod large_values;
 mod limits;
 
 use sqlstate::SqlResult;
@@ -15,6 +16,7 @@ pub const FINISH: &[(&str, Pass)] = &[
     ("limits", limits::push_limits),
     ("invariant subqueries", share_invariant_subqueries),
     ("large scans", large_scans::mark_large_scans),
+    ("large values", large_values::postpone_large_values),
     ("estimates", complete_estimates),
 ];
 
