@@ -135,6 +135,11 @@ pub fn has_fixed_text(ty: SqlType) -> bool {
         )
 }
 
+/// Whether a value of the type may be large enough to be stored outside its row.
+pub fn may_be_large(ty: SqlType) -> bool {
+    ty.entry().is_none_or(|entry| !matches!(entry.storage, 'p' | 'm'))
+}
+
 /// Whether the expression calls `currval` or `lastval`.
 pub fn reads_last_value(expr: &Expr) -> bool {
     const CURRVAL: FunctionId = FunctionId(1575);

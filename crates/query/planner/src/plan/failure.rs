@@ -255,6 +255,11 @@ fn is_total_for(function: FunctionId, args: &[Expr]) -> bool {
     let name = || functions::by_id(function).map_or("", |entry| entry.name);
     match args {
         [text] if text.ty().is_string() => matches!(name(), "length" | "char_length" | "octet_length" | "btrim"),
+        [text, count] | [text, count, Expr::Const { value: Datum::Int4(0..), .. }]
+            if text.ty().is_string() && count.ty().base() == SqlType::INT4 =>
+        {
+            matches!(name(), "left" | "right" | "substr" | "substring")
+        }
         [_, Expr::Const { value: Datum::Int4(1..) | Datum::Int8(1..), .. }] => matches!(name(), "int4mod" | "int8mod"),
         // An invalid pattern fails for all rows alike.
         [_, Expr::Const { .. }] => is_regex_match(function),

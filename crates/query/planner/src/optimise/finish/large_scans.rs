@@ -1,10 +1,10 @@
 //! Tells the executor which scans are large, and keeps columns that nothing reads any more out of large intermediate results.
 
 use sqlstate::SqlResult;
-use types::SqlType;
 
 use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
 use crate::optimise::logical::{ColumnSet, PassContext};
+use crate::plan::expression::may_be_large;
 use crate::plan::{Apply, ApplyKind, Node, Plan};
 
 pub fn mark_large_scans(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
@@ -55,8 +55,4 @@ fn repeats_unread_value(plan: &Plan, needed: &ColumnSet) -> bool {
     }
     matches!(source.node, Node::ProjectSet { .. } | Node::Apply(Apply { kind: ApplyKind::Lateral { .. }, .. }))
         && plan.outputs().iter().any(|column| !needed.contains(column.id) && may_be_large(column.field.ty))
-}
-
-fn may_be_large(ty: SqlType) -> bool {
-    ty.element().is_some() || ty.is_row() || ty.is_string() || matches!(ty.base(), SqlType::JSON | SqlType::JSONB)
 }

@@ -5,10 +5,9 @@
 
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::SqlType;
 
 use crate::optimise::logical::{ColumnSet, InputUse, PassContext};
-use crate::plan::expression::columns;
+use crate::plan::expression::{columns, may_be_large};
 use crate::plan::{Node, Plan, deeper};
 
 pub fn postpone_large_values(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
@@ -54,7 +53,7 @@ fn mark_late_columns(plan: &mut Plan, read: &mut ColumnSet) -> bool {
         return false;
     }
     note_reads(plan, read);
-    let own: Vec<bool> = plan.own_columns().map(|it| !read.contains(it.id) && may_be_outside(it.field.ty)).collect();
+    let own: Vec<bool> = plan.own_columns().map(|it| !read.contains(it.id) && may_be_large(it.field.ty)).collect();
     let scan = match &mut plan.node {
         Node::Scan(scan) => Some(scan),
         Node::LookupJoin { scan, .. } => Some(&mut **scan),
@@ -128,9 +127,4 @@ fn note_reads(plan: &Plan, read: &mut ColumnSet) {
             }
         }
     }
-}
-
-/// Whether a value of the type may be stored outside its row.
-fn may_be_outside(ty: SqlType) -> bool {
-    ty.entry().is_none_or(|entry| !matches!(entry.storage, 'p' | 'm'))
 }

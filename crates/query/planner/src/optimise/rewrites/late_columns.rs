@@ -1,13 +1,15 @@
 //! Computes the costly entries of a select list after `ORDER BY … LIMIT`, for the rows of the page only.
 //!
-//! As in PostgreSQL, cheap entries stay below the sort, where they often make its rows narrower.
+//! As in PostgreSQL, cheap entries stay below the sort, where they often make its rows narrower. An excerpt of a value that
+//! may be large is not cheap, since it needs the whole value. It stays only if it can fail, so that its errors are still raised.
 
 use functions::Expr;
 use sqlstate::SqlResult;
 
 use super::pull_up::{input_of, put_above, take_top, take_unread_subqueries};
 use crate::optimise::logical::{ColumnSet, PassContext, column, forwards, refers_to};
-use crate::plan::expression::{columns, is_volatile, node_count};
+use crate::plan::expression::{columns, is_volatile, may_be_large, node_count};
+use crate::plan::failure::can_fail;
 use crate::plan::{Node, Plan};
 
 /// About ten operators with their operands.
@@ -51,13 +53,15 @@ fn take_costly(projection: &mut Plan, keys: &ColumnSet) -> Vec<Plan> {
     for (_, key) in projection.ids.iter().zip(exprs.iter()).filter(|(id, _)| keys.contains(**id)) {
         columns(key, &mut |id| _ = read.insert(id));
     }
-    let mut taken = take_unread_subqueries(input, read);
+    let is_sorted = projection.ids.iter().any(|id| keys.contains(*id));
+    let mut taken = take_unread_subqueries(input, read.clone());
     let results: ColumnSet = taken.iter().map(|subquery| subquery.ids[0]).collect();
     let is_late = |id: usize, expr: &Expr| {
         !keys.contains(id)
             && (refers_to(expr, |id| results.contains(id))
                 || expr.calls_routine()
-                || node_count(expr) > CHEAP_NODES_MAX)
+                || node_count(expr) > CHEAP_NODES_MAX
+                || is_sorted && is_excerpt(expr, &read))
     };
     if taken.is_empty() && !projection.ids.iter().zip(exprs.iter()).any(|(id, expr)| is_late(*id, expr)) {
         return taken;
@@ -71,4 +75,11 @@ fn take_costly(projection: &mut Plan, keys: &ColumnSet) -> Vec<Plan> {
     }
     taken.insert(0, std::mem::replace(projection, early));
     taken
+}
+
+/// Whether an entry is computed from a value that may be large, and that is not `read` anyway.
+fn is_excerpt(expr: &Expr, read: &ColumnSet) -> bool {
+    let mut is_large =
+        |part: &Expr| matches!(part, Expr::Column { index, ty } if may_be_large(*ty) && !read.contains(*index));
+    !matches!(expr, Expr::Column { .. }) && expr.any(&mut is_large) && !can_fail(expr)
 }
