@@ -256,7 +256,7 @@ fn only_saves_work(guard: &Expr, apply: &Apply) -> bool {
 }
 
 /// Whether the rows of a subquery always make a value.
-pub(super) fn has_valid_result(apply: &Apply) -> bool {
+pub fn has_valid_result(apply: &Apply) -> bool {
     match apply.kind {
         ApplyKind::Scalar => is_unique_on(&apply.inner, &ColumnSet::default()),
         ApplyKind::Array => apply.inner.outputs().iter().all(|column| column.field.ty.element().is_none()),

@@ -35,10 +35,12 @@ use sqlstate::SqlResult;
 
 pub use self::cross_products::has_one_time_condition;
 pub use self::decorrelate::{Link, uncorrelated_form};
+pub use self::init_plans::has_valid_result;
 pub use self::invariant_subqueries::{share_invariant_subqueries, share_volatile_subqueries};
 pub use self::one_time_conditions::place_one_time_conditions;
 pub use self::order_filters::order_filters;
 pub use self::prune::{drop_scan_columns, prune};
+pub use self::pull_up::{input_of, put_above, take_top};
 pub use self::push_filters::{push_filters, restrict_partitions};
 pub use self::virtual_columns::compute_virtual_columns;
 use super::logical::PassContext;

@@ -61,6 +61,7 @@ mod path;
 mod register;
 mod relation_set;
 mod scans;
+mod subquery_conditions;
 mod system_views;
 
 use sqlstate::SqlResult;

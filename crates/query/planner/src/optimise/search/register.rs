@@ -18,6 +18,7 @@ use super::graph::ROWS_MAX;
 use super::graph_builder::GraphBuilder;
 use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::relation_set::RelationSet;
+use super::subquery_conditions::tested_before_joins;
 use super::system_views::is_view_keyed_by;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::lateral::{Risk, lateral_item, risk_of};
@@ -109,6 +110,7 @@ impl Registrar<'_, '_> {
             Node::Apply(apply) if !apply.bindings.is_empty() && !matches!(apply.kind, ApplyKind::Lateral { .. }) => {
                 self.add_subquery(plan, is_observed)
             }
+            Node::Filter { .. } => self.add_filter(plan, is_observed),
             Node::Aggregate { .. } => self.add_aggregate(plan),
             // The sample depends on the order of the rows, which must not vary with the columns that a query reads.
             Node::Sample { .. } => {
@@ -230,6 +232,13 @@ impl Registrar<'_, '_> {
             return Ok(for_each_row);
         }
         self.add_alternative(GroupKind::Alternatives, for_each_row, once, keeps_order)
+    }
+
+    /// A condition with subqueries is tested after the joins below it, or in another form before them.
+    fn add_filter(&mut self, plan: Plan, is_observed: bool) -> SqlResult<GroupId> {
+        let other = if self.copy_depth == 0 { tested_before_joins(&plan) } else { None };
+        let written = self.add_operator(plan, is_observed)?;
+        other.map_or(Ok(written), |other| self.add_alternative(GroupKind::Alternatives, written, other, is_observed))
     }
 
     fn is_keyed_by(&self, id: GroupId, slots: &[usize]) -> bool {
