@@ -14,7 +14,6 @@ use types::rows::{WHOLE_ROW, take_tuple};
 use types::{Datum, Row, SqlType};
 
 use super::access::ChildAccess;
-use super::key::original_key;
 use crate::hash_key::{KeyMap, KeySet, has_null};
 use crate::row_format::{decode_row, malformed};
 use crate::spans::SpanScans;
@@ -72,7 +71,7 @@ impl<'k> Children<'k> {
         };
         if !parent_keys.is_empty() {
             // A schema change also locks a partitioned table before its partitions.
-            let (declaring, _) = original_key(&ctx.shared.catalog, key.child.table(), &key.descriptor);
+            let (declaring, _) = ctx.shared.catalog.original_key(key.child.table(), &key.descriptor);
             for table in [declaring, key.child.table()] {
                 ctx.lock_table(table, TableUse::Lock).await?;
             }
