@@ -341,8 +341,8 @@ fn tables_of(
                     AlterTableAction::AddConstraint(constraint) => of_constraint(constraint, found),
                     AlterTableAction::Inherit(parent) => found(parent, LockMode::ShareUpdateExclusive),
                     AlterTableAction::AttachPartition { partition, .. }
-                    | AlterTableAction::DetachPartition { partition, .. }
-                    | AlterTableAction::AttachIndex(partition) => found(partition, ACCESS_EXCLUSIVE),
+                    | AlterTableAction::DetachPartition { partition, .. } => found(partition, ACCESS_EXCLUSIVE),
+                    AlterTableAction::AttachIndex(index) => found(index, LockMode::ShareUpdateExclusive),
                     _ => {}
                 }
             }

@@ -94,7 +94,11 @@ async fn an_old_snapshot_does_not_write_under_outdated_rules() {
     let cases = [
         ("ALTER TABLE dial ALTER n TYPE digit", "INSERT INTO dial VALUES (10)"),
         ("ALTER TABLE door ADD FOREIGN KEY (outside) REFERENCES room", "DELETE FROM room WHERE id = 2"),
-        ("ALTER TYPE size ADD ATTRIBUTE height int", "UPDATE room SET id = 3 WHERE id = 1"),
+        // The new row keeps a SERIALIZABLE cascade from restarting under the new type.
+        (
+            "ALTER TYPE size ADD ATTRIBUTE height int; INSERT INTO unrelated VALUES (1)",
+            "UPDATE room SET id = 3 WHERE id = 1",
+        ),
     ];
     for level in ["REPEATABLE READ", "SERIALIZABLE"] {
         for (change, write) in cases {

@@ -43,8 +43,9 @@ pub fn abort_stale_writers(editor: &mut Editor<'_>, table: Oid) {
 pub async fn is_empty(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<bool> {
     let Some(storage) = table.storage().filter(|_| table.stores_rows()) else { return Ok(true) };
     let (txn, span) = (editor.cx.txn, index_span(storage, IndexId::PRIMARY));
-    let mut scan = txn.scan(ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) });
-    Ok(txn.derive_from(table_span(storage), scan.next_page()).await?.is_empty())
+    let spec = ScanSpec { rows_max: 1, ..ScanSpec::new(txn.snapshot().with_own_writes(), span) };
+    let first_row = async { txn.scan(spec).next_page().await };
+    Ok(txn.derive_from(table_span(storage), first_row).await?.is_empty())
 }
 
 /// Copies the rows of `old` to the storage of `new`, which is saved already. `values` computes columns from the visible

@@ -84,23 +84,23 @@ pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &C
 }
 
 /// Compares a table that a running statement has just locked with its latest version. A transaction that cannot move to that
-/// version goes on under its own, as after [`check_write`].
+/// version goes on under its own, as after [`check_write`], unless the table `was_locked` by another one.
 pub(super) async fn check_reached(
     cx: &StatementContext,
     open: &Open,
     catalog: &Catalog,
     table: &Table,
     how: TableUse,
-    has_waited: bool,
+    was_locked: bool,
 ) -> SqlResult<()> {
     let Some(latest) = cx.session.catalog.known_latest() else { return Ok(()) };
     // The statement may be about to enforce a foreign key that the lock's holder has dropped.
     let has_other_keys =
-        has_waited && newer(table, catalog, &latest).is_some_and(|new| new.foreign_keys != table.foreign_keys);
+        was_locked && newer(table, catalog, &latest).is_some_and(|new| new.foreign_keys != table.foreign_keys);
     if !has_other_keys && !is_outdated(catalog, &latest, table, how) {
         return Ok(());
     }
-    if has_waited || open.txn.isolation() == Isolation::ReadCommitted || Box::pin(open.txn.try_advance()).await? {
+    if was_locked || open.txn.isolation() == Isolation::ReadCommitted || Box::pin(open.txn.try_advance()).await? {
         return Err(restart());
     }
     // The guard sees only later changes, and a nested statement may have moved the transaction past this one.

@@ -114,15 +114,16 @@ pub async fn lock_reached(
     let Some(open) = &cx.session.open().filter(|open| !open.txn.is_historic()) else { return Ok(()) };
     let (table_locks, mode) = (&cx.server().locks.tables, weak_mode(how));
     let wanted = &[(table.oid, mode)];
-    let mut has_waited = false;
+    let mut was_locked = false;
     loop {
         let ends = table_locks.ends();
         let is_announced = table_locks.were_announced() && table_locks.is_against(table.oid, mode, open.txn.id());
         if is_announced && !contested(cx, open, wanted).is_empty() {
-            has_waited |= take(cx, open, table.oid, mode, BLOCK).await?;
+            take(cx, open, table.oid, mode, BLOCK).await?;
+            was_locked = true;
         }
         latest_schema::refresh(cx, is_announced).await?;
-        latest_schema::check_reached(cx, open, catalog, table, how, has_waited).await?;
+        latest_schema::check_reached(cx, open, catalog, table, how, was_locked).await?;
         let recorded = open.used.record_reached(catalog, table, how);
         let is_contested = table_locks.are_announced()
             && (!contested(cx, open, wanted).is_empty() || !are_still_held(cx, open, wanted).await?);
