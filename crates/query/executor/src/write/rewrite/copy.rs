@@ -12,19 +12,22 @@ use sqlstate::{ErrorKind, SqlError, SqlResult};
 use txn::{KeyValue, LockSpec, LockWait, Scan, ScanSpec};
 
 use super::LinkedChange;
+use crate::Context;
 use crate::large_values::{ALL, rows_in_group};
 use crate::write::latest::{self, CLAIM};
 use crate::write::plan::{RewritePlan, WritePlan, missing};
-use crate::{BATCH_ROWS, Context};
 
 /// How long a batch waits for a lock while it holds others. In a deadlock a writer could be the victim.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// A batch takes no further group after this time, because a writer waits for the batch that has its row.
-const DURATION_MAX: Duration = Duration::from_millis(200);
+const DURATION_MAX: Duration = Duration::from_millis(500);
 
 /// A batch takes no further group once it has written this much.
 const BYTES_MAX: usize = 8 << 20;
+
+/// From this many rows on, a batch commits as sorted runs. Smaller batches are those that writers have cut short.
+const RUN_ROWS_MIN: u64 = 512;
 
 /// How long the conversion of a further group may keep the earlier ones locked.
 const GROUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -75,7 +78,7 @@ pub fn copy_batch<'a>(
                 env.timeout(GROUP_TIMEOUT, copying).await.ok_or_else(too_slow)??;
             }
             copied = CopiedBatch { rows: copied.rows + count, next };
-            if copied.rows >= BATCH_ROWS as u64 {
+            if copied.rows >= RUN_ROWS_MIN {
                 txn.prefer_runs();
             }
             let is_full = copied.rows == batch.rows_max || txn.buffered_bytes() >= BYTES_MAX;
