@@ -12,6 +12,7 @@ use super::outer_rows::OuterRows;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
+use crate::expressions::Evaluator;
 use crate::kept_tables::Loan;
 use crate::spill::{LastBlock, Meter, Spool};
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
@@ -79,12 +80,19 @@ impl SubqueryValue {
             ctx.step().await?;
             let value = self.value(ctx, &row).await?;
             output.push(row.into_iter().chain([value]));
-            if self.outer.is_drained() || !self.outer.is_next_due(output.len()) {
+            if self.outer.is_drained() || !(self.outer.is_next_due(output.len()) || self.is_next_free(output.len())) {
                 break;
             }
         }
         self.memo.take_if(|memo| memo.is_useless());
         Ok(())
+    }
+
+    /// Whether a further row needs no run and has no side effect. Whole batches spare a join above many small requests.
+    fn is_next_free(&self, produced: usize) -> bool {
+        (self.cached.is_some() || self.members.table.is_some())
+            && self.subquery.evaluator == Evaluator::Synchronous
+            && produced < self.outer.step.rows()
     }
 
     async fn value(&mut self, ctx: &Context, outer: &[Datum]) -> SqlResult<Datum> {
