@@ -82,7 +82,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
     // A streaming operator passes its consumer's demand on. A blocking one reads all of its input.
     let streamed = || open_for(&plan.input(0), scope, demand);
     let whole = || open(&plan.input(0), scope);
-    let growing = |output_rows| growing::open(&plan.input(0), scope, open_for, demand, output_rows);
+    let growing = |output_rows| growing::open(plan, scope, open_for, demand, output_rows);
     let in_order = |ordered: bool| if ordered { growing(usize::MAX) } else { whole() };
     Ok(match &plan.node {
         Node::Values { .. } => Box::new(values::Values::new(plan, demand, step)),
