@@ -22,10 +22,11 @@ use self::steps::{Action, Step, take_steps};
 use super::pull_up::put_above;
 use super::push_filters::push_filters;
 use crate::optimise::analysis::lateral::{Risk, lateral_item, risk_of};
+use crate::optimise::analysis::slots::{bound_by, fill_slots, refers_to_slots};
 use crate::optimise::analysis::uniqueness::matches_at_most_one;
 use crate::optimise::logical::{ColumnSet, PassContext, renew_ids};
 use crate::plan::expression::{is_volatile, map_columns};
-use crate::plan::{ApplyKind, JoinKind, Node, Plan};
+use crate::plan::{ApplyKind, JoinKind, Node, Plan, deeper};
 
 /// The most nodes of a relation that is copied. Nested queries would otherwise double the plan at each level.
 const COPIED_NODES_MAX: usize = 200;
@@ -34,8 +35,39 @@ pub fn postpone_lateral_items(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlR
     if !plan.nodes().any(|node| lateral_item(node).is_some()) {
         return Ok(());
     }
+    if !cx.changes_settings {
+        narrow_items(plan, cx)?;
+    }
     reorder(plan, cx)?;
     push_filters(plan, cx)
+}
+
+fn narrow_items(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, narrow_items)?;
+    take_out_independent_sides(plan);
+    Ok(())
+}
+
+/// Takes the relations that do not read the outer row out of an item that is an inner join, as in `FROM a, f(a.x) CROSS JOIN b`.
+fn take_out_independent_sides(plan: &mut Plan) {
+    let Node::Apply(item) = &mut plan.node else { return };
+    let slots = bound_by(item);
+    let ApplyKind::Lateral { left_join: false, condition: of_item } = &mut item.kind else { return };
+    let Node::Join(join) = &mut item.inner.node else { return };
+    if join.kind != JoinKind::Inner || join.condition.as_ref().is_some_and(is_volatile) {
+        return;
+    }
+    let is_independent = |side: &Plan| side.is_repeatable() && !refers_to_slots(side, &slots);
+    let (dependent, independent) = match (is_independent(&join.left), is_independent(&join.right)) {
+        (false, true) => (join.left.take(), join.right.take()),
+        (true, false) => (join.right.take(), join.left.take()),
+        _ => return,
+    };
+    let mut conditions: Vec<_> = join.condition.take().into_iter().chain(of_item.take()).collect();
+    conditions.iter_mut().for_each(|condition| fill_slots(condition, &item.bindings));
+    *item.inner = dependent;
+    deeper(|| take_out_independent_sides(plan));
+    *plan = plan.take().joined(JoinKind::Inner, independent, conditions);
 }
 
 fn reorder(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
