@@ -5,7 +5,7 @@
 //! (a.x = 1 AND b.y = 2) OR (a.x = 3 AND b.y = 4)    a.x IN (1, 3), and b.y IN (2, 4)
 //! ```
 //!
-//! A relation is any input that is not itself a join. The new condition moves into it like one that the user wrote, and
+//! A relation is any input that is not itself a join or a lateral join. The new condition moves into it like one that the user wrote, and
 //! the join keeps its own. Only conditions that cannot fail are added, since they see more rows than the join does.
 //!
 //! As in PostgreSQL, a subquery with FOR UPDATE then locks only the rows that pass. Other sessions notice that, so it also gets
@@ -15,7 +15,9 @@ use functions::{Expr, Quantifier};
 use sqlstate::SqlResult;
 use types::{FunctionId, SqlType, operators};
 
+use super::pull_up::input_of;
 use super::push_filters::push;
+use crate::optimise::analysis::lateral::lateral_item;
 use crate::optimise::analysis::sargs::{conditions_of, is_scan_constant, plain_column};
 use crate::optimise::analysis::simplify::simplify_expr;
 use crate::optimise::analysis::slots::{bound_by, has_slot};
@@ -204,6 +206,9 @@ fn restrictable<'p>(kind: JoinKind, left: &'p mut Plan, right: &'p mut Plan, id:
 
 /// The relation that returns a column, if a filter there is the same as one above `plan`.
 fn relation_of(plan: &mut Plan, id: usize) -> Option<&mut Plan> {
+    if lateral_item(&plan.node).is_some_and(|item| item.outer.output_set().contains(id)) {
+        return deeper(move || relation_of(input_of(plan, 0), id));
+    }
     if !matches!(plan.node, Node::Join(_)) {
         // A condition on a computed column would compute it for more rows.
         let computes = |node: &Node| matches!(node, Node::Project { .. }) && node.can_fail();
