@@ -1,4 +1,4 @@
-//! The price of a scan that the ranges run in columns, and whether it may replace the search of an index.
+//! The price of a scan that the ranges run as a fragment, in columns, and whether it may replace the search of an index.
 
 use catalog::SystemColumn;
 use functions::Expr;
@@ -13,14 +13,19 @@ use crate::optimise::analysis::sargs::plain_column;
 use crate::optimise::analysis::selectivity::Estimator;
 use crate::plan::expression::is_row_free;
 use crate::plan::write::Operation;
-use crate::plan::{Node, Plan};
+use crate::plan::{KeyRanges, Node, Plan};
 
 /// Filtering one cached row in columns, plus a share of reading it into the cache, which later scans profit from.
 pub const CACHED_ROW: f64 = 0.012;
 
 /// The same against an index. The planner does not know whether the row is cached, so this is the geometric mean of the prices
 /// of a cached row and of any other.
-pub const COMPETING_ROW: f64 = 0.11;
+const COMPETING_ROW: f64 = 0.11;
+
+/// From about so many entries on, the ranges reduce the rows of an index that is not covering, if they are wanted in no order.
+/// Finding the rows remains, and is this share of the cost.
+const FETCHED_ROWS_MIN: f64 = 500.0;
+const FETCHED_SHARE: f64 = 0.9;
 
 /// No more rows than this fit into the column cache.
 const ROWS_MAX: f64 = 30_000_000.0;
@@ -39,8 +44,17 @@ pub fn cost_in_columns(table: TableScan<'_>, access: &Access, cost: Cost, price:
 }
 
 impl Search<'_> {
+    /// The cost at which an access competes for a consumer that reads all its rows.
+    pub fn competing_cost(&self, table: TableScan<'_>, access: &Access, cost: Cost, is_ordered: bool) -> Cost {
+        let is_fetched = !access.is_covering && matches!(access.ranges, KeyRanges::Some(_));
+        if is_fetched && !is_ordered && access.entries >= FETCHED_ROWS_MIN && table.scan.statistics.is_some() {
+            return Cost { trips: cost.trips, ..cost.scaled(FETCHED_SHARE) };
+        }
+        cost_in_columns(table, access, cost, COMPETING_ROW).filter(|_| self.columns_compete(table)).unwrap_or(cost)
+    }
+
     /// Whether the scan is sure to run in columns, and to be cheap there. A wrong choice against an index costs the whole table.
-    pub fn columns_compete(&self, table: TableScan<'_>) -> bool {
+    fn columns_compete(&self, table: TableScan<'_>) -> bool {
         let TableScan { scan, .. } = table;
         let is_narrow = |id| {
             let column = scan.table.column(id).filter(|column| !column.ty.has_parts())?;

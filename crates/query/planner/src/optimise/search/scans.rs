@@ -6,7 +6,7 @@ use functions::{Expr, SortKey};
 use types::KeyFidelity;
 
 use super::access::{Access, Accesses};
-use super::columns::{CACHED_ROW, COMPETING_ROW, cost_in_columns};
+use super::columns::{CACHED_ROW, cost_in_columns};
 use super::cost::{Cost, SEEK};
 use super::dispatch::Search;
 use super::goal::Goal;
@@ -37,8 +37,7 @@ impl<'m> Search<'m> {
         {
             let order = provided_order(table, access, &goal.order);
             let (reverse, cost) = (order.map(|(_, reverse)| reverse), self.scan_cost(table, access, goal));
-            let competing = cost_in_columns(table, access, cost, COMPETING_ROW);
-            let cost = competing.filter(|_| reads_all && self.columns_compete(table)).unwrap_or(cost);
+            let cost = if reads_all { self.competing_cost(table, access, cost, goal.is_ordered()) } else { cost };
             paths.offer_with(cost, order.map_or(0, |(sorted, _)| sorted), || {
                 let step = Step::Scan { group, access: access.clone(), reverse, conditions: goal.conditions.clone() };
                 Path::new(step, [], accesses.rows, cost)
