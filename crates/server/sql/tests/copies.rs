@@ -34,6 +34,7 @@ fn copies_and_validations_commit_at_every_level() {
             copied,
             "3",
         ),
+        ("REFRESH MATERIALIZED VIEW total; ANALYZE total; INSERT INTO log VALUES (1)", total, "3"),
         ("REFRESH MATERIALIZED VIEW total; INSERT INTO log VALUES (1)", total, "3"),
         ("REFRESH MATERIALIZED VIEW CONCURRENTLY total", total, "3"),
         ("ALTER TABLE source VALIDATE CONSTRAINT sane", "INSERT INTO log VALUES (1); COMMIT", "ok"),

@@ -84,7 +84,8 @@ pub(super) fn check_write(cx: &StatementContext, tables: &TableUses, catalog: &C
 }
 
 /// Compares a table that a running statement has just locked with its latest version. A transaction that cannot move to that
-/// version goes on under its own, as after [`check_write`], unless the table `was_locked` by another one.
+/// version goes on under its own, as after [`check_write`]. If the table `was_locked` by the change, it fails at once instead
+/// of at its commit, so that a first statement is retried.
 pub(super) async fn check_reached(
     cx: &StatementContext,
     open: &Open,
@@ -94,20 +95,28 @@ pub(super) async fn check_reached(
     was_locked: bool,
 ) -> SqlResult<()> {
     let Some(latest) = cx.session.catalog.known_latest() else { return Ok(()) };
+    let new = newer(table, catalog, &latest);
     // The statement may be about to enforce a foreign key that the lock's holder has dropped.
-    let has_other_keys =
-        was_locked && newer(table, catalog, &latest).is_some_and(|new| new.foreign_keys != table.foreign_keys);
+    let has_other_keys = was_locked && new.is_some_and(|new| new.foreign_keys != table.foreign_keys);
     if !has_other_keys && !is_outdated(catalog, &latest, table, how) {
         return Ok(());
     }
-    if was_locked || open.txn.isolation() == Isolation::ReadCommitted || Box::pin(open.txn.try_advance()).await? {
+    let missed = missed_by_use(catalog, &latest, table, how);
+    // The rules and the indexes are the same if the change has only added nullable columns.
+    let is_row_valid =
+        how == TableUse::Write && missed.is_none() && new.is_some_and(|new| !is_online_change(table, new, how));
+    if has_other_keys
+        || was_locked && !is_row_valid
+        || open.txn.isolation() == Isolation::ReadCommitted
+        || Box::pin(open.txn.try_advance()).await?
+    {
         return Err(restart());
     }
     // The guard sees only later changes, and a nested statement may have moved the transaction past this one.
     if Box::pin(open.used.cache().at(open.txn.timestamp(), None)).await?.base() != catalog.base() {
         return Err(restart());
     }
-    note(cx, missed_by_use(catalog, &latest, table, how));
+    note(cx, missed);
     note_outdated_write(cx);
     Ok(())
 }

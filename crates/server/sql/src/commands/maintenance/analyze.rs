@@ -6,6 +6,7 @@ use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
 use executor::statistics::Analysis;
 use gateway::uncommitted_statistics::NewStatistics;
+use keyspace::table_span;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{MaintenanceTarget, Name};
 
@@ -77,7 +78,10 @@ async fn analyze(
     let is_wanted = |column: &&ColumnDescriptor| {
         options.analyzes && (names.is_empty() || names.iter().any(|name| name.as_str() == column.name))
     };
-    let mut statistics = analysis.run(table, table.row_columns().filter(is_wanted).collect()).await?;
+    // Like an index, the statistics of a copy are part of it.
+    let rows = table.storage().map(table_span).unwrap_or_default();
+    let sampling = Box::pin(analysis.run(table, table.row_columns().filter(is_wanted).collect()));
+    let mut statistics = analysis.txn.derive_from(rows, sampling).await?;
     let (server, own) = (cx.server(), cx.session().own_statistics());
     if let Some(earlier) = server.visible_statistics(&own, table).await? {
         let others = table.row_columns().filter(|column| !is_wanted(column));
