@@ -38,3 +38,10 @@ SELECT r.name, v.id FROM loan l LEFT JOIN visit v ON v.loan_id = l.id JOIN reade
 SELECT EXISTS (SELECT FROM reader r JOIN loan l ON l.reader_id = r.id WHERE l.fee > 1);
 SELECT * FROM visit WHERE id = 77;
 SELECT tier, hall, count(*) FROM seat GROUP BY tier, hall LIMIT 10;
+-- A lookup join is asked for whole groups.
+-- requests: 2
+SELECT r.id, sum(l.reader_id) FROM reader r JOIN loan l ON l.reader_id = r.id GROUP BY r.id ORDER BY r.id LIMIT 8;
+-- A hashed subquery passes whole batches on to the join above it.
+-- requests: 9
+SELECT l.id, r.name FROM loan l JOIN reader r ON r.id = l.reader_id
+WHERE l.id % 40 = 0 OR l.id IN (SELECT loan_id FROM visit WHERE loan_id < 5) ORDER BY l.id LIMIT 20;
