@@ -16,7 +16,7 @@
 //! # Reading
 //!
 //! A [`Layout`](types::rows::Layout) refuses to decode a column that is stored outside. `read` puts an *unread* value in
-//! its place, and then loads the columns that the caller names. An unread value can be neither printed nor encoded, so a
+//! its place, and then loads the columns that the caller names. An unread value can be neither printed nor stored, so a
 //! caller that names too few fails. A range cannot load a value, which may be on another node, so `pushed` evaluates such
 //! pages at the gateway.
 //!

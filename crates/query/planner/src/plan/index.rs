@@ -30,7 +30,7 @@ pub fn shards_with(index: &IndexDescriptor, fixed: usize) -> u32 {
 }
 
 impl Scan {
-    /// The estimated rows that the ranges could process in columns. It is 0 unless the scan reads to its end without locks.
+    /// The estimated rows that the ranges could process in columns. It is 0 if the scan locks, or soon reaches a limit.
     pub fn bulk_rows(&self) -> usize {
         let is_bounded = matches!(self.limit_hint, Some(functions::Expr::Const { .. })) && !self.has_rare_matches;
         if self.lock.is_none() && !is_bounded { self.rows_read.ceil() as usize } else { 0 }
