@@ -498,8 +498,6 @@ mod tests {
         assert_eq!(registry.heartbeat(&status(stranger), later), None);
     }
 
-    const EXPIRY: Duration = Duration::from_secs(5);
-
     fn at(seconds: u64) -> Mono {
         Mono(0) + Duration::from_secs(seconds)
     }

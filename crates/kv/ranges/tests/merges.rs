@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::{self, Client, Cluster, settle, split_at, until, writes};
+use crate::cluster::{self, Client, Cluster, split_at, until, writes};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use rpc::{KvError, KvResult};

@@ -81,7 +81,7 @@ fn unreachable(node: u64) -> NetworkError {
 
 #[tokio::test]
 async fn requests_cross() {
-    let (one, two) = acquainted_pair().await;
+    let (one, _two) = acquainted_pair().await;
     let calls = (0..500).map(|count| Echo::ask(&one.network, NodeId(2), count));
     for (count, answer) in future::join_all(calls).await.into_iter().enumerate() {
         assert_eq!(answer, Ok((NodeId(1), count as u32)));
@@ -94,7 +94,7 @@ async fn requests_cross() {
 
 #[tokio::test]
 async fn requests_take_more_connections_under_load_and_timestamps_have_their_own() {
-    let (one, two) = acquainted_pair().await;
+    let (one, _two) = acquainted_pair().await;
     let classes = || Vec::from_iter(one.network.0.links.read().keys().map(|(_, class)| *class));
     let call = || one.network.call(NodeId(2), Request::Cluster(ClusterRequest::ClusterState));
     for _ in 0..2 * PENDING_CALLS_MAX {
