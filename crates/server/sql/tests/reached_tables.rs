@@ -136,3 +136,22 @@ async fn a_write_does_not_deadlock_with_a_change_of_both_its_tables() {
         assert_eq!(beside("READ COMMITTED", change, 0, write, "").await, "ok", "{change}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_first_statement_does_not_deadlock_with_a_migration_of_both_tables() {
+    let cases = [
+        ("ALTER TABLE owner ADD a int", "INSERT INTO pet VALUES (2)", "ALTER TABLE pet ADD a int"),
+        ("ALTER TABLE car ADD a int", "UPDATE owner SET id = 3 WHERE id = 1", "ALTER TABLE owner ADD a int"),
+        ("CREATE INDEX ON trip_2_1 (n)", "INSERT INTO trip VALUES (1, 1), (2, 1)", "CREATE INDEX ON trip_1 (n)"),
+    ];
+    for ((first_change, write, second_change), begin) in cases.into_iter().flat_map(|it| [(it, ""), (it, "BEGIN")]) {
+        let [first, second] = pair().await;
+        let (mut admin, mut writer) = (connect(&first).await, connect(&second).await);
+        must(&mut admin, SCHEMA).await;
+        must(&mut admin, &format!("BEGIN; {first_change}")).await;
+        must(&mut writer, begin).await;
+        let rest = format!("SELECT pg_sleep(1); {second_change}; COMMIT");
+        let (written, _) = tokio::join!(outcome(&mut writer, write, ""), must(&mut admin, &rest));
+        assert_eq!(written, "ok", "{begin} {write}");
+    }
+}

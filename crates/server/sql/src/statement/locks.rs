@@ -8,7 +8,7 @@ use catalog_store::rows::table_lock_key;
 use catalog_store::weak_mode;
 use keyspace::{Span, TxnId, table_span};
 use session_locks::tables::DEFINITIONS;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait};
 use types::Oid;
 
@@ -50,7 +50,11 @@ pub async fn lock_for_plan(
         return Ok(true);
     }
     let (open, table_locks) = (&snapshot.open, &cx.server().locks.tables);
-    let wanted = || weak_locks_of(&planned.tables);
+    let wanted = || {
+        let mut wanted = weak_locks_of(&planned.tables);
+        wanted.extend(cx.session.transaction().retries.awaited_table);
+        wanted
+    };
     confirm_lease(cx, open).await?;
     // A statement that has to wait records nothing. The lock's holder would otherwise wait for it at its next table.
     if table_locks.were_announced() && !contested(cx, open, &wanted()).is_empty() {
@@ -119,6 +123,9 @@ pub async fn lock_reached(
         let ends = table_locks.ends();
         let is_announced = table_locks.were_announced() && table_locks.is_against(table.oid, mode, open.txn.id());
         if is_announced && !contested(cx, open, wanted).is_empty() {
+            if gives_way(cx, table.oid, mode) {
+                return Err(latest_schema::restart().retryable(Retry::Transaction));
+            }
             take(cx, open, table.oid, mode, BLOCK).await?;
             was_locked = true;
         }
@@ -137,6 +144,18 @@ pub async fn lock_reached(
         }
         return Ok(());
     }
+}
+
+/// Whether the transaction starts again, to wait for a table while it holds no other. A migration that goes on to one of those
+/// would otherwise deadlock with it.
+fn gives_way(cx: &StatementContext, table: Oid, mode: LockMode) -> bool {
+    let may_repeat = !cx.is_nested() && cx.state().may_retry_statement();
+    let retries = &mut cx.session.transaction().retries;
+    let gives_way = may_repeat && retries.may_abort && retries.awaited_table != Some((table, mode));
+    if gives_way {
+        retries.awaited_table = Some((table, mode));
+    }
+    gives_way
 }
 
 /// Fails if the transaction has lost its locks with its node (protocol.md, rule 59), and waits while that is unknown.

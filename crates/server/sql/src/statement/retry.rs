@@ -75,10 +75,13 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
     }
     let (mut aborts, mut duplicate, mut recovered) = (Aborts::default(), None, Ok(()));
     loop {
+        let may_abort = |may: bool| cx.session.transaction().retries.may_abort = may;
+        may_abort(unit == Unit::Statement && origin.may_abort && aborts.count < RETRIES_MAX);
         let result = match recovered {
             Ok(()) => attempt.run(cx).await,
             Err(error) => Err(error),
         };
+        may_abort(false);
         let error = match result {
             Err(error) if !cx.is_nested() || unit == Unit::Scope => error,
             result => return result,

@@ -111,6 +111,10 @@ pub struct Retries {
     pub aborted: (Waits, u64),
     /// Waits and restarts of the current transaction before the statement began.
     pub baseline: Option<(Waits, u64)>,
+    /// The running attempt is all that its transaction has done, so it can be repeated in a new one.
+    pub may_abort: bool,
+    /// The table lock for which an earlier attempt would have had to wait. The next ones wait for it before they take any other.
+    pub awaited_table: Option<(types::Oid, txn::LockMode)>,
 }
 
 impl SessionContext {
