@@ -14,8 +14,8 @@ use types::{Datum, FunctionId, Oid, SqlType};
 
 use super::Binder;
 use super::stage::any_column;
-use crate::plan::Plan;
 use crate::plan::expression::boolean;
+use crate::plan::{Node, Plan};
 
 /// `checked_ctid(anyelement)`, which returns its argument or fails.
 const CHECKED_CTID: FunctionId = FunctionId(9930);
@@ -57,13 +57,28 @@ impl Binder<'_> {
         at: ast::At,
     ) -> SqlResult<(Expr, Expr)> {
         let [left_place, right_place] = Comparand::of(symbol);
-        if left_place.is_some_and(|place| place != Comparand::Equal)
-            && (self.orders_xmin(&left, &right) || self.orders_xmin(&right, &left))
-        {
-            return Err(self
-                .error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "ordered comparisons of xmin are not supported")
-                .with_detail("xmin identifies the transaction that wrote a row, but says nothing about when it ran.")
-                .with_hint("Find changed rows by a timestamp column, or with logical replication or a change feed."));
+        if left_place.is_some_and(|place| place != Comparand::Equal) {
+            for (operand, other) in [(&left, &right), (&right, &left)] {
+                if self.orders_xmin(operand, other) {
+                    return Err(self
+                        .error_at(at, sqlstate::FEATURE_NOT_SUPPORTED, "ordered comparisons of xmin are not supported")
+                        .with_detail(
+                            "xmin identifies the transaction that wrote a row, but says nothing about when it ran.",
+                        )
+                        .with_hint(
+                            "Find changed rows by a timestamp column, or with logical replication or a change feed.",
+                        ));
+                }
+                if self.reads_block(operand) {
+                    return Err(self
+                        .error_at(
+                            at,
+                            sqlstate::FEATURE_NOT_SUPPORTED,
+                            "reading a range of blocks by ctid is not supported",
+                        )
+                        .with_hint("Divide the table into ranges of its primary key."));
+                }
+            }
         }
         Ok((self.checked_ctid(left, left_place), self.checked_ctid(right, right_place)))
     }
@@ -75,9 +90,31 @@ impl Binder<'_> {
             |oid| self.catalog().table(oid).is_some_and(|table| !matches!(table.kind, RelationKind::Virtual));
         self.findings.names_xmin
             && any_column(expr, &mut |index| {
-                self.table_column(index)
-                    .is_some_and(|(oid, attnum)| attnum == SystemColumn::Xmin.attnum() && is_stored(oid))
+                self.findings.converted_xmins.contains(index)
+                    || self
+                        .table_column(index)
+                        .is_some_and(|(oid, attnum)| attnum == SystemColumn::Xmin.attnum() && is_stored(oid))
             })
+    }
+
+    /// Records the columns of a select list that are `xmin` under another type, which an outer query must not order either.
+    pub(super) fn note_converted_xmins(&mut self, projection: &Plan) {
+        let Node::Project { exprs, .. } = &projection.node else { return };
+        for (mut expr, id) in exprs.iter().zip(&projection.ids) {
+            while let Expr::Cast { arg, .. } = expr {
+                expr = arg;
+            }
+            if matches!(expr, Expr::Column { .. }) && self.reads_xmin(expr) {
+                self.findings.converted_xmins.insert(*id);
+            }
+        }
+    }
+
+    /// Whether an expression takes a `ctid` apart, as `(ctid::text::point)[0]` does.
+    fn reads_block(&self, expr: &Expr) -> bool {
+        let is_ctid = |index| self.table_column(index).is_some_and(|(_, attnum)| attnum == SystemColumn::Ctid.attnum());
+        self.findings.names_ctid
+            && expr.any(&mut |part| part.ty() == SqlType::POINT && any_column(part, &mut |index| is_ctid(index)))
     }
 
     /// Whether the expression is `age(xmin)`. The literal beside it decides whether the comparison is allowed.

@@ -77,5 +77,7 @@ pub(super) struct Findings {
     pub has_differing_domains: bool,
     pub names_ctid: bool,
     pub names_xmin: bool,
+    /// The columns of subqueries and views that are casts of `xmin`.
+    pub converted_xmins: crate::optimise::logical::ColumnSet,
     pub equal_values: EqualValues,
 }
