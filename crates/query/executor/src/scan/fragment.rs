@@ -81,6 +81,7 @@ pub fn wanted_columns(node: &Scan) -> Reduction {
 pub async fn plan_fragment(
     ctx: &Context,
     node: &Scan,
+    reader: &Reader,
     wanted: Wanted<'_>,
 ) -> SqlResult<Option<(Fragment, Vec<Vec<Span>>)>> {
     let is_plain = ctx.is_large(node)
@@ -90,7 +91,6 @@ pub async fn plan_fragment(
     if !is_plain {
         return Ok(None);
     }
-    let reader = Reader::new(ctx, node)?;
     let fragment = |layout| push_down::fragment_over(wanted.filter, wanted.reduction, layout, ctx);
     let Some(mut fragment) = reader.entry_layout().and_then(fragment) else { return Ok(None) };
     let targets = match wanted.targets {
@@ -146,21 +146,27 @@ fn open_parts(
 impl FragmentScan {
     /// `None` where [`plan_fragment`] has none, or the transaction has written too much of what it scans.
     pub async fn open(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
-        if Reader::new(ctx, node)?.is_covering() {
-            return FragmentScan::open_entries(ctx, node, wanted).await;
+        let reader = Reader::new(ctx, node)?;
+        if reader.is_covering() {
+            return FragmentScan::open_entries(ctx, node, &reader, wanted).await;
         }
         let targets = wanted.targets;
         let Some(fetch) = RowFetch::new(ctx, node, wanted)? else { return Ok(None) };
         let (keys, key_filters) = (PlanRef::new(fetch.key_scan(node)), &KeyFilters::new());
         let reduction = Reduction::Rows { is_wanted: vec![true; keys.columns.len()] };
         let wanted = Wanted { targets, filter: None, key_filters, reduction, is_small: false };
-        let scan = FragmentScan::open_entries(ctx, &keys, wanted).await?;
+        let scan = FragmentScan::open_entries(ctx, &keys, &Reader::new(ctx, &keys)?, wanted).await?;
         Ok(scan.map(|scan| FragmentScan { fetch: Some(fetch), ..scan }))
     }
 
-    async fn open_entries(ctx: &Context, node: &PlanRef<Scan>, wanted: Wanted<'_>) -> SqlResult<Option<FragmentScan>> {
+    async fn open_entries(
+        ctx: &Context,
+        node: &PlanRef<Scan>,
+        reader: &Reader,
+        wanted: Wanted<'_>,
+    ) -> SqlResult<Option<FragmentScan>> {
         let is_small = wanted.is_small;
-        let Some((fragment, parts)) = plan_fragment(ctx, node, wanted).await? else { return Ok(None) };
+        let Some((fragment, parts)) = plan_fragment(ctx, node, reader, wanted).await? else { return Ok(None) };
         let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
         ctx.fast_paths().count(FastPath::Fragment);
         Ok(Some(FragmentScan {

@@ -95,7 +95,10 @@ impl Stage {
             let (reduction, key_filters) = (scan::wanted_columns(&node), &KeyFilters::new());
             let wanted =
                 Wanted { targets: None, filter: node.filter.as_ref(), key_filters, reduction, is_small: false };
-            let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, wanted).await? else { return Ok(None) };
+            let reader = scan::Reader::new(ctx, &node)?;
+            let Some((mut fragment, parts)) = scan::plan_fragment(ctx, &node, &reader, wanted).await? else {
+                return Ok(None);
+            };
             if parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)) {
                 return Ok(None);
             }
