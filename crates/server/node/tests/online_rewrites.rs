@@ -404,16 +404,16 @@ async fn the_functions_that_a_body_may_call_stay_as_they_are() {
             RETURN n;
         END $$";
     client.batch_execute(&format!("{SCHEMA}; {functions}")).await.unwrap();
-    let replace_hidden = "CREATE OR REPLACE FUNCTION hidden() RETURNS int RETURN 1";
-    for (changes, of_hidden) in [
-        ("ADD price int GENERATED ALWAYS AS (price(code)) STORED", "0 rows"),
-        ("DROP price, ALTER code TYPE bigint USING computed(code)", "55006"),
+    for (changes, new_body, of_hidden) in [
+        ("ADD price int GENERATED ALWAYS AS (price(code)) STORED", "1 + 0", "0 rows"),
+        ("DROP price, ALTER code TYPE bigint USING computed(code)", "1 - 0", "55006"),
     ] {
         let rewrite = begin_rewrite(connect(cluster.node(0)).await, changes).await;
+        let replace_hidden = format!("CREATE OR REPLACE FUNCTION hidden() RETURNS int RETURN {new_body}");
         let cases = [
             ("CREATE OR REPLACE FUNCTION rate(bigint) RETURNS int IMMUTABLE RETURN 2", "55006"),
             ("CREATE FUNCTION rate(int) RETURNS int IMMUTABLE RETURN 2", "55006"),
-            (replace_hidden, of_hidden),
+            (replace_hidden.as_str(), of_hidden),
             ("DELETE FROM closed", "1 rows"),
         ];
         check(&client, &cases).await;

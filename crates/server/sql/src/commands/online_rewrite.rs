@@ -270,6 +270,10 @@ impl Attempt for CopyStep {
             Err(error) if matches!(error.state(), sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED) => {
                 Err(gave_way())
             }
+            // Smaller batches copy the rows before the one that has the conflict.
+            Err(error) if error.state() == sqlstate::SERIALIZATION_FAILURE && self.batch.rows_max > 1 => {
+                Err(gave_way())
+            }
             result => result,
         }
     }
