@@ -80,7 +80,7 @@ impl Ctids {
 
     /// The value with which to compare `ctid` in place of a bound, or of an array of them.
     ///
-    /// Rows lie in no blocks, so a bound that a client has computed from the size of a table cannot select a part of it. As a
+    /// There are no blocks, so a bound that a client has computed from the size of a table cannot select a part of it. As a
     /// lower bound it admits all rows. As an upper bound it would lose them, and fails with 0A000. A bound that another transaction
     /// has read fails with 55000.
     pub fn bound(&self, value: &Datum, is_upper: bool) -> SqlResult<Datum> {
@@ -96,14 +96,14 @@ impl Ctids {
                 assigned.row(tid)?;
             } else if is_upper {
                 return Err(SqlError::not_supported("reading a range of blocks by ctid")
-                    .with_detail("Rows are stored in the order of their primary key, and lie in no blocks.")
+                    .with_detail("Rows are stored in the order of their primary key, not in blocks.")
                     .with_hint("Divide the table into ranges of its primary key, or read it in one piece."));
             }
         }
         Ok(value.clone())
     }
 
-    /// Until the result is dropped, bounds behave as if all rows lay at the start of block 0. Clients such as DuckDB export a table with one
+    /// Until the result is dropped, bounds behave as if all rows were at the start of block 0. Clients such as DuckDB export a table with one
     /// COPY for each range of blocks, and then get every row from the first.
     pub fn export(&self) -> Export<'_> {
         self.0.lock().is_exporting = true;
