@@ -7,7 +7,7 @@ use super::TableStatistics;
 /// Other nodes are assumed to have changed this fraction of the rows. A node counts only its own changes.
 const UNCOUNTED_FRACTION: f64 = 0.01;
 
-/// If there are more different values than this fraction of the rows, their number grows with the table, as in PostgreSQL.
+/// If there are more distinct values than this fraction of the rows, their number grows with the table, as in PostgreSQL.
 const GROWING_DISTINCT_FRACTION: f64 = 0.1;
 
 /// An extrapolation lasts for at least this many changes, so that the plans of a tiny table stay cached too.
