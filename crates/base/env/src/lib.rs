@@ -12,6 +12,7 @@
 mod budget;
 mod buggify;
 mod caches;
+pub mod cork;
 mod fast_paths;
 mod knobs;
 mod metrics;
