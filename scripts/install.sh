@@ -66,11 +66,12 @@ need_python() {
     PATH=$venv/bin:$PATH
 }
 
-# need_benchmark_programs ARGUMENT...: installs PostgreSQL and sysbench, and TPC-H's data generator if an argument is `tpch`.
+# need_benchmark_programs ARGUMENT...: installs PostgreSQL, sysbench and ss, and TPC-H's data generator if an argument is `tpch`.
 need_benchmark_programs() {
     need_postgres
     export PG_BIN
     need_program sysbench
+    need_program ss iproute2
     [[ " $* " != *" tpch "* ]] || need_python tpchgen-cli
 }
 
@@ -86,6 +87,7 @@ need_test_programs() {
     need_program chromedriver chromium-driver
     need_program kcat
     need_program sqlite3
+    need_program ss iproute2
     # Debian has no SeaweedFS.
     if ! command -v weed >/dev/null && conda_install "$cache/seaweedfs" seaweedfs; then
         PATH=$PATH:$cache/seaweedfs/bin

@@ -16,6 +16,12 @@ pub const POSTGRES: &str = "PostgreSQL";
 pub const CAIRN: &str = "Cairn";
 pub const RATIO: &str = "ratio";
 
+/// The columns of what a transaction costs Cairn. All but the first are sums over the nodes.
+pub const ENTRIES: &str = "log entries on each replica";
+pub const PACKETS: &str = "packets between nodes";
+pub const SYNCS: &str = "syncs of the log";
+pub const CONTEXT_SWITCHES: &str = "context switches";
+
 #[derive(Default, Serialize, Deserialize)]
 pub struct Report {
     pub origin: Origin,
@@ -32,11 +38,24 @@ pub struct Origin {
     pub command: String,
     /// The commit of the binary under test.
     pub commit: String,
+    #[serde(default)]
+    pub role: Role,
     /// In UTC.
     pub date: String,
     pub hardware: String,
     /// The version of the PostgreSQL that was compared with.
     pub postgres: Option<String>,
+}
+
+/// The role of the clients whose work was measured.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// It skips the checks of privileges.
+    #[default]
+    Superuser,
+    /// It owns its database and its tables.
+    Ordinary,
 }
 
 /// One cell of a table.
@@ -55,6 +74,7 @@ impl Origin {
         Ok(Origin {
             command: format!("testbed{}", arguments.collect::<String>()),
             commit: commit_of(binary)?,
+            role: Role::default(),
             date: job::run(&mut job::command("date -u +%F"))?.trim().to_owned(),
             hardware: procfs::hardware(),
             postgres: None,

@@ -34,10 +34,9 @@ impl Cluster {
         command
     }
 
-    /// Waits until every range has three voters. With fewer than three nodes it has only one.
+    /// Waits until every range has its voters.
     pub fn until_replicated(&self) -> Result<()> {
-        let voters = if self.shape.count < 3 { 1 } else { 3 };
-        let query = format!("SELECT 1 FROM cairn.ranges WHERE cardinality(voters) < {voters}");
+        let query = format!("SELECT 1 FROM cairn.ranges WHERE cardinality(voters) < {}", self.shape.voters());
         wait::until("every range to have its replicas", RECOVERY_TIMEOUT_SECONDS, || {
             Ok(self.try_anywhere(&query).is_some_and(|short| short.is_empty()))
         })
@@ -62,7 +61,12 @@ impl Cluster {
 
     /// The sum of a counter over all nodes.
     pub fn counter(&self, name: &str) -> Result<f64> {
-        let prefix = format!("cairn_{name}_total ");
+        self.metric(&format!("{name}_total"))
+    }
+
+    /// The sum of a series without labels over all nodes.
+    pub fn metric(&self, name: &str) -> Result<f64> {
+        let prefix = format!("cairn_{name} ");
         let at = |node| match self.http_get(node, "/metrics")?.lines().find_map(|line| line.strip_prefix(&prefix)) {
             Some(value) => parse::<f64>(value),
             None => Err(Error::Failed(format!("node {node} has no metric {prefix}"))),

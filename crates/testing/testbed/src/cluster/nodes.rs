@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use rustix::process::Signal;
+use rustix::process::{RawPid, Signal};
 
 use super::{Cluster, Node, Port};
 use crate::error::{Error, Result, ensure};
@@ -20,6 +20,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(35);
 impl Cluster {
     pub fn process(&self, node: Node) -> Daemon {
         Daemon::at(self.path("pid", node))
+    }
+
+    /// The processes of the nodes that are alive.
+    pub fn pids(&self) -> Vec<RawPid> {
+        self.shape.nodes().filter_map(|node| self.process(node).pid()).collect()
     }
 
     pub fn log_path(&self, node: Node) -> PathBuf {

@@ -45,6 +45,11 @@ impl Shape {
         self.nodes().filter(|other| *other != node).collect()
     }
 
+    /// The voters of each range. Fewer than three nodes do not replicate.
+    pub fn voters(&self) -> u8 {
+        if self.count < 3 { 1 } else { 3 }
+    }
+
     pub fn host(&self, node: Node) -> Ipv4Addr {
         self.subnet.map_or(Ipv4Addr::LOCALHOST, |subnet| Ipv4Addr::new(10, 212, subnet, node))
     }

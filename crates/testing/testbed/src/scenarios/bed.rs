@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::cluster::{Cluster, Node, PORT_STEP, Postgres, Session, Shape, capabilities};
 use crate::error::{Context, Error, Result};
-use crate::report::{Figure, Origin, RESULT, Report};
+use crate::report::{Figure, Origin, RESULT, Report, Role};
 use crate::system::daemon::Lifetime;
 use crate::system::{is_root, namespace, wait};
 
@@ -137,6 +137,11 @@ impl Bed {
     /// The version of the server that [`Bed::start_postgres`] has started.
     pub fn postgres_version(&self) -> String {
         self.report.borrow().origin.postgres.clone().unwrap_or_default()
+    }
+
+    /// Reports the role of the measured clients. Without this call it is a superuser.
+    pub fn record_role(&self, role: Role) {
+        self.report.borrow_mut().origin.role = role;
     }
 
     pub fn random<T: SampleUniform>(&self, range: impl SampleRange<T>) -> T {

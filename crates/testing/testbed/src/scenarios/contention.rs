@@ -7,10 +7,11 @@ use clap::value_parser;
 use workloads::percentile;
 
 use super::bed::Bed;
+use super::bench::{Server, create_database};
 use crate::cluster::Session;
 use crate::error::Result;
 use crate::load::Pgbench;
-use crate::report::{CAIRN, POSTGRES, RATIO};
+use crate::report::{CAIRN, POSTGRES, RATIO, Role};
 use crate::system::wait;
 
 /// Compare commits and failures under contention with PostgreSQL's, both at SERIALIZABLE
@@ -33,7 +34,10 @@ pub struct Arguments {
 pub fn compare(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let (postgres, cluster) =
         (bed.start_postgres(&arguments.postgres, bed.shape(1).base_port, 1)?, bed.start_nodes(1)?);
-    let urls = [cluster.shape.url(1), postgres.url()];
+    create_database(&cluster.shape.url(1))?;
+    create_database(&postgres.url())?;
+    bed.record_role(Role::Ordinary);
+    let urls = [Server::of_cairn(&cluster).url(), Server::of_postgres(&postgres).url()];
     for scale in [1, 10] {
         urls.iter().try_for_each(|url| Pgbench::initialize(url, scale))?;
         measure(bed, &format!("tpcb-like, scale {scale}"), arguments, &urls, |pgbench| pgbench)?;

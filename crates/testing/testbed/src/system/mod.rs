@@ -1,5 +1,6 @@
 //! The operating system: processes, namespaces, signals and waiting.
 
+pub mod connections;
 pub mod daemon;
 pub mod job;
 pub mod namespace;

@@ -7,6 +7,7 @@ use super::server::{DATABASE, Server};
 use crate::cluster::Session;
 use crate::error::Result;
 use crate::load::{Pgbench, client};
+use crate::report::Role;
 use crate::system::job;
 
 const RESTORED: &str = "restored";
@@ -16,7 +17,10 @@ pub fn run(comparison: &Comparison) -> Result<()> {
     let Comparison { bed, options, cluster, cairn, .. } = comparison;
     let (dump, folder) = (bed.dir().join("bench.dump"), bed.dir().join("backups"));
     let program = |name: &str| client(options.postgres.join(name));
+    // Only a superuser may back up and restore in Cairn.
+    bed.record_role(Role::Superuser);
     let back_up = |server: &Server| {
+        let server = server.with_superuser();
         if server.is_cairn() {
             job::run(cluster.cairn("backup create").arg(&folder).arg(server.url())).map(drop)
         } else {
@@ -24,6 +28,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
         }
     };
     let restore = |server: &Server| {
+        let server = server.with_superuser();
         if server.is_cairn() {
             let arguments = ["--database", DATABASE, "--as", RESTORED, &server.url()];
             job::run(cluster.cairn("restore").arg(&folder).args(arguments)).map(drop)
@@ -48,7 +53,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
         return Ok(());
     }
     for server in comparison.servers() {
-        if server.run(CONTENTS)? != Session::connect(&server.url_of(RESTORED))?.rows(CONTENTS)? {
+        if server.run(CONTENTS)? != Session::connect(&server.with_superuser().url_of(RESTORED))?.rows(CONTENTS)? {
             comparison.fail("restore", format_args!("{}: the restored rows differ", server.name));
         }
     }

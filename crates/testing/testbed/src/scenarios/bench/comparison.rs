@@ -1,11 +1,11 @@
 //! Measures one piece of work on both servers, and prints and records a row of the table.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use super::cost::{self, Counters};
 use super::options::Options;
 use super::server::Server;
 use crate::cluster::Cluster;
@@ -14,7 +14,6 @@ use crate::load::Pgbench;
 use crate::report::{CAIRN, POSTGRES, RATIO, geometric_mean, median, quantity};
 use crate::scenarios::bed::Bed;
 use crate::system::procfs;
-use crate::system::threads::ThreadTimes;
 
 /// The column of the ratio of the first runs, for work that is repeated.
 pub const FIRST_RUN: &str = "ratio of the first runs";
@@ -66,43 +65,29 @@ impl<'a> Comparison<'a> {
     /// Compares rates. `load` runs for the given seconds and returns its rate. The median ratio of the rounds counts.
     pub fn rate(&self, name: &str, load: impl Fn(&Server, u32) -> Result<f64>) -> Result<()> {
         let seconds = self.options.seconds;
-        let (mut rates, mut costs) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
-        let mut thread_costs: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+        let (mut rates, mut cpu_times, mut costs) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()], Vec::new());
         for (side, server) in (0..self.options.rounds).flat_map(|_| self.servers().into_iter().enumerate()) {
-            let before = procfs::cpu_seconds_with_children(&server.pids);
-            let threads_before = server.is_cairn().then(|| ThreadTimes::read(&server.pids));
+            let counters = server.is_cairn().then(|| Counters::read(self.cluster)).transpose()?;
+            let cpu_before = procfs::cpu_seconds_with_children(&server.pids);
             let outcome =
                 load(server, seconds).and_then(|rate| ensure(rate > 0.0, "no transaction ended").map(|()| rate));
             let Some(rate) = self.unless_failed(name, outcome.context(server.name))? else { return Ok(()) };
-            let cpu_seconds = procfs::cpu_seconds_with_children(&server.pids) - before;
-            for (thread, used) in threads_before.iter().flat_map(|before| ThreadTimes::read(&server.pids).since(before))
-            {
-                thread_costs.entry(thread).or_default().push(used * 1e6 / (rate * f64::from(seconds)));
-            }
+            let transactions = rate * f64::from(seconds);
             rates[side].push(rate);
-            costs[side].push(cpu_seconds * 1e6 / (rate * f64::from(seconds)));
+            cpu_times[side].push((procfs::cpu_seconds_with_children(&server.pids) - cpu_before) * 1e6 / transactions);
+            if let Some(before) = counters {
+                costs.push(Counters::read(self.cluster)?.cost_since(&before, transactions));
+            }
         }
         let ratios: Vec<f64> = rates[0].iter().zip(&rates[1]).map(|(postgres, cairn)| cairn / postgres).collect();
-        let ([postgres, cairn], costs) = (rates.map(|side| median(&side)), costs.map(|side| median(&side)));
-        let remark = format!("server CPU µs: {:.0} and {:.0}", costs[0], costs[1]);
+        let [[postgres, cairn], cpu_times] = [rates, cpu_times].map(|sides| sides.map(|side| median(&side)));
+        let remark = format!("server CPU µs: {:.0} and {:.0}", cpu_times[0], cpu_times[1]);
         self.row(name, Some(postgres), cairn, "/s", median(&ratios), &remark);
-        for (server, cost) in self.servers().into_iter().zip(costs) {
-            self.bed.record(name, &format!("CPU time in {}", server.name), cost, "µs");
+        for (server, time) in self.servers().into_iter().zip(cpu_times) {
+            self.bed.record(name, &format!("CPU time in {}", server.name), time, "µs");
         }
-        self.report_threads(name, &thread_costs);
+        cost::report(self.bed, name, &costs);
         Ok(())
-    }
-
-    /// Prints and records what a transaction costs each kind of Cairn's threads, unless that rounds to zero.
-    fn report_threads(&self, name: &str, costs: &BTreeMap<String, Vec<f64>>) {
-        let mut parts = Vec::new();
-        for (thread, cost) in
-            costs.iter().map(|(thread, costs)| (thread, median(costs))).filter(|(_, cost)| *cost >= 0.05)
-        {
-            self.bed.record(name, &format!("CPU time in the threads \"{thread}\""), cost, "µs");
-            parts.push(format!("{thread} {cost:.1}"));
-        }
-        println!("  µs by thread: {}", parts.join(", "));
     }
 
     /// Compares durations. The fastest of the repeats counts, and both servers must return the same result.

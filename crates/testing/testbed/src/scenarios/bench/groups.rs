@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use clap::value_parser;
 use workloads::percentile;
 
-use super::server::{CLIENTS, Server};
+use super::server::{CLIENTS, Server, create_database};
 use super::tpch;
 use crate::error::{Result, ensure};
 use crate::load::psql;
@@ -41,7 +41,9 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let lifetime = if arguments.own_session { Lifetime::Attached } else { Lifetime::InSession };
     let cluster = bed.create_with(bed.shape(arguments.nodes), lifetime)?;
     cluster.up()?;
-    let server = Server::of_cairn(&cluster)?;
+    create_database(&cluster.shape.url(1))?;
+    // Only a superuser may choose the resource group of a session.
+    let server = Server::of_cairn(&cluster).with_superuser();
     tpch::statements("create ").try_for_each(|statement| server.run(statement).map(drop))?;
     tpch::load(&server, &data)?;
     let measure = |what: &str, reports: &mut [Report]| point_reads(bed, &server, arguments.seconds, what, reports);

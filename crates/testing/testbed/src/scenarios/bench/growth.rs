@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::comparison::Comparison;
 use super::server::{CLIENTS, Server};
+use super::transactions::SCRIPTS;
 use crate::error::{Result, ensure};
 use crate::load::Pgbench;
 use crate::report::quantity;
@@ -12,9 +13,6 @@ const FACTOR: u32 = 10;
 
 /// The column of the figures with the smaller tables.
 const SMALLER: &str = "with a tenth of the data";
-
-const SCRIPTS: [(&str, &str); 3] =
-    [("select-prepared", "-S -M prepared"), ("simple-update", "-N -M prepared"), ("tpcb", "-M prepared")];
 
 /// Both sizes exceed it, so that both spill.
 const STATEMENT_MEMORY: &str = "16MB";

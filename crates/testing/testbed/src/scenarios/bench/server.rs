@@ -8,11 +8,16 @@ use rustix::process::RawPid;
 
 use crate::cluster::{Cluster, Port, Postgres, Session};
 use crate::error::{Context, Error, Result, ensure};
-use crate::load::{Pgbench, client};
+use crate::load::{Pgbench, Summary, client};
 use crate::report::{CAIRN, POSTGRES};
 use crate::system::job::Job;
 
 pub const DATABASE: &str = "bench";
+
+/// The ordinary role that owns the database.
+const OWNER: &str = "app";
+
+const SUPERUSER: &str = "root";
 
 /// The number of clients, unless a benchmark chooses another.
 pub const CLIENTS: usize = 8;
@@ -24,8 +29,18 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 pub type Rows = Vec<Vec<String>>;
 
+/// Creates the database of the benchmarks and its owner, in a superuser's session at `url`.
+pub fn create_database(url: &str) -> Result<()> {
+    let session = Session::connect(url)?;
+    session.execute(&format!("CREATE ROLE {OWNER} LOGIN"))?;
+    session.execute(&format!("CREATE DATABASE {DATABASE} OWNER {OWNER}"))
+}
+
+#[derive(Clone)]
 pub struct Server {
     pub name: &'static str,
+    /// The role of all clients.
+    role: &'static str,
     /// The processes whose processor time counts.
     pub pids: Vec<RawPid>,
     /// One address for each node. All of PostgreSQL's are the primary's, so that both sides have as many load generators.
@@ -33,19 +48,19 @@ pub struct Server {
 }
 
 impl Server {
-    /// Creates the database of the benchmarks.
-    pub fn of_cairn(cluster: &Cluster) -> Result<Server> {
-        cluster.session(1)?.execute(&format!("CREATE DATABASE {DATABASE}"))?;
-        let pids = cluster.shape.nodes().filter_map(|node| cluster.process(node).pid()).collect();
+    pub fn of_cairn(cluster: &Cluster) -> Server {
         let addresses = cluster.shape.nodes().map(|node| cluster.shape.address(node, Port::Sql)).collect();
-        Ok(Server { name: CAIRN, pids, addresses })
+        Server { name: CAIRN, role: OWNER, pids: cluster.pids(), addresses }
     }
 
-    /// Creates the database of the benchmarks.
-    pub fn of_postgres(postgres: &Postgres) -> Result<Server> {
-        Session::connect(&postgres.url())?.execute(&format!("CREATE DATABASE {DATABASE}"))?;
+    pub fn of_postgres(postgres: &Postgres) -> Server {
         let pids = postgres.pids();
-        Ok(Server { name: POSTGRES, addresses: vec![postgres.address; pids.len()], pids })
+        Server { name: POSTGRES, role: OWNER, addresses: vec![postgres.address; pids.len()], pids }
+    }
+
+    /// The same server, for work that an ordinary role may not do.
+    pub fn with_superuser(&self) -> Server {
+        Server { role: SUPERUSER, ..self.clone() }
     }
 
     pub fn is_cairn(&self) -> bool {
@@ -58,7 +73,11 @@ impl Server {
     }
 
     pub fn url_of(&self, database: &str) -> String {
-        url(self.addresses[0], database)
+        self.url_at(self.addresses[0], database)
+    }
+
+    fn url_at(&self, address: SocketAddr, database: &str) -> String {
+        format!("postgresql://{}@{address}/{database}", self.role)
     }
 
     pub fn session(&self) -> Result<Session> {
@@ -78,21 +97,34 @@ impl Server {
 
     /// Returns the transactions per second. Without a `script`, the `flags` choose a built-in one.
     pub fn pgbench(&self, seconds: u32, clients: usize, flags: &str, script: Option<&str>) -> Result<f64> {
+        Ok(self.pgbench_summaries(seconds, clients, flags, script)?.iter().map(|summary| summary.tps).sum())
+    }
+
+    /// Runs one pgbench for each node. Fails if a transaction does.
+    pub fn pgbench_summaries(
+        &self,
+        seconds: u32,
+        clients: usize,
+        flags: &str,
+        script: Option<&str>,
+    ) -> Result<Vec<Summary>> {
         let all = self.shares(clients).map(|(address, share)| {
             let threads = if self.addresses.len() == 1 { share.min(2) } else { 1 };
             let pgbench =
-                Pgbench::new(&url(address, DATABASE), &format!("-c {share} -j {threads} -T {seconds} {flags}"));
+                Pgbench::new(&self.url_at(address, DATABASE), &format!("-c {share} -j {threads} -T {seconds} {flags}"));
             match script {
                 Some(script) => pgbench.script(script),
                 None => pgbench,
             }
         });
-        Pgbench::run_all(all)?.iter().map(|summary| ensure(summary.is_clean(), summary).map(|()| summary.tps)).sum()
+        let summaries = Pgbench::run_all(all)?;
+        summaries.iter().try_for_each(|summary| ensure(summary.is_clean(), summary))?;
+        Ok(summaries)
     }
 
     /// Creates sysbench's tables, with so many rows each.
     pub fn prepare_sysbench(&self, rows: u64) -> Result<()> {
-        let job = Job::start(sysbench(self.addresses[0], rows).args(["oltp_read_write", "prepare"]));
+        let job = Job::start(sysbench(self.addresses[0], self.role, rows).args(["oltp_read_write", "prepare"]));
         job.or_unsupported("sysbench is missing (apt-get install sysbench)")?.finish().map(drop)
     }
 
@@ -100,7 +132,7 @@ impl Server {
     pub fn sysbench(&self, seconds: u32, rows: u64, test: &str) -> Result<f64> {
         let start = |(address, share)| {
             let arguments = format!("--threads={share} --time={seconds} oltp_{test} run");
-            Job::start(sysbench(address, rows).args(arguments.split(' ')))
+            Job::start(sysbench(address, self.role, rows).args(arguments.split(' ')))
         };
         let jobs: Vec<Job> = self.shares(CLIENTS).map(start).collect::<Result<_>>()?;
         let rate = |job: Job| {
@@ -118,13 +150,9 @@ impl Server {
     }
 }
 
-fn url(address: SocketAddr, database: &str) -> String {
-    format!("postgresql://root@{address}/{database}")
-}
-
-fn sysbench(address: SocketAddr, rows: u64) -> Command {
+fn sysbench(address: SocketAddr, role: &str, rows: u64) -> Command {
     let mut command = client("sysbench");
-    command.args(["--db-driver=pgsql", "--pgsql-user=root", &format!("--pgsql-db={DATABASE}")]);
+    command.args(["--db-driver=pgsql", &format!("--pgsql-user={role}"), &format!("--pgsql-db={DATABASE}")]);
     command.args([format!("--pgsql-host={}", address.ip()), format!("--pgsql-port={}", address.port())]);
     command.args(["--tables=4", &format!("--table-size={rows}")]);
     command
@@ -142,7 +170,8 @@ mod tests {
 
     #[test]
     fn the_clients_are_spread_evenly_and_no_load_generator_is_left_without_one() {
-        let server = Server { name: CAIRN, pids: Vec::new(), addresses: vec![([127, 0, 0, 1], 1).into(); 3] };
+        let server =
+            Server { name: CAIRN, role: OWNER, pids: Vec::new(), addresses: vec![([127, 0, 0, 1], 1).into(); 3] };
         let shares = |clients| server.shares(clients).map(|(_, share)| share).collect::<Vec<_>>();
         assert_eq!([shares(1), shares(8), shares(64)], [vec![1], vec![3, 3, 2], vec![22, 21, 21]]);
     }

@@ -6,6 +6,11 @@ use crate::error::{Error, Result};
 use crate::report::quantity;
 use crate::system::job;
 
+/// The name and the flags of each of pgbench's own scripts, with prepared statements.
+pub const SCRIPTS: [(&str, &str); 3] = [SELECT, SIMPLE_UPDATE, ("tpcb", "-M prepared")];
+pub const SELECT: (&str, &str) = ("select-prepared", "-S -M prepared");
+pub const SIMPLE_UPDATE: (&str, &str) = ("simple-update", "-N -M prepared");
+
 pub fn pgbench(comparison: &Comparison) -> Result<()> {
     comparison.load_accounts()?;
     for (name, clients, flags) in [
@@ -123,6 +128,6 @@ fn job_queue(table: &str) -> (String, String) {
     (format!("create table {table} (id bigserial primary key, payload text)"), script)
 }
 
-fn script_rate(comparison: &Comparison, name: &str, flags: &str, script: &str) -> Result<()> {
+pub fn script_rate(comparison: &Comparison, name: &str, flags: &str, script: &str) -> Result<()> {
     comparison.rate(name, |server, seconds| server.pgbench(seconds, CLIENTS, flags, Some(script)))
 }
