@@ -1,15 +1,17 @@
-//! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the table of the page on performance.
+//! `testbed measure`: runs groups of scenarios, stores their results in the docs, and generates the tables of the README and
+//! of the page on performance.
 //!
 //! It builds the profile `dist`, unless `CAIRN` or `--binary` names a binary, and refuses one with uncommitted changes.
 //! A group that misses a bar is published with its failures. One that cannot run to its end keeps its earlier results.
 //!
 //! To publish a new figure, record it with `Bed::record`, `figure` or `bar`, add a group to `groups.rs`, and measure
-//! it. To show it on the page, add a row to `table.rs` and use `--render`.
+//! it. To show it on a page, add a row to `tables.rs` and use `--render`.
 
 mod groups;
+mod render;
 mod results;
 mod rounds;
-mod table;
+mod tables;
 
 use std::path::{Path, PathBuf};
 
@@ -22,9 +24,6 @@ use crate::error::{Context, Error, Result, ensure};
 use crate::report::commit_of;
 use crate::scenarios::Options;
 use crate::system::{build_cache, job, wait};
-
-/// Relative to the directory of the docs.
-const PAGE: &str = "operations/performance.md";
 
 /// Measure one commit, and rewrite the figures of the docs
 ///
@@ -45,10 +44,10 @@ pub struct Arguments {
     /// Accept a binary with uncommitted changes, or one that names no commit
     #[arg(long)]
     allow_dirty: bool,
-    /// Measure nothing, and only generate the table from the stored results
+    /// Measure nothing, and only generate the tables from the stored results
     #[arg(long, conflicts_with = "groups")]
     render: bool,
-    /// Directory of the docs
+    /// Directory of the docs. The README is in its parent
     #[arg(long, default_value = "docs", value_name = "DIR")]
     docs: PathBuf,
 }
@@ -109,11 +108,18 @@ fn build_dist() -> Result<PathBuf> {
 }
 
 /// Returns the path and the new text of each file that depends on the results.
-fn generate(docs: &Path, results: &Results) -> Result<[(PathBuf, String); 2]> {
-    let path = docs.join(PAGE);
-    let page = std::fs::read_to_string(&path).context(path.display())?;
-    let filled = table::fill(&page, results).context(path.display())?;
-    Ok([(docs.join(results::FILE), results.to_json()?), (path, filled)])
+fn generate(docs: &Path, results: &Results) -> Result<Vec<(PathBuf, String)>> {
+    let mut files = vec![(docs.join(results::FILE), results.to_json()?)];
+    for (name, tables) in tables::PAGES {
+        let path = docs.join(name);
+        let mut page = std::fs::read_to_string(&path).context(path.display())?;
+        let failures = (name == tables::PERFORMANCE).then(|| ("failures", render::failures(results)));
+        for (part, text) in tables.iter().map(|table| (table.name, render::table(table, results))).chain(failures) {
+            page = render::fill(&page, part, &text).context(path.display())?;
+        }
+        files.push((path, page));
+    }
+    Ok(files)
 }
 
 fn publish(docs: &Path, results: &Results) -> Result<()> {
@@ -129,16 +135,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_matches_the_stored_results() {
+    fn the_pages_match_the_stored_results() {
         for (path, text) in generate(Path::new(results::DOCS), &Results::stored()).unwrap() {
             let is_current = std::fs::read_to_string(&path).unwrap() == text;
             assert!(is_current, "{} is out of date: run `make measure ARGS=--render`", path.display());
         }
     }
 
+    /// A table names those of its groups that have no results.
     #[test]
-    fn the_results_have_every_group_and_no_other() {
+    fn every_group_has_results_or_a_table_and_no_other_does() {
         let groups: BTreeSet<String> = GROUPS.iter().map(|group| group.name.to_owned()).collect();
-        assert_eq!(groups, Results::stored().0.into_keys().collect());
+        let rows = tables::PAGES.iter().flat_map(|(_, tables)| tables.iter()).flat_map(|table| table.rows);
+        let known: BTreeSet<String> = Results::stored().0.into_keys().chain(rows.map(|row| row.1.to_owned())).collect();
+        assert_eq!(groups, known);
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
-use crate::error::{Context, Error, Result};
+use crate::error::{Context, Result};
 use crate::report::{Figure, Origin, Report};
 
 /// Relative to the directory of the docs.
@@ -75,10 +75,6 @@ impl Results {
     #[cfg(test)]
     pub fn stored() -> Results {
         Results::read(Path::new(DOCS)).unwrap()
-    }
-
-    pub fn get(&self, group: &str) -> Result<&Measurement> {
-        self.0.get(group).ok_or_else(|| Error::Failed(format!("{FILE} has no group {group}")))
     }
 
     /// Indented JSON with each figure on one line.

@@ -1,0 +1,109 @@
+//! The generated tables of the docs, and the stored figures that each one shows.
+
+use crate::report::{CAIRN, CONTEXT_SWITCHES, ENTRIES, PACKETS, POSTGRES, RATIO, RESULT, SYNCS};
+
+pub struct Table {
+    /// Names the table in the marker of its page.
+    pub name: &'static str,
+    pub headings: &'static [&'static str],
+    pub rows: &'static [Row],
+}
+
+/// The label of a row, and the group, the row and the columns of its stored figures.
+pub type Row = (&'static str, &'static str, &'static str, Columns);
+
+/// The stored column for each heading after the first.
+pub type Columns = &'static [Option<&'static str>];
+
+/// The path of each page, relative to the directory of the docs, and its tables.
+pub const PAGES: [(&str, &[Table]); 2] =
+    [("../README.md", &[MAIN_RATES, MAIN_CAPACITY]), (PERFORMANCE, &[RATES, COSTS, CAPACITY])];
+
+/// This page also names the groups that failed a check.
+pub const PERFORMANCE: &str = "operations/performance.md";
+
+const COMPARISON: &[&str] = &["workload", "PostgreSQL", "Cairn", "ratio"];
+const BOTH: Columns = &[Some(POSTGRES), Some(CAIRN), Some(RATIO)];
+const FIRST_RUNS: Columns = &[None, None, Some("ratio of the first runs")];
+const CAIRN_ONLY: Columns = &[None, Some(RESULT), None];
+
+const COST: Columns = &[Some(ENTRIES), Some(PACKETS), Some(SYNCS), Some(CONTEXT_SWITCHES), Some("CPU time in Cairn")];
+
+const SIZES: Columns = &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7")];
+
+const MAIN_RATES: Table = Table {
+    name: "rates",
+    headings: COMPARISON,
+    rows: &[
+        ("one node: reads", "pgbench", "select-prepared", BOTH),
+        ("one node: TPC-B", "pgbench", "tpcb", BOTH),
+        ("three nodes, one range: reads", "pgbench-3", "select-prepared", BOTH),
+        ("three nodes, one range: TPC-B", "pgbench-3", "tpcb", BOTH),
+        ("three nodes, several ranges: reads", "spread-3", "spread-select-prepared", BOTH),
+        ("three nodes, several ranges: TPC-B", "spread-3", "spread-tpcb", BOTH),
+    ],
+};
+
+const MAIN_CAPACITY: Table = Table {
+    name: "capacity",
+    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes"],
+    rows: &[
+        ("reads", "capacity", "select-prepared, capacity", SIZES),
+        ("simple-update", "capacity", "simple-update, capacity", SIZES),
+    ],
+};
+
+const RATES: Table = Table {
+    name: "rates",
+    headings: COMPARISON,
+    rows: &[
+        ("pgbench, prepared reads", "pgbench", "select-prepared", BOTH),
+        ("pgbench, TPC-B", "pgbench", "tpcb", BOTH),
+        ("sysbench, reads and writes", "sysbench", "sysbench-read_write", BOTH),
+        ("a job queue", "queue", "queue", BOTH),
+        ("loading a million rows", "bulk", "load", BOTH),
+        ("a large DELETE with a secondary index", "bulk-scattered", "scattered-delete", BOTH),
+        ("a repeated aggregate over a million rows", "scan", "scan-filter-aggregate", BOTH),
+        ("TPC-H at scale 1, geometric mean of first runs", "tpch", "tpch-geometric-mean", FIRST_RUNS),
+        ("the same for repeated runs", "tpch", "tpch-geometric-mean", BOTH),
+        ("a sort that exceeds memory and cache", "spill", "spill-sort", BOTH),
+        ("three nodes, one range: prepared reads", "pgbench-3", "select-prepared", BOTH),
+        ("three nodes, one range: simple-update", "pgbench-3", "simple-update", BOTH),
+        ("three nodes, one range: TPC-B", "pgbench-3", "tpcb", BOTH),
+        ("three nodes, several ranges: prepared reads", "spread-3", "spread-select-prepared", BOTH),
+        ("three nodes, several ranges: simple-update", "spread-3", "spread-simple-update", BOTH),
+        ("three nodes, several ranges: TPC-B", "spread-3", "spread-tpcb", BOTH),
+        ("three nodes, several ranges: INSERT", "spread-3", "spread-insert", BOTH),
+        ("three nodes: loading a million rows", "pgbench-3", "load", BOTH),
+        ("three nodes: write outage after a leader is killed", "outage", "kill-leader, median of 7", CAIRN_ONLY),
+        ("lag of an incremental view under TPC-B, p99", "views", "scale 20, lag, p99", CAIRN_ONLY),
+        ("creating a branch of 8.5 million rows", "branch", "creating the branch", CAIRN_ONLY),
+    ],
+};
+
+const COSTS: Table = Table {
+    name: "costs",
+    headings: &["transaction", "log entries", "packets", "syncs", "context switches", "processor time"],
+    rows: &[
+        ("one range: prepared read", "pgbench-3", "select-prepared", COST),
+        ("one range: simple-update", "pgbench-3", "simple-update", COST),
+        ("one range: TPC-B", "pgbench-3", "tpcb", COST),
+        ("several ranges: prepared read", "spread-3", "spread-select-prepared", COST),
+        ("several ranges: simple-update", "spread-3", "spread-simple-update", COST),
+        ("several ranges: TPC-B", "spread-3", "spread-tpcb", COST),
+        ("several ranges: INSERT", "spread-3", "spread-insert", COST),
+    ],
+};
+
+const CAPACITY: Table = Table {
+    name: "capacity",
+    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes"],
+    rows: &[
+        ("prepared read: time of all nodes", "capacity", "select-prepared, all nodes", SIZES),
+        ("prepared read: time of the busiest", "capacity", "select-prepared, busiest node", SIZES),
+        ("prepared read: **capacity**", "capacity", "select-prepared, capacity", SIZES),
+        ("simple-update: time of all nodes", "capacity", "simple-update, all nodes", SIZES),
+        ("simple-update: time of the busiest", "capacity", "simple-update, busiest node", SIZES),
+        ("simple-update: **capacity**", "capacity", "simple-update, capacity", SIZES),
+    ],
+};
