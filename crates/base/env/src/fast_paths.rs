@@ -42,6 +42,7 @@ fast_paths! {
     EarlyPruning: "early pruning", 1;
     SimpleExpression: "simple expression", 1;
     InPlaceAssignment: "in-place assignment", 1;
+    AnnouncedChange: "announced change", 1;
     PointRead: "point read", 1;
     FilterPushDown: "filter push-down", 1;
     // Estimated rows. Fewer are cheaper to send one by one than a fragment is to prepare.

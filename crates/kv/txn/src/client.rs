@@ -50,6 +50,7 @@ impl TxnClient {
             metrics,
             lockers,
             lease: Arc::default(),
+            change_announcer: Mutex::default(),
             spare_ids: Default::default(),
             received_ids: Default::default(),
             recent: Mutex::default(),

@@ -41,6 +41,7 @@
 //! | `lease.rs` | whether the node's sessions still hold the locks that no commit validates |
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
 //! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
+//! | `announce.rs`, `announcer.rs` | telling all nodes of a catalog change before it commits |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
@@ -60,6 +61,7 @@ mod forwarded_ids;
 mod recent_snapshot;
 mod staleness;
 
+mod announcer;
 mod load_control;
 mod oracle;
 mod route;
@@ -96,6 +98,7 @@ mod owned;
 mod read_set;
 mod snapshot_reads;
 
+mod announce;
 mod commit;
 mod prepared;
 mod release;
@@ -117,6 +120,7 @@ pub use rpc::range::{
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
+pub use announcer::{Announced, BufferedWrites, ChangeAnnouncer};
 pub use branches::Links;
 pub use buffer::OwnPage;
 pub use client::TxnClient;

@@ -7,6 +7,7 @@ use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
 use keyspace::{Timestamp, TxnId};
 
+use crate::announcer::ChangeAnnouncer;
 use crate::buffer::Buffer;
 use crate::forwarded_ids::{ReceivedIds, SpareIds};
 use crate::lease::Lease;
@@ -28,6 +29,7 @@ pub(crate) struct Client {
     pub metrics: Arc<Metrics>,
     pub lockers: Lockers,
     pub lease: Arc<Lease>,
+    pub change_announcer: Mutex<Option<Weak<dyn ChangeAnnouncer>>>,
     pub spare_ids: SpareIds,
     pub received_ids: ReceivedIds,
     pub recent: Mutex<RecentSnapshot>,

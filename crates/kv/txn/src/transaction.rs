@@ -569,7 +569,8 @@ impl Transaction {
     /// Marks the transaction as a catalog change. Its commit notifies the oracle first (rule 31) and sets `version_key` to
     /// the commit timestamp, as 8 bytes in big-endian order.
     pub fn mark_catalog_change(&self, version_key: Key) {
-        self.core.state.lock().schema.version_key = Some(version_key);
+        let schema = &mut self.core.state.lock().schema;
+        (schema.version_key, schema.has_unexamined_changes) = (Some(version_key), true);
     }
 
     /// Until the guard is dropped, nested statements do not move the transaction to another catalog version. The running
@@ -585,6 +586,9 @@ impl Transaction {
 
     /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
     pub async fn commit(self) -> TxnResult<Timestamp> {
+        if self.may_need_announcement() {
+            self.announce_changes().await?;
+        }
         env::urgent(commit::commit(&self.core)).await.map_err(|error| self.core.client.classify(error))
     }
 
@@ -615,9 +619,9 @@ impl Drop for ReadsNow {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        let (phase, _slot) = {
+        let (phase, _slot, _announced) = {
             let state = &mut *self.core.state.lock();
-            (state.phase, state.slot.take())
+            (state.phase, state.slot.take(), state.schema.announced.take())
         };
         if phase == Phase::Open {
             self.core.client.metrics.rollbacks.inc();

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use catalog::upgrade::{self, Converter};
 use catalog::{Catalog, Descriptor, DescriptorId};
@@ -23,11 +23,22 @@ use crate::reader::{Difference, Reader};
 /// The number of snapshots that are kept, for transactions that began before the last few changes.
 const SNAPSHOTS_MAX: usize = 8;
 
+/// What a node has heard of schema changes. Each one is announced to all nodes before it commits, like a table lock.
+#[derive(Clone, Copy)]
+pub struct SchemaAnnouncements {
+    /// A counter that changes whenever an announcement ends.
+    pub ended: u64,
+    /// A change is announced that may have committed already.
+    pub is_pending: bool,
+}
+
 pub struct CatalogCache {
     client: TxnClient,
     converter: Option<&'static dyn Converter>,
     /// Sorted by version.
     snapshots: RwLock<VecDeque<Arc<Catalog>>>,
+    /// The newest snapshot has every immediate change while [`SchemaAnnouncements::ended`] is below this count.
+    outdated_from: AtomicU64,
     /// Held while a version is loaded, so that only one session loads it.
     loading: Mutex<()>,
     rows_read: AtomicUsize,
@@ -46,8 +57,8 @@ impl CatalogCache {
     }
 
     fn create(client: TxnClient, converter: Option<&'static dyn Converter>) -> Arc<CatalogCache> {
-        let (snapshots, loading, rows_read, converted) = Default::default();
-        Arc::new(CatalogCache { client, converter, snapshots, loading, rows_read, converted })
+        let (snapshots, outdated_from, loading, rows_read, converted) = Default::default();
+        Arc::new(CatalogCache { client, converter, snapshots, outdated_from, loading, rows_read, converted })
     }
 
     /// The catalog at `timestamp`, with the temporary objects and uncommitted changes in `held`, which the caller used last.
@@ -67,6 +78,30 @@ impl CatalogCache {
     /// Like [`CatalogCache::at`], at a fresh timestamp.
     pub async fn latest(&self, held: Option<&Arc<Catalog>>) -> TxnResult<Arc<Catalog>> {
         self.at(self.client.timestamp().await?, held).await
+    }
+
+    /// Like [`CatalogCache::latest`], for a caller that needs only the [immediate changes](catalog::is_immediate_change): roles,
+    /// privileges and the definitions of sequences. It sends no message unless `announcements` show that one may be missing.
+    pub async fn current(
+        &self,
+        held: Option<&Arc<Catalog>>,
+        announcements: SchemaAnnouncements,
+    ) -> TxnResult<Arc<Catalog>> {
+        let SchemaAnnouncements { ended, is_pending } = announcements;
+        if !is_pending
+            && ended < self.outdated_from.load(Ordering::SeqCst)
+            && let Some(newest) = self.newest()
+        {
+            return Ok(held
+                .filter(|held| held.base() == newest.base())
+                .cloned()
+                .unwrap_or_else(|| rebase(held, newest)));
+        }
+        let latest = Box::pin(self.latest(held)).await?;
+        if !is_pending {
+            self.outdated_from.fetch_max(ended + 1, Ordering::SeqCst);
+        }
+        Ok(latest)
     }
 
     /// The catalog at `timestamp`, read on behalf of a transaction so that it does not wait for its own commit.

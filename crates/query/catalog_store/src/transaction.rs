@@ -42,7 +42,7 @@ use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
 use txn::{CatalogTimestamp, ScanSpec, StaleSnapshot, Transaction, TxnOptions, TxnResult};
 use types::Oid;
 
-use crate::{CatalogCache, UsedTables};
+use crate::{CatalogCache, SchemaAnnouncements, UsedTables};
 
 /// A read of bounded staleness accepts privileges that are as stale as its rows, up to this limit.
 const PRIVILEGE_STALENESS_MAX: Duration = Duration::from_secs(60);
@@ -56,15 +56,6 @@ pub struct TransactionCatalog {
 /// The catalog at a savepoint, or at the point to which a statement restarts.
 #[derive(Clone)]
 pub struct CatalogMark(Arc<Catalog>);
-
-/// What a node has heard of schema changes. Each one is announced to all nodes before it commits, like a table lock.
-#[derive(Clone, Copy)]
-pub struct SchemaAnnouncements {
-    /// A counter that changes whenever an announcement ends.
-    pub ended: u64,
-    /// A change is announced that may have committed already.
-    pub is_pending: bool,
-}
 
 struct Versions {
     current: Arc<Catalog>,
@@ -235,13 +226,22 @@ impl TransactionCatalog {
 
     /// Takes the privileges of the latest version, for a statement of `role`. `stale` is the bound of a read of bounded staleness.
     ///
-    /// That costs a request to the oracle. A superuser is spared it, because no privilege can be revoked from one.
-    pub async fn take_privileges(&self, txn: &Transaction, role: Oid, stale: Option<StaleSnapshot>) -> TxnResult<()> {
+    /// That costs a request to the oracle only if `announcements` show a change. No privilege can be revoked from a superuser.
+    pub async fn take_privileges(
+        &self,
+        txn: &Transaction,
+        role: Oid,
+        stale: Option<StaleSnapshot>,
+        announcements: impl FnOnce() -> SchemaAnnouncements + Send,
+    ) -> TxnResult<()> {
         let current = self.current();
         if current.is_superuser(role) && self.cache.newest().is_some_and(|newest| newest.is_superuser(role)) {
             return Ok(());
         }
-        let latest = self.version_of_privileges(txn, stale).await?;
+        let latest = match stale.filter(|stale| txn.is_historic() && stale.timestamp.at == txn.timestamp().at) {
+            Some(stale) => self.recent_version(stale.bound).await?,
+            None => self.cache.current(None, announcements()).await?,
+        };
         let Some(mut catalog) = current.with_privileges_of(&latest, txn.is_historic()) else { return Ok(()) };
         // A read of the past needs the rights of its own time and of the present, but not those of a version in between.
         if txn.is_historic() && current.has_later_privileges() {
@@ -253,17 +253,9 @@ impl TransactionCatalog {
         Ok(())
     }
 
-    fn version_of_privileges<'a>(
-        &'a self,
-        txn: &'a Transaction,
-        stale: Option<StaleSnapshot>,
-    ) -> BoxFuture<'a, TxnResult<Arc<Catalog>>> {
+    fn recent_version(&self, staleness: Duration) -> BoxFuture<'_, TxnResult<Arc<Catalog>>> {
         Box::pin(async move {
-            let Some(stale) = stale.filter(|stale| txn.is_historic() && stale.timestamp.at == txn.timestamp().at)
-            else {
-                return self.cache.latest(None).await;
-            };
-            let recent = self.cache.client().stale_snapshot(stale.bound.min(PRIVILEGE_STALENESS_MAX)).await?;
+            let recent = self.cache.client().stale_snapshot(staleness.min(PRIVILEGE_STALENESS_MAX)).await?;
             self.cache.at(recent.timestamp, None).await
         })
     }

@@ -18,7 +18,7 @@ use monitor::proto::Period;
 use monitor::{EventLog, StatementStatistics, TableUsage};
 use notifications::NotificationBus;
 use peers::{ClusterView, LocalNode, Running};
-use session_locks::Locks;
+use session_locks::{ImmediateChanges, Locks};
 use settings::Active;
 use sqlstate::{Severity, SqlError, SqlResult};
 use statement_cache::StatementCache;
@@ -66,6 +66,7 @@ pub struct Server {
     pub sessions: Arc<Registry>,
     pub running: Arc<Running>,
     pub locks: Arc<Locks>,
+    pub immediate_changes: Arc<ImmediateChanges>,
     pub statistics: Arc<StatisticsCache>,
     pub statement_statistics: Arc<StatementStatistics>,
     pub usage: Arc<TableUsage>,
@@ -97,6 +98,7 @@ impl Server {
         let ids = IdPool::new(config.txn.clone());
         let sessions = Arc::new(Registry::new(config.node));
         let node = Arc::new(LocalNode::new(config.env.clone(), config.node, config.txn.clone()));
+        let locks = Locks::new(node.clone(), sessions.clone());
         let running = Arc::new(Running::default());
         let started_at = micros_since_2000(&config.env);
         let spill_quota = Budget::new(config.env.knobs().spill_bytes_max);
@@ -117,7 +119,8 @@ impl Server {
             vector_backlogs: VectorBacklogs::default(),
             shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),
             started_at,
-            locks: Locks::new(node.clone(), sessions.clone()),
+            immediate_changes: ImmediateChanges::register(locks.clone(), catalogs.clone()),
+            locks,
             notifications: NotificationBus::new(node.clone(), running.clone()),
             node,
             config,

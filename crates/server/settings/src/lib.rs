@@ -40,7 +40,9 @@ pub use self::login::stored_name;
 pub use self::modes::Modes;
 pub use self::objects::check_objects;
 pub use self::overrides::{Hidden, Overridden};
-pub use self::privileges::{check_may_change, check_may_show, is_confidential, may_show, needs_catalog};
+pub use self::privileges::{
+    check_may_change, check_may_show, is_confidential, may_show, names_object, needs_privileges,
+};
 pub use self::session_memory::{ITEM_BYTES, SessionMemory};
 pub use self::startup::parse_options;
 pub use self::system_time::system_time;

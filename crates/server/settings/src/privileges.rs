@@ -38,12 +38,14 @@ pub fn is_confidential(name: &str) -> bool {
     definition::find(name).is_some_and(|id| id.definition().confidential)
 }
 
-/// True if changing this setting consults roles, privileges or other objects in the catalog.
-pub fn needs_catalog(name: &str) -> bool {
-    definition::find(name).is_some_and(|id| {
-        let definition = id.definition();
-        id.is_reserved() || id.is_identity() || definition.confidential || definition.name == TEXT_SEARCH_CONFIG
-    })
+/// True if changing this setting consults roles or privileges.
+pub fn needs_privileges(name: &str) -> bool {
+    definition::find(name).is_some_and(|id| id.is_reserved() || id.is_identity() || id.definition().confidential)
+}
+
+/// True if the value of this setting must name an object in the catalog other than a role.
+pub fn names_object(name: &str) -> bool {
+    definition::find(name).is_some_and(|id| id.definition().name == TEXT_SEARCH_CONFIG)
 }
 
 impl SettingId {

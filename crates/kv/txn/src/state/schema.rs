@@ -4,13 +4,17 @@ use std::sync::{Arc, Weak};
 
 use keyspace::Key;
 
-use crate::SchemaGuard;
+use crate::{Announced, SchemaGuard};
 
 #[derive(Default)]
 pub(crate) struct Schema {
     pub guard: Option<Arc<dyn SchemaGuard>>,
     /// The catalog's version key, if the transaction changes the catalog.
     pub version_key: Option<Key>,
+    /// True if the catalog has changes that the [`ChangeAnnouncer`](crate::ChangeAnnouncer) has not seen.
+    pub has_unexamined_changes: bool,
+    /// Kept until the transaction can fetch no further commit timestamp.
+    pub announced: Option<Announced>,
     /// Shared with the results of [`Schema::edit`].
     editors: Weak<()>,
 }

@@ -11,7 +11,7 @@ use super::block::Block;
 use super::portal::Portal;
 use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
-use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, snapshot};
+use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, locks, snapshot};
 
 /// Commits the block, if there is one. The block is over after an error too.
 pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
@@ -69,7 +69,17 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
         cx.session.dispatch.end_temporary_tables(cx).await?;
     }
     complete_change_notes(cx).await?;
-    queue_notifications(&cx.session)
+    queue_notifications(&cx.session)?;
+    if cx.session.block_is(|block| block.open().is_some_and(|open| open.txn.may_need_announcement())) {
+        Box::pin(announce_changes(cx)).await?;
+    }
+    Ok(())
+}
+
+/// The commit would do this itself, but could not be cancelled while it waits for a node.
+async fn announce_changes(cx: &StatementContext) -> SqlResult<()> {
+    let Some(open) = cx.session.open() else { return Ok(()) };
+    locks::within_lock_timeout(cx, async { Ok(open.txn.announce_changes().await?) }).await
 }
 
 /// Call it after the block's last write. Only a transaction that has changed the catalog can have several phases.
