@@ -84,6 +84,7 @@ fast_paths! {
     OneRangeCommit: "one-range commit", 1;
     ColocatedCommit: "colocated commit", 1;
     ParallelCommit: "parallel commit", 1;
+    DeferredResolution: "deferred resolution", 1;
     // Keys of one index, beyond the first request of the commit.
     SortedRun: "sorted run", 16;
     // Bytes of a new table or index, which then exceeds one request.

@@ -36,6 +36,7 @@
 mod admission;
 mod committed;
 pub mod consensus;
+mod deferred;
 mod disk_space;
 mod evaluate;
 pub mod format;

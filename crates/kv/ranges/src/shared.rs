@@ -20,6 +20,7 @@ use tokio::sync::{mpsc, watch};
 use crate::admission::Admission;
 use crate::committed::Committed;
 use crate::consensus::Timing;
+use crate::deferred::DeferredProposals;
 use crate::disk_space::DiskSpace;
 use crate::format::state::{self, Identity};
 use crate::inbox::Inbox;
@@ -77,6 +78,7 @@ pub struct Shared {
     pub pinned_memory: PinnedMemory,
     pub cluster: OnceLock<Arc<dyn ClusterAccess>>,
     pub inbox: Arc<Inbox>,
+    pub deferred: Arc<DeferredProposals>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
     pub(crate) reader: Arc<RangeReader>,
@@ -115,6 +117,7 @@ impl Shared {
         let reader = Arc::new(RangeReader::new(&env, engine, cache_bytes));
         let engine = reader.engine();
         let (inbox, inputs) = Inbox::new(env.knobs().raft_threads);
+        let inbox = Arc::new(inbox);
         let metrics = StoreMetrics::new(env.metrics());
         let started_at = env.now();
         let shared = Arc::new(Shared {
@@ -126,7 +129,8 @@ impl Shared {
             on_fatal,
             pinned_memory,
             cluster: OnceLock::new(),
-            inbox: Arc::new(inbox),
+            deferred: Arc::new(DeferredProposals::new(inbox.clone())),
+            inbox,
             deadlocks: Arc::default(),
             committed: Committed::default(),
             reader,

@@ -7,6 +7,7 @@ mod cluster;
 mod colocated;
 mod contention;
 mod damage;
+mod deferred;
 mod disk_work;
 mod export;
 mod follower_reads;

@@ -8,7 +8,7 @@ use rpc::KvError;
 use rpc::range::*;
 
 /// `a…` to `l…` in one range, `m…` to `z…` in another.
-async fn two_ranges(seed: u64, nodes: u64) -> (Cluster, Client) {
+pub async fn two_ranges(seed: u64, nodes: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, nodes, |_| {});
     let middle = Key::from("m");
     let left = Span::new(Key::MIN, middle.clone());
@@ -28,12 +28,14 @@ async fn two_rounds_commit() {
     client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", None).await.unwrap();
     client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await.unwrap();
     assert_eq!(client.record(txn, "a", RecordOp::Commit { at, attempt: 1 }).await.unwrap(), TxnState::Committed { at });
-    // Nothing is resolved yet. Readers resolve the intents that they meet.
+    // Nothing is resolved yet. Readers take the intents for versions.
     assert_eq!(client.get("z").await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get_at("a", at).await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get_at("a", keyspace::Timestamp(at.0 - 1)).await.unwrap().as_deref(), Some("0"));
     // Resolving again, and every repetition, is harmless.
-    client.resolve(txn, Some(at), &["a"]).await.unwrap();
+    for key in ["a", "z", "a"] {
+        client.resolve(txn, Some(at), &[key]).await.unwrap();
+    }
     assert!(
         matches!(client.prewrite(writes(txn, at, &[("z", Some("1"))]), "a", None).await, Err(KvError::TxnCommitted { at: committed }) if committed == at)
     );
@@ -49,10 +51,10 @@ async fn an_intent_known_to_be_committed_is_read_where_it_is() {
     client.prewrite(writes(txn, at, &[("a", Some("1"))]), "a", None).await.unwrap();
     client.prewrite(writes(txn, at, &[("x", None), ("y", Some("1")), ("z", Some("1"))]), "a", None).await.unwrap();
     client.record(txn, "a", RecordOp::Commit { at, attempt: 1 }).await.unwrap();
-    assert_eq!(client.get("z").await.unwrap().as_deref(), Some("1"), "who asks first resolves it");
     settle().await;
     let applied = || cluster.store(1).statuses().iter().map(|status| status.applied).collect::<Vec<_>>();
     let before = applied();
+    assert_eq!(client.get("z").await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get("y").await.unwrap().as_deref(), Some("1"));
     assert_eq!(client.get("x").await.unwrap(), None, "deleted");
     assert_eq!(client.get_at("x", keyspace::Timestamp(at.0 - 1)).await.unwrap().as_deref(), Some("0"));

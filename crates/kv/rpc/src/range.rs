@@ -62,6 +62,8 @@ pub enum RangeBody {
     Prewrite(PrewriteRequest),
     Record(RecordRequest),
     Resolve(ResolveRequest),
+    /// A resolution of few keys, which nobody waits for, so that it may be deferred (protocol.md, rule 61).
+    ResolveLater(ResolveRequest),
     CheckKeys(CheckKeysRequest),
     Admin(AdminRequest),
     FollowerRead(FollowerReadRequest),
@@ -99,6 +101,23 @@ pub enum RangeBody {
         txn: TxnId,
         keys: Vec<Key>,
     },
+}
+
+impl RangeBody {
+    /// True if the network may hold the request for a few milliseconds, until another message goes to that node.
+    pub fn is_deferrable(&self) -> bool {
+        matches!(self, RangeBody::ResolveLater(_) | RangeBody::Record(RecordRequest { op: RecordOp::Forget, .. }))
+    }
+
+    /// The same for the response. The commit of a record is sent at once, because only then can a waiter hurry it.
+    pub fn has_deferrable_response(&self) -> bool {
+        match self {
+            RangeBody::Record(RecordRequest { op: RecordOp::CommitAndResolve { is_acknowledged, .. }, .. }) => {
+                *is_acknowledged
+            }
+            other => other.is_deferrable(),
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -476,6 +495,9 @@ pub enum RecordOp {
     /// Commits a Pending record, or a Staging one of this attempt and timestamp or of an earlier attempt. `at` must not
     /// be below any intent.
     Commit { at: Timestamp, attempt: u32 },
+    /// Like `Commit`, and the same entry resolves the intents at `keys`, which are in the anchor's range (rule 60). That entry
+    /// may be deferred if the commit `is_acknowledged` to its client.
+    CommitAndResolve { at: Timestamp, attempt: u32, keys: Vec<Key>, is_acknowledged: bool },
     /// Makes a missing or Pending record Prepared.
     Prepare,
     /// Copies the decision of a prepared transaction to its record, once its intents are resolved. `None` aborts.

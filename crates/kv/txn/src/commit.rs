@@ -26,8 +26,8 @@
 //!   2. fetch 20; refresh C
 //!   3. prewrite at 20       ──►  intent A@20, Staging{20, [A, B]}    intent B@20
 //!   4. respond to the client
-//!   5. commit the record    ──►  Committed at 20
-//!   6. resolve              ──►  version A@20                        version B@20
+//!   5. commit the record    ──►  Committed at 20, version A@20
+//!   6. resolve              ──►                                      version B@20
 //! ```
 //!
 //! B@10 would change what the reader at 15 has seen, so T must move. It may do so only if C has no version in (10, 20], and
@@ -50,6 +50,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, FastPath, buggify};
+use keyspace::cluster_version::V9;
 use keyspace::{Key, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::{LockTableId, LockedKey, Mutation, Writes};
@@ -62,6 +63,7 @@ use crate::state::{Core, Phase};
 use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
+mod anchor;
 mod colocated;
 mod copies;
 mod locks;
@@ -80,8 +82,9 @@ const ONE_ROUND_ATTEMPTS: u32 = 3;
 /// The size limit of one request, which keeps its log entry below [`env::Knobs::entry_bytes_max`].
 const REQUEST_BYTES_MAX: usize = 512 << 10;
 
-/// The longest key that serves as the anchor without a search for a shorter one.
-const SHORT_ANCHOR_BYTES_MAX: usize = 1 << 10;
+/// The limits of a small commit over several ranges, whose entries wait for others and are not subject to admission control.
+const SMALL_KEYS_MAX: usize = 128;
+const SMALL_BYTES_MAX: usize = 32 << 10;
 
 pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
     Box::pin(async move {
@@ -129,6 +132,8 @@ struct Commit<'a> {
     has_version_intent: bool,
     /// True for PREPARE TRANSACTION, which stops before the decision.
     prepares: bool,
+    /// True for a commit over several ranges whose resolution may be deferred (rule 61).
+    is_small: bool,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
     undecided: Mutex<Option<Undecided>>,
     /// The ranges in which a commit without intents has written, and thereby released the transaction's locks.
@@ -165,6 +170,7 @@ impl<'a> Commit<'a> {
             version_key,
             has_version_intent: false,
             prepares,
+            is_small: false,
             undecided: Mutex::new(None),
             applied_in: SmallVec::new(),
             skipped_spans: Vec::new(),
@@ -189,12 +195,12 @@ impl<'a> Commit<'a> {
         if needs_space || self.must_move_first() {
             self.move_on(None).await?;
         }
-        let (mutations, rest) = self.batch(&Key::MIN)?;
+        let (mut mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
         let first = mutations[0].key.clone();
-        let anchor = self.choose_anchor(first.clone()).await?;
+        let anchor = self.short_anchor(first.clone()).await?;
         let may_skip_intents = rest.is_none() && self.core.fast_paths.are_enabled();
-        if may_skip_intents && let Some(at) = self.in_one_range(mutations).await? {
+        if may_skip_intents && let Some(at) = self.in_one_range(&mut mutations).await? {
             metrics.commits_one_range.inc();
             self.core.fast_paths.count(FastPath::OneRangeCommit);
             return Ok(at);
@@ -208,23 +214,25 @@ impl<'a> Commit<'a> {
             self.core.fast_paths.count(FastPath::ColocatedCommit);
             return Ok(at);
         }
-        self.over_several_ranges(anchor).await
+        self.is_small = rest.is_none() && self.may_defer(&mutations);
+        if !self.is_small {
+            return self.over_several_ranges(anchor).await;
+        }
+        let at = self.over_several_ranges(self.best_anchor(&mutations).unwrap_or(anchor)).await?;
+        // The resolution releases these locks, and their waiters hurry it.
+        let is_written = |key: &Key| mutations.binary_search_by(|mutation| mutation.key.cmp(key)).is_ok();
+        self.core.state.lock().locks.forget_requests(is_written);
+        Ok(at)
     }
 
-    /// Returns a written key that is short, or else the shortest one, because every intent repeats the anchor (rule 8).
-    async fn choose_anchor(&self, first: Key) -> TxnResult<Key> {
-        let (mut anchor, mut rest) = (first, Some(Key::MIN));
-        while let Some(from) = rest.filter(|_| anchor.len() > SHORT_ANCHOR_BYTES_MAX) {
-            let mutations;
-            (mutations, rest) = self.batch(&from)?;
-            for Mutation { key, .. } in mutations {
-                if key.len() < anchor.len() {
-                    anchor = key;
-                }
-            }
-            tokio::task::coop::consume_budget().await;
-        }
-        Ok(anchor)
+    /// A schema change is resolved at once, because its intent on the version key concerns every statement (rule 32).
+    fn may_defer(&self, mutations: &[Mutation]) -> bool {
+        let bytes = |mutation: &Mutation| mutation.key.len() + mutation.value.as_ref().map_or(0, Bytes::len);
+        mutations.len() <= SMALL_KEYS_MAX
+            && mutations.iter().map(bytes).sum::<usize>() <= SMALL_BYTES_MAX
+            && self.version_key.is_none()
+            && self.core.client.router.cluster_version() >= V9
+            && self.core.fast_paths.take(FastPath::DeferredResolution)
     }
 
     /// Ends the transaction once the outcome is known. Returns true if it still holds locks that no write has released.
@@ -232,10 +240,7 @@ impl<'a> Commit<'a> {
         let has_locks = {
             let mut state = self.core.state.lock();
             state.phase = Phase::Over;
-            match &self.applied_in[..] {
-                [] => !state.locks.is_empty(),
-                ranges => !state.locks.touches_only(ranges.iter().map(|range| range.span())),
-            }
+            !state.locks.touches_only(self.applied_in.iter().map(|range| range.span()))
         };
         match outcome {
             Ok(_) => {}

@@ -39,7 +39,7 @@ impl Core {
             None => self.request_row_lock(key, at, lock).await?,
         };
         self.count_read(&reply);
-        let ReadReply { results, newer, waits, lock_table, .. } = reply;
+        let ReadReply { results, newer, waited, waits, lock_table, .. } = reply;
         let value = results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
         let seen = newer.as_ref().map_or(at, |newer| newer.at.max(at));
         let state = &mut *self.state.lock();
@@ -51,6 +51,9 @@ impl Core {
         }
         state.locks.answered(&span);
         state.locker.reread = reread;
+        if waited || newer.is_some() {
+            state.locker.contended = Some(key.clone());
+        }
         Ok((value, newer))
     }
 

@@ -422,6 +422,11 @@ impl LockSet {
         self.within(span).filter_map(|(key, grants)| Some((key, strongest(grants)?))).collect()
     }
 
+    /// Forgets the requests for single keys that need no release.
+    pub fn forget_requests(&mut self, is_released: impl Fn(&Key) -> bool) {
+        self.requested_spans.retain(|span| !span.as_point().is_some_and(&is_released));
+    }
+
     pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s Span> + Clone) -> bool {
         self.requested_spans
             .iter()

@@ -3,13 +3,15 @@
 //! This runs in the background. If a range does not respond, its intents and the record stay for readers, and
 //! finally for garbage collection.
 
+use std::sync::Arc;
+
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{Mutation, RangeBody, RangeReply, RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnState};
 use rpc::{KvError, KvResult};
 
 use crate::error::unexpected;
-use crate::route::Sent;
+use crate::route::{Route, Sent};
 use crate::shared::Client;
 
 /// Resolves `written` batch by batch, so that each request is about as large as a prewrite was.
@@ -43,9 +45,11 @@ pub(crate) async fn finish_abandoned(client: &Client, txn: TxnId, anchor: &Key, 
 
 /// Resolves one batch. Returns true if every range has applied it.
 async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<Timestamp>) -> bool {
-    let request = |keys| RangeBody::Resolve(ResolveRequest { txn, commit_at, keys });
+    let is_deferred = matches!(batch, Written::Few(_)) && commit_at.is_some();
+    let body = if is_deferred { RangeBody::ResolveLater } else { RangeBody::Resolve };
+    let request = |keys| body(ResolveRequest { txn, commit_at, keys });
     let errors: Vec<_> = match batch {
-        Written::Keys(keys) => {
+        Written::Few(keys) | Written::Keys(keys) => {
             let responses = client.router.scatter(keys, |keys| request(ResolveKeys::These(keys.to_vec()))).await;
             responses.into_iter().filter_map(|(_, response)| response.err()).collect()
         }
@@ -64,6 +68,8 @@ async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<
 /// Keys of one batch, in key order.
 #[derive(Clone, Debug)]
 pub(crate) enum Written {
+    /// The only batch of a small commit, whose resolution may be deferred (rule 61).
+    Few(Vec<Key>),
     Keys(Vec<Key>),
     /// All keys that the transaction wrote in the span.
     Within(Span),
@@ -85,13 +91,24 @@ impl Written {
 
 /// Sends one operation to a transaction's record.
 pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: RecordOp) -> KvResult<TxnState> {
+    Ok(record_in_range(client, txn, anchor, |_| op.clone()).await?.0)
+}
+
+/// Like [`record`], for an operation that depends on the span of the anchor's range. Also returns that range.
+pub(crate) async fn record_in_range(
+    client: &Client,
+    txn: TxnId,
+    anchor: &Key,
+    op: impl Fn(&Span) -> RecordOp,
+) -> KvResult<(TxnState, Arc<Route>)> {
     let mut backoff = Backoff::new();
     loop {
         let route = client.router.route(anchor, &mut backoff).await?;
-        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op.clone() });
-        match client.router.send(&route, &mut backoff, request).await? {
-            Sent::Reply(RangeReply::Record(record)) => return Ok(record.state),
-            Sent::Reply(RangeReply::Committed { at }) => return Ok(TxnState::Committed { at }),
+        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op(route.span()) });
+        let sent = client.router.send(&route, &mut backoff, request).await?;
+        match sent {
+            Sent::Reply(RangeReply::Record(record)) => return Ok((record.state, route)),
+            Sent::Reply(RangeReply::Committed { at }) => return Ok((TxnState::Committed { at }, route)),
             Sent::Reply(other) => return Err(KvError::Corrupt { what: unexpected(&other).to_string() }),
             Sent::Rerouted => {}
         }

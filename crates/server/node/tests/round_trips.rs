@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::Knobs;
+use env::{FastPathMode, FastPaths, Knobs};
 use node::Cluster;
 use rpc::range::{LockMode, LockSpec, LockWait};
 use tokio::time::{Instant, sleep};
@@ -65,6 +65,38 @@ async fn a_single_node_commits_over_ranges_without_intents() {
         assert_eq!(lock(&later, name).await.unwrap(), value);
     }
     assert!(began.elapsed() < Duration::from_millis(50), "the locks were released");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_over_four_ranges_takes_one_entry_in_each() {
+    const COMMITS: u64 = 50;
+    let cluster = three_nodes().await;
+    let (client, tables) = (cluster.node(2).txn(), ["a", "b", "c", "d"]);
+    for table in &tables[1..] {
+        client.split_at(key(table)).await.unwrap();
+    }
+    sleep(Duration::from_secs(2)).await;
+    let entries = || cluster.node(0).env().metrics().counted("log_entries_synced");
+    let mut costs = Vec::new();
+    for (mode, value) in [(FastPathMode::On, "on"), (FastPathMode::Off, "off")] {
+        let before = entries();
+        for row in 0..COMMITS {
+            let options = TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() };
+            let txn = client.begin(options).await.unwrap();
+            txn.begin_statement().await.unwrap();
+            tables.iter().for_each(|table| put(&txn, &format!("{table}{row}"), value));
+            txn.commit().await.unwrap();
+            sleep(Duration::from_millis(1)).await;
+        }
+        sleep(Duration::from_millis(100)).await;
+        costs.push((entries() - before) / COMMITS);
+        let reader = begin(cluster.node(1).txn()).await;
+        for table in tables {
+            assert_eq!(lock(&reader, &format!("{table}{}", COMMITS - 1)).await.unwrap(), value);
+        }
+        reader.commit().await.unwrap();
+    }
+    assert!(costs[0] == 4 && costs[1] >= 9, "{costs:?}");
 }
 
 #[tokio::test(start_paused = true)]

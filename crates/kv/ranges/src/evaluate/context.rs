@@ -206,6 +206,7 @@ impl<'a> Evaluation<'a> {
     /// Waits until the write is applied or rejected, or until a rejected writer's reservation expires.
     pub async fn await_writer(&self, waiting: Waiting) {
         let Waiting { until, changed, .. } = waiting;
+        self.shared.deferred.hurry(self.replica.range);
         match until {
             None => {
                 let _changed = changed.await;
@@ -276,10 +277,21 @@ impl<'a> Evaluation<'a> {
         held: Held,
         input: impl FnOnce(Proposal) -> Input,
     ) -> KvResult<()> {
+        self.submit(under, encoded, held, |proposal| self.shared.send(input(proposal))).await
+    }
+
+    /// Gives the proposal to `send`, and waits for its outcome.
+    pub async fn submit(
+        &self,
+        under: (u64, Epoch),
+        encoded: Vec<u8>,
+        held: Held,
+        send: impl FnOnce(Proposal) -> KvResult<()>,
+    ) -> KvResult<()> {
         let (reply, applied) = oneshot::channel();
         let (range, (term, epoch)) = (self.replica.range, under);
         let proposal = Proposal { range, term, epoch, encoded, completion: Completion { held, reply } };
-        self.shared.send(input(proposal))?;
+        send(proposal)?;
         match applied.await {
             Ok(Err(KvError::StaleEpoch { .. })) => Err(self.stale_epoch()),
             Ok(outcome) => outcome,

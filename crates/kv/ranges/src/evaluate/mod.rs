@@ -20,6 +20,7 @@ mod commit_one_range;
 mod committed_runs;
 pub mod consistency;
 mod context;
+mod defer;
 mod export;
 mod fence;
 mod follower;
@@ -61,6 +62,7 @@ use sqlstate::SqlError;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 pub use context::{Evaluation, engine_error};
 use context::{Obstacle, WaitPolicy};
+use defer::Urgency;
 
 pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -> RangeResponse {
     let RangeRequest { range, epoch, body } = request;
@@ -168,7 +170,12 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
             store_locks::store_locks(&request, locks).await.map(|()| RangeReply::Prewritten)
         }
         RangeBody::Record(record) => record::record(&request, record).await.map(RangeReply::Record),
-        RangeBody::Resolve(resolve) => resolve::resolve(&request, resolve).await.map(|()| RangeReply::Resolved),
+        RangeBody::Resolve(resolve) => {
+            resolve::resolve(&request, resolve, Urgency::Now).await.map(|()| RangeReply::Resolved)
+        }
+        RangeBody::ResolveLater(resolve) => {
+            resolve::resolve(&request, resolve, Urgency::Later).await.map(|()| RangeReply::Resolved)
+        }
         RangeBody::CheckKeys(check) => check_keys::check_keys(&request, check).await.map(RangeReply::Checked),
         RangeBody::Admin(admin) => admin::admin(&request, admin).await.map(RangeReply::Admin),
         RangeBody::FollowerRead(read) => follower::read(&request, read).await.map(RangeReply::Read),

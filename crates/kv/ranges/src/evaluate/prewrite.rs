@@ -7,7 +7,7 @@ use rpc::range::{Mutation, PrewriteRequest, StageRecord, Writes};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::{Evaluation, WaitPolicy, record};
+use super::{Evaluation, WaitPolicy, record, recovery};
 use crate::proposal::Held;
 use crate::replica::intents::IntentHead;
 use crate::replica::leadership::Ticket;
@@ -116,6 +116,11 @@ impl Piece<'_> {
             request.propose(&ticket, batch, held).await?;
             // The locks stay until the intents are resolved.
             own.keep();
+            let keys = writes.mutations.iter().map(|mutation| &mutation.key);
+            // The commit of the record looks for waiters in its own range.
+            if !is_anchored_here && request.replica.locks.are_awaited(keys.clone()) {
+                recovery::settle_for_waiters(request, writes.txn, self.anchor.clone(), keys.cloned().collect());
+            }
             return Ok(());
         }
     }

@@ -17,6 +17,7 @@ use super::page::{
     scan_occupied,
 };
 use super::prefetch::prefetch;
+use super::recovery::Purpose;
 use super::resolve::resolve_in_background;
 use super::{Evaluation, Obstacle, layer};
 use crate::replica::leadership::Ticket;
@@ -92,6 +93,7 @@ async fn wait_out(
             Obstacle::Intent { key, intent, .. },
             Some(LockSpec { wait: LockWait::NoWait | LockWait::SkipLocked, .. }),
         ) => (key.clone(), intent.txn),
+        (_, None) => return request.wait_out_for(Purpose::ReadThrough, obstacle, read.txn).await.map(|()| None),
         _ => return request.wait_out(obstacle, read.txn).await.map(|()| None),
     };
     let env = &request.shared.env;
@@ -208,7 +210,7 @@ fn look(
         while let Some(mut obstacle) = request.obstacle_besides(span, read.at, read.txn, &ignored) {
             let Obstacle::Intent { intent, until, .. } = &mut obstacle else { return Err(Box::new(obstacle)) };
             let Some(at) = request.shared.committed.at(intent.txn).filter(|_| read.lock.is_none()) else {
-                // One log entry then resolves the transaction's intents for all keys of the request.
+                // If the intents are resolved, one log entry does that for all keys of the request.
                 *until = reads.iter().map(|read| &read.span.end).max().unwrap_or(until).clone();
                 return Err(Box::new(obstacle));
             };

@@ -5,12 +5,12 @@ use std::time::Duration;
 use env::probe;
 use keyspace::{Key, Timestamp, TxnId};
 use mvcc::Record;
-use rpc::range::{RecordOp, RecordRequest, TxnRecord, TxnState};
+use rpc::range::{RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnRecord, TxnState};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::lock::{CHECK_INTERVAL, SILENCE_MAX};
-use super::{Evaluation, engine_error};
+use super::{Evaluation, Urgency, engine_error, resolve};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
@@ -26,22 +26,20 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
             })
             .await
         }
-        RecordOp::Commit { at, attempt } => {
-            change(request, txn, &anchor, |record| match record {
-                None | Some(Record::Pending) => Verdict::Write(Record::Committed { at, resolved: false }),
-                Some(Record::Staging { at: staged_at, attempt: staged, .. })
-                    if (*staged_at, *staged) == (at, attempt) =>
-                {
-                    Verdict::Write(Record::Committed { at, resolved: false })
-                }
-                // The coordinator has switched to two rounds, so the staged timestamp is abandoned (rule 4).
-                Some(Record::Staging { attempt: staged, .. }) if *staged < attempt => {
-                    probe!("record_committed_above_staging");
-                    Verdict::Write(Record::Committed { at, resolved: false })
-                }
-                Some(_) => Verdict::Keep,
-            })
-            .await
+        RecordOp::Commit { at, attempt } => change(request, txn, &anchor, |record| commit(record, at, attempt)).await,
+        RecordOp::CommitAndResolve { at, attempt, keys, is_acknowledged } => {
+            let urgency = if is_acknowledged { Urgency::Later } else { Urgency::Now };
+            let decide = |record: Option<&Record>| commit(record, at, attempt);
+            let record = change_and_resolve(request, txn, &anchor, &keys, urgency, decide).await?;
+            let commit_at = match record.state {
+                TxnState::Committed { at } => Some(at),
+                _ if env::sabotage("resolve_beside_any_record") => Some(at),
+                _ => return Ok(record),
+            };
+            // Intents are left if the record was committed before, or another write of their keys was in flight.
+            resolve::resolve(request, ResolveRequest { txn, commit_at, keys: ResolveKeys::These(keys) }, urgency)
+                .await?;
+            Ok(record)
         }
         RecordOp::Prepare => {
             change(request, txn, &anchor, |record| match record {
@@ -77,7 +75,7 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
             .await
         }
         RecordOp::Forget => {
-            change(request, txn, &anchor, |record| match record {
+            change_and_resolve(request, txn, &anchor, &[], Urgency::Later, |record| match record {
                 Some(Record::Committed { at, resolved: false }) => {
                     Verdict::Write(Record::Committed { at: *at, resolved: true })
                 }
@@ -93,6 +91,17 @@ enum Verdict {
     Write(Record),
 }
 
+fn commit(record: Option<&Record>, at: Timestamp, attempt: u32) -> Verdict {
+    match record {
+        None | Some(Record::Pending) => {}
+        Some(Record::Staging { at: staged_at, attempt: staged, .. }) if (*staged_at, *staged) == (at, attempt) => {}
+        // The coordinator has switched to two rounds, so the staged timestamp is abandoned (rule 4).
+        Some(Record::Staging { attempt: staged, .. }) if *staged < attempt => probe!("record_committed_above_staging"),
+        Some(_) => return Verdict::Keep,
+    }
+    Verdict::Write(Record::Committed { at, resolved: false })
+}
+
 /// Reads, changes and writes the record under its latch. Returns the resulting record.
 async fn change(
     request: &Evaluation<'_>,
@@ -100,9 +109,21 @@ async fn change(
     anchor: &Key,
     decide: impl Fn(Option<&Record>) -> Verdict,
 ) -> KvResult<TxnRecord> {
+    change_and_resolve(request, txn, anchor, &[], Urgency::Now, decide).await
+}
+
+/// Like [`change`]. An entry that commits the record also resolves the intents at `keys`, if that needs no wait (rule 60).
+async fn change_and_resolve(
+    request: &Evaluation<'_>,
+    txn: TxnId,
+    anchor: &Key,
+    keys: &[Key],
+    urgency: Urgency,
+    decide: impl Fn(Option<&Record>) -> Verdict,
+) -> KvResult<TxnRecord> {
     loop {
         let ticket = request.admit().await?;
-        request.check_keys_inside([anchor])?;
+        request.check_keys_inside(keys.iter().chain([anchor]))?;
         let latch = request.replica.records.latch(txn).await;
         let record = read(request, txn, anchor)?;
         match decide(record.as_ref()) {
@@ -121,12 +142,18 @@ async fn change(
                         return Ok(TxnRecord { state: TxnState::Committed { at } });
                     }
                 }
-                let record = changed;
-                let mut batch = Batch::new();
-                mvcc::put_record(&mut batch, anchor, txn, &record);
-                let held = Held { latch: Some(latch), ..Held::default() };
-                request.propose(&ticket, batch, held).await?;
-                return Ok(to_rpc(Some(record)));
+                let resolution = match changed {
+                    Record::Committed { at, .. } if !keys.is_empty() => {
+                        resolve::prepare(request, txn, Some(at), keys).await?.ok()
+                    }
+                    _ => None,
+                };
+                let (mut batch, held) = resolution.unwrap_or_default();
+                mvcc::put_record(&mut batch, anchor, txn, &changed);
+                request
+                    .propose_finish(&ticket, (txn, keys), batch, Held { latch: Some(latch), ..held }, urgency)
+                    .await?;
+                return Ok(to_rpc(Some(changed)));
             }
         }
     }
@@ -151,6 +178,7 @@ async fn query(request: &Evaluation<'_>, txn: TxnId, anchor: &Key, wait: Duratio
         if record.as_ref().is_some_and(Record::is_decided) || record == Some(Record::Prepared) {
             return Ok(to_rpc(record));
         }
+        request.shared.deferred.hurry(request.replica.range);
         if record.is_none() && request.replica.check_gc_threshold(txn.start()).is_err() {
             if is_lost(request, &ticket, txn, anchor).await? {
                 probe!("intent_below_gc_threshold");

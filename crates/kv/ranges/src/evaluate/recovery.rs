@@ -21,7 +21,7 @@ use rpc::range::{
 };
 use rpc::{BoxFuture, KvError, KvResult};
 
-use super::{Evaluation, Obstacle, WaitPolicy, run_intent};
+use super::{Evaluation, Obstacle, Urgency, WaitPolicy, run_intent};
 use crate::replica::intents::IntentHead;
 use crate::replica::locks::Wait;
 
@@ -35,20 +35,26 @@ const PREPARED_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// After this many RPC timeouts, the sender of a request has repeated or abandoned it. The leader is told of neither.
 const ABANDONED_AFTER: u32 = 5;
 
-/// What a request does if the other transaction is prepared, and so may stay undecided for days.
+/// Why a request settles an intent. That decides what it does about a prepared transaction, which may stay undecided for days.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum IfPrepared {
-    /// A read ignores the intent, since the transaction will commit above it.
-    Pass,
+pub enum Purpose {
+    /// A read ignores a prepared intent, since the transaction will commit above it.
+    Read,
+    /// Like `Read`, for one that takes committed intents for versions, and so needs no resolution.
+    ReadThrough,
     /// A statement waits as for any lock.
-    Wait,
+    Lock,
     /// A commit cannot be cancelled, so it fails after about half a second.
-    WaitBriefly,
+    Commit,
 }
 
 impl Evaluation<'_> {
     /// Waits until the obstacle no longer blocks a read at a timestamp that has been issued.
     pub async fn wait_out(&self, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
+        self.wait_out_for(Purpose::Read, obstacle, waiter).await
+    }
+
+    pub async fn wait_out_for(&self, purpose: Purpose, obstacle: Obstacle, waiter: Option<TxnId>) -> KvResult<()> {
         match obstacle {
             Obstacle::InFlightWrite(waiting) => {
                 probe!("reader_waited_for_in_flight_write");
@@ -57,7 +63,7 @@ impl Evaluation<'_> {
             }
             Obstacle::Intent { key, intent, until } => {
                 probe!("reader_waited_for_intent");
-                settle_or(self, &key, &until, intent, waiter, WaitPolicy::Wait, IfPrepared::Pass).await
+                settle_for(self, &key, &until, intent, waiter, WaitPolicy::Wait, purpose).await
             }
         }
     }
@@ -77,18 +83,18 @@ pub fn settle<'r>(
     waiter: Option<TxnId>,
     wait_policy: WaitPolicy,
 ) -> BoxFuture<'r, KvResult<()>> {
-    settle_or(request, key, until, intent, waiter, wait_policy, IfPrepared::Wait)
+    settle_for(request, key, until, intent, waiter, wait_policy, Purpose::Lock)
 }
 
-/// Like [`settle`], with a choice for prepared transactions.
-pub fn settle_or<'r>(
+/// Like [`settle`], which is for a lock.
+pub fn settle_for<'r>(
     request: &'r Evaluation<'_>,
     key: &'r Key,
     until: &'r Key,
     intent: IntentHead,
     waiter: Option<TxnId>,
     wait_policy: WaitPolicy,
-    if_prepared: IfPrepared,
+    purpose: Purpose,
 ) -> BoxFuture<'r, KvResult<()>> {
     Box::pin(async move {
         let (mut pause, began) = (PREPARED_PAUSE_MIN, request.shared.env.now());
@@ -113,7 +119,7 @@ pub fn settle_or<'r>(
                     deadlock = edge.broken() => return Err(deadlock),
                 },
             };
-            if let (TxnOutcome::Prepared { undecided_at }, IfPrepared::Pass) = (&outcome, if_prepared) {
+            if let (TxnOutcome::Prepared { undecided_at }, Purpose::Read | Purpose::ReadThrough) = (&outcome, purpose) {
                 probe!("read_past_a_prepared_transaction");
                 let at = if env::sabotage("pass_prepared_for_ever") { Timestamp::MAX.before() } else { *undecided_at };
                 request.replica.intents.let_pass(intent.txn, at);
@@ -128,6 +134,9 @@ pub fn settle_or<'r>(
                 continue;
             }
             match outcome {
+                _ if purpose == Purpose::ReadThrough && request.shared.committed.at(intent.txn).is_some() => {
+                    return Ok(());
+                }
                 TxnOutcome::Committed(at) => return clean(request, key, until, intent.txn, Some(at)).await,
                 TxnOutcome::Aborted => return clean(request, key, until, intent.txn, None).await,
                 TxnOutcome::Undecided if gives_way => {
@@ -137,11 +146,11 @@ pub fn settle_or<'r>(
                 TxnOutcome::Undecided => {}
                 // It waits for no other transaction, so wait-die does not apply.
                 TxnOutcome::Prepared { .. } => {
-                    let is_late = if_prepared == IfPrepared::WaitBriefly && pause == PREPARED_PAUSE_MAX;
+                    let is_late = purpose == Purpose::Commit && pause == PREPARED_PAUSE_MAX;
                     if is_late || wait_policy == WaitPolicy::None {
                         return Err(KvError::GaveWay { key: key.clone(), holder: intent.txn });
                     }
-                    if if_prepared == IfPrepared::Wait {
+                    if purpose == Purpose::Lock {
                         check_still_wanted(request, waiter, began)?;
                     }
                     request.shared.env.sleep(pause).await;
@@ -155,6 +164,23 @@ pub fn settle_or<'r>(
             }
         }
     })
+}
+
+/// Resolves new intents as soon as their transaction is decided, for the requests that have queued for their locks before. Its
+/// coordinator may defer that, and a waiter looks for an intent only now and then.
+pub fn settle_for_waiters(request: &Evaluation<'_>, txn: TxnId, anchor: Key, keys: Vec<Key>) {
+    probe!("settled_for_waiters");
+    let (shared, replica, epoch) = (request.shared.clone(), request.replica.clone(), request.epoch);
+    request.shared.env.spawn("settle intents for waiters", async move {
+        let request = Evaluation { shared: &shared, replica, from: shared.node, epoch };
+        let commit_at = match txn_outcome(&request, txn, &anchor, QUERY_WAIT).await {
+            Ok(TxnOutcome::Committed(at)) => Some(at),
+            Ok(TxnOutcome::Aborted) => None,
+            Ok(TxnOutcome::Undecided | TxnOutcome::Prepared { .. }) | Err(_) => return,
+        };
+        let resolve = ResolveRequest { txn, commit_at, keys: ResolveKeys::These(keys) };
+        let _the_waiters_retry = super::resolve::resolve(&request, resolve, Urgency::Now).await;
+    });
 }
 
 /// Ends a wait for a prepared transaction once no sender expects its response. Otherwise every copy of a request would poll the
@@ -316,7 +342,7 @@ async fn clean(
     let span = Span::new(key.clone(), until.clone()).intersection(&request.replica.descriptor().span);
     let keys = request.replica.intents.of_txn(&span, txn, RESOLVE_BATCH_MAX);
     let resolve = ResolveRequest { txn, commit_at, keys: ResolveKeys::These(keys) };
-    super::resolve::resolve(request, resolve).await
+    super::resolve::resolve(request, resolve, Urgency::Now).await
 }
 
 fn unexpected(reply: &RangeReply) -> KvError {

@@ -8,7 +8,7 @@ use rpc::range::RefreshRequest;
 use rpc::{KvError, KvResult};
 
 use super::fence::{Covered, Fenced, unless};
-use super::recovery::{IfPrepared, settle_or};
+use super::recovery::{Purpose, settle_for};
 use super::{Evaluation, Obstacle, WaitPolicy, engine_error};
 use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
@@ -79,7 +79,7 @@ async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -
         Obstacle::Intent { key, intent, until } => (key, intent, until),
     };
     let (at, by) = (intent.at, intent.txn);
-    let settled = settle_or(request, &key, &until, intent, Some(txn), WaitPolicy::WaitDie, IfPrepared::Pass);
+    let settled = settle_for(request, &key, &until, intent, Some(txn), WaitPolicy::WaitDie, Purpose::Read);
     match request.shared.env.timeout(WAIT_MAX, settled).await {
         None | Some(Err(KvError::GaveWay { .. } | KvError::Deadlock { .. })) => {
             Err(KvError::ReadChanged { key, at, by })

@@ -9,10 +9,10 @@ use rpc::KvResult;
 use rpc::range::{ResolveKeys, ResolveRequest};
 use storage::{Batch, Snapshot};
 
-use super::{Evaluation, engine_error, run_intent};
+use super::{Evaluation, Urgency, engine_error, run_intent};
 use crate::proposal::Held;
+use crate::replica::in_flight::Waiting;
 use crate::replica::intents::IntentHead;
-use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
 /// The time within which the intent index catches up with the engine.
@@ -26,7 +26,7 @@ const KEYS_MAX: usize = 1000;
 /// More intents than this are read on another thread, so that they do not hold up other requests.
 const INLINE_KEYS_MAX: usize = 32;
 
-pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvResult<()> {
+pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest, urgency: Urgency) -> KvResult<()> {
     let ResolveRequest { txn, commit_at, keys } = resolve;
     hesitate!(&request.shared.env, "hesitated_before_resolving", 0.01);
     if let Some(at) = commit_at {
@@ -36,7 +36,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
         ResolveKeys::These(keys) => {
             release_locks(request, txn, commit_at).await?;
             for keys in keys.chunks(KEYS_MAX) {
-                resolve_keys(request, txn, commit_at, keys).await?;
+                resolve_keys(request, txn, commit_at, keys, urgency).await?;
             }
         }
         ResolveKeys::Within(span) => loop {
@@ -53,7 +53,7 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest) -> KvRes
             if keys.is_empty() && request.confirm(&ticket).await {
                 break;
             }
-            resolve_keys(request, txn, commit_at, &keys).await?;
+            resolve_keys(request, txn, commit_at, &keys, urgency).await?;
         },
     }
     moment!(&request.shared.env, "intents_resolved");
@@ -106,7 +106,7 @@ pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Ti
             && let Ok(request) = Evaluation::local(&shared, replica.range)
         {
             let all = ResolveRequest { txn, commit_at: Some(commit_at), keys: ResolveKeys::Within(span.clone()) };
-            let _the_next_reader_retries = resolve(&request, all).await;
+            let _the_next_reader_retries = resolve(&request, all, Urgency::Now).await;
         }
         replica.intents.end_cleanup();
     });
@@ -118,6 +118,7 @@ async fn resolve_keys(
     txn: TxnId,
     commit_at: Option<Timestamp>,
     keys: &[Key],
+    urgency: Urgency,
 ) -> KvResult<()> {
     loop {
         let ticket = request.admit().await?;
@@ -132,45 +133,43 @@ async fn resolve_keys(
             }
             continue;
         }
-        resolve_some(request, &ticket, txn, commit_at, left).await?;
+        match prepare(request, txn, commit_at, &left).await? {
+            Err(waiting) => request.await_writer(waiting).await,
+            Ok((batch, held)) if batch.is_empty() => {
+                // The index lags behind the engine, where these intents are already gone.
+                drop(held);
+                request.shared.env.sleep(INTENT_INDEX_LAG).await;
+            }
+            Ok((batch, held)) => request.propose_finish(&ticket, (txn, &left), batch, held, urgency).await?,
+        }
     }
 }
 
+/// Evaluates one entry that resolves intents at `keys`, or returns the wait for another writer of them.
+///
 /// The keys are registered as an in-flight write, so that no prewrite lands between reading an intent and removing it. The
 /// write has the highest timestamp and so blocks no reader: readers find the intent in the index until its version exists.
-async fn resolve_some(
+pub(super) async fn prepare(
     request: &Evaluation<'_>,
-    ticket: &Ticket,
     txn: TxnId,
     commit_at: Option<Timestamp>,
-    keys: Vec<Key>,
-) -> KvResult<()> {
+    keys: &[Key],
+) -> KvResult<Result<(Batch, Held), Waiting>> {
     let written = keys.iter().map(|key| (key.clone(), true)).collect();
     let in_flight_write = match request.replica.in_flight.register_write(txn, Timestamp::MAX, written, usize::MAX) {
         Ok(in_flight_write) => in_flight_write,
-        Err(waiting) => {
-            request.await_writer(waiting).await;
-            return Ok(());
-        }
+        Err(waiting) => return Ok(Err(waiting)),
     };
     let bytes_max = request.shared.env.knobs().entry_bytes_max;
     let batch = if keys.len() <= INLINE_KEYS_MAX && !request.shared.reader.needs_prefetch() {
-        resolution(&request.latest(), &keys, txn, commit_at, bytes_max)
+        resolution(&request.latest(), keys, txn, commit_at, bytes_max)
     } else {
-        let snapshot = request.shared.engine.snapshot();
+        let (snapshot, keys) = (request.shared.engine.snapshot(), keys.to_vec());
         request.shared.env.blocking(move || resolution(&*snapshot, &keys, txn, commit_at, bytes_max)).await
     };
-    let batch = batch.map_err(engine_error)?;
-    if batch.is_empty() {
-        // The index lags behind the engine, where these intents are already gone.
-        drop(in_flight_write);
-        request.shared.env.sleep(INTENT_INDEX_LAG).await;
-        return Ok(());
-    }
     // The locks are released with the first resolved intents, so that a leader transfer does not carry them along.
     let ends = Some((request.replica.clone(), txn));
-    let held = Held { in_flight_write: Some(in_flight_write), ends, ..Held::default() };
-    request.propose(ticket, batch, held).await
+    Ok(Ok((batch.map_err(engine_error)?, Held { in_flight_write: Some(in_flight_write), ends, ..Held::default() })))
 }
 
 /// The writes that resolve the intents at `keys`, up to about `bytes_max`.

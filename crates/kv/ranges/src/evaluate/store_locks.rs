@@ -15,7 +15,7 @@ use rpc::prepared::{KeySpan, StoreLocks, decision_key};
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::recovery::{IfPrepared, settle_or};
+use super::recovery::{Purpose, settle_for};
 use super::{Evaluation, Obstacle, WaitPolicy};
 use crate::proposal::Held;
 
@@ -57,8 +57,7 @@ async fn wait_for_writers(request: &Evaluation<'_>, span: &Span, txn: TxnId) -> 
         match obstacle {
             Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,
             Obstacle::Intent { key, intent, until } => {
-                settle_or(request, &key, &until, intent, Some(txn), WaitPolicy::WaitDie, IfPrepared::WaitBriefly)
-                    .await?;
+                settle_for(request, &key, &until, intent, Some(txn), WaitPolicy::WaitDie, Purpose::Commit).await?;
             }
         }
     }

@@ -19,7 +19,7 @@ use smallvec::{SmallVec, smallvec};
 use storage::{Batch, Snapshot};
 
 use super::lock::BRIEF_WAIT;
-use super::recovery::IfPrepared;
+use super::recovery::Purpose;
 use super::{Evaluation, WaitPolicy, engine_error, recovery};
 use crate::replica::in_flight::{InFlightWrite, Waiting};
 use crate::replica::locks::{OwnLocks, Taken};
@@ -201,7 +201,7 @@ impl Evaluation<'_> {
         wait_policy: WaitPolicy,
     ) -> KvResult<()> {
         while let Some(intent) = self.foreign_intent(key, txn, mode) {
-            recovery::settle_or(self, key, until, intent, Some(txn), wait_policy, IfPrepared::WaitBriefly).await?;
+            recovery::settle_for(self, key, until, intent, Some(txn), wait_policy, Purpose::Commit).await?;
         }
         Ok(())
     }

@@ -105,14 +105,19 @@ impl Replicas {
             || !self.backfill_requests.is_empty()
     }
 
-    /// Hands a proposal to its replica.
+    /// Hands a proposal to its replica, after the deferred ones that have waited for it.
     pub fn propose(&mut self, proposal: Proposal, how: impl FnOnce(&mut Peer, Proposal)) {
         let range = proposal.range;
         self.mark_active(range);
-        match self.touch(range) {
-            Some(peer) => how(peer, proposal),
-            None => proposal.completion.failed(rpc::KvError::RangeNotFound { range }),
+        let Some(peer) = self.peers.get_mut(&range) else {
+            return proposal.completion.failed(rpc::KvError::RangeNotFound { range });
+        };
+        self.dirty.insert(range);
+        for deferred in self.shared.deferred.take(range) {
+            probe!("deferred_proposal_taken_along");
+            peer.propose(deferred);
         }
+        how(peer, proposal);
     }
 
     /// Returns a replica and schedules it for the next turn.

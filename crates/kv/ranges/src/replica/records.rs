@@ -74,6 +74,11 @@ impl Records {
         told
     }
 
+    /// True if a request waits for the record of `txn` to change.
+    pub fn is_watched(&self, txn: TxnId) -> bool {
+        self.watchers.lock().get(&txn).is_some_and(|watchers| watchers.iter().any(|watcher| !watcher.is_closed()))
+    }
+
     /// Reports that a change of the record of `txn` was applied.
     pub fn changed(&self, txn: TxnId, is_decided: bool) {
         if is_decided {

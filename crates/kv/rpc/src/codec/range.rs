@@ -39,6 +39,7 @@ wire_enum!(RangeBody {
     25 => CommitColocated(request),
     50 => StoreLocks(request),
     26 => IntendInserts { txn, keys },
+    27 => ResolveLater(request),
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -151,6 +152,7 @@ wire_enum!(RecordOp {
     6 => Forget,
     10 => Prepare,
     11 => Conclude { commit_at },
+    12 => CommitAndResolve { at, attempt, keys, is_acknowledged },
 });
 wire_struct!(TxnRecord { state });
 wire_enum!(TxnState {

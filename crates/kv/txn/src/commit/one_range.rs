@@ -14,7 +14,7 @@ use crate::{TxnError, TxnResult};
 impl Commit<'_> {
     /// Returns `None` if the keys need several requests or were rejected too often. Nothing has been or will be written
     /// then.
-    pub(super) async fn in_one_range(&mut self, mut mutations: Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
+    pub(super) async fn in_one_range(&mut self, mutations: &mut Vec<Mutation>) -> TxnResult<Option<Timestamp>> {
         let router = &self.core.client.router;
         let mut backoff = Backoff::new();
         loop {
@@ -52,7 +52,7 @@ impl Commit<'_> {
                         return self.fetch_timestamp(Some(refused)).await.map(|()| None);
                     }
                     self.move_on(Some(refused)).await?;
-                    mutations = self.batch(&Key::MIN)?.0;
+                    *mutations = self.batch(&Key::MIN)?.0;
                 }
                 // An earlier copy of the request may have committed before the GC threshold passed it (rule 7).
                 Err(error @ KvError::BelowGcThreshold { .. }) if backoff.failures() > 0 => {

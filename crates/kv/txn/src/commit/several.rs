@@ -10,6 +10,10 @@
 //! only then are the intents resolved (rule 2). A reader that finds an expired Staging record checks the listed
 //! intents, fences the missing ones, and decides.
 //!
+//! **A small commit** takes one log entry in each range, and little more. The entry that commits the record also resolves its own
+//! range. That entry, unless the client waits for it, the other resolutions and the record's release are deferred: each rides on a
+//! later message and a later entry. A request that meets one of the intents meanwhile hurries them (rules 60 and 61).
+//!
 //! **A rejected timestamp.** A one-round commit is staged again at the next timestamp, with all its intents. A
 //! two-round commit keeps its intents: readers at or above an intent wait for it, so it may be resolved at any later
 //! timestamp. Only the rejected and unsent writes are prewritten again. Reads are refreshed and locks validated once,
@@ -32,6 +36,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::cork::corked;
 use env::{BoxFuture, FastPath, Mono, buggify, hesitate, moment, probe};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, Timestamp};
@@ -49,7 +54,7 @@ use crate::error::unexpected;
 use crate::resolve::{Written, record};
 use crate::route::{Route, Sent};
 use crate::state::Core;
-use crate::{Isolation, TxnError, TxnResult, resolve};
+use crate::{Isolation, TxnError, TxnResult};
 
 /// The most concurrent prewrites of one commit. With [`super::REQUEST_BYTES_MAX`] this bounds its memory.
 const PARALLEL_MAX: usize = 16;
@@ -220,7 +225,7 @@ impl Commit<'_> {
             }
             let (share, response) = tokio::select! {
                 biased;
-                response = open.next() => response.expect("prewrites are open"),
+                response = corked(open.next()) => response.expect("prewrites are open"),
                 alive = heartbeats.next() => match alive {
                     Ok(()) => {
                         moment!(env, "prewrites_take_long");
@@ -288,7 +293,8 @@ impl Commit<'_> {
 
     async fn add_batch(&self, work: &mut Work, from: &Key, locked: Vec<LockedKey>) -> TxnResult<()> {
         let (mutations, rest) = self.batch(from)?;
-        self.note_sent(work.batches, Written::of(&mutations));
+        let keys = || mutations.iter().map(|mutation| mutation.key.clone()).collect();
+        self.note_sent(work.batches, if self.is_small { Written::Few(keys()) } else { Written::of(&mutations) });
         work.shares.extend(self.divide(mutations, locked, Backoff::new()).await?);
         (work.rest, work.batches) = (rest, work.batches + 1);
         Ok(())
@@ -452,11 +458,10 @@ impl Commit<'_> {
     async fn decide(&mut self) -> TxnResult<Timestamp> {
         let undecided = self.undecided.get_mut().as_mut().expect(IN_DOUBT);
         undecided.may_be_committed = true;
-        let anchor = undecided.anchor.clone();
-        let metrics = &self.core.client.metrics;
+        let Core { client, id, .. } = &**self.core;
+        let metrics = &client.metrics;
         metrics.commit_rounds.inc();
-        let op = RecordOp::Commit { at: self.timestamp.at, attempt: self.attempt };
-        match record(&self.core.client, self.core.id, &anchor, op).await {
+        match undecided.commit_record(client, *id, (self.timestamp.at, self.attempt), false).await {
             Ok(TxnState::Committed { at }) => {
                 metrics.commits_two_rounds.inc();
                 Ok(self.is_committed(at))
@@ -509,27 +514,10 @@ impl Commit<'_> {
     fn is_staged(&mut self) -> Timestamp {
         moment!(&self.core.client.env, "staged");
         self.core.client.metrics.commits_one_round.inc();
-        let (at, attempt) = (self.timestamp.at, self.attempt);
         if let Some(undecided) = self.undecided.get_mut().take() {
-            let (client, txn) = (self.core.client.clone(), self.core.id);
-            self.core.client.env.spawn("commit a staged record", async move {
-                if env::sabotage("resolve_before_committed") {
-                    return resolve::finish(&client, txn, &undecided.anchor, undecided.written, Some(at)).await;
-                }
-                hesitate!(&client.env, "hesitated_before_the_record", 0.02);
-                match record(&client, txn, &undecided.anchor, RecordOp::Commit { at, attempt }).await {
-                    Ok(TxnState::Committed { at: written }) if written == at => {
-                        moment!(&client.env, "record_committed");
-                        resolve::finish(&client, txn, &undecided.anchor, undecided.written, Some(at)).await;
-                    }
-                    Ok(state) => panic!("{txn} was told committed at {at} and its record is {state:?}"),
-                    Err(error) => {
-                        tracing::info!(%txn, %error, "could not commit a staged record; readers will recover it")
-                    }
-                }
-            });
+            undecided.commit_in_background(self.core, self.timestamp.at, self.attempt);
         }
-        at
+        self.timestamp.at
     }
 
     fn is_committed(&mut self, at: Timestamp) -> Timestamp {

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use env::probe;
-use keyspace::{Key, Timestamp};
-use rpc::KvError;
+use env::{hesitate, moment, probe};
+use keyspace::{Key, Timestamp, TxnId};
 use rpc::range::{RecordOp, TxnState};
+use rpc::{KvError, KvResult};
 
 use crate::resolve;
-use crate::resolve::{Written, record};
+use crate::resolve::{Written, record, record_in_range};
+use crate::shared::Client;
 use crate::state::Core;
 
 /// The state that is needed to finish or clean up a commit that was left undecided.
@@ -22,6 +23,47 @@ pub(super) struct Undecided {
 }
 
 impl Undecided {
+    /// Commits the record. In a small commit that also resolves the keys of its range, which are then no longer listed (rule 60).
+    pub async fn commit_record(
+        &mut self,
+        client: &Client,
+        txn: TxnId,
+        (at, attempt): (Timestamp, u32),
+        is_acknowledged: bool,
+    ) -> KvResult<TxnState> {
+        let [Written::Few(written)] = &mut self.written[..] else {
+            return record(client, txn, &self.anchor, RecordOp::Commit { at, attempt }).await;
+        };
+        let (state, range) = record_in_range(client, txn, &self.anchor, |span| {
+            let keys = written.iter().filter(|key| span.contains(key)).cloned().collect();
+            RecordOp::CommitAndResolve { at, attempt, keys, is_acknowledged }
+        })
+        .await?;
+        if matches!(state, TxnState::Committed { .. }) {
+            written.retain(|key| !range.contains(key));
+        }
+        Ok(state)
+    }
+
+    /// Finishes a transaction that is implicitly committed, because its record is staged and all listed intents exist.
+    pub fn commit_in_background(mut self, core: &Arc<Core>, at: Timestamp, attempt: u32) {
+        let (client, txn) = (core.client.clone(), core.id);
+        core.client.env.spawn("commit a staged record", async move {
+            if env::sabotage("resolve_before_committed") {
+                return resolve::finish(&client, txn, &self.anchor, self.written, Some(at)).await;
+            }
+            hesitate!(&client.env, "hesitated_before_the_record", 0.02);
+            match self.commit_record(&client, txn, (at, attempt), true).await {
+                Ok(TxnState::Committed { at: written }) if written == at => {
+                    moment!(&client.env, "record_committed");
+                    resolve::finish(&client, txn, &self.anchor, self.written, Some(at)).await;
+                }
+                Ok(state) => panic!("{txn} was told committed at {at} and its record is {state:?}"),
+                Err(error) => tracing::info!(%txn, %error, "could not commit a staged record; readers will recover it"),
+            }
+        });
+    }
+
     /// Aborts the transaction unless it is committed, and resolves its intents.
     pub fn decide_in_background(self, core: &Arc<Core>) {
         probe!("outcome_decided_in_the_background");

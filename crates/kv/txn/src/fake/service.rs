@@ -411,8 +411,8 @@ impl Fake {
             }
             RangeBody::CommitOneRange(commit) => store.commit_one_range(&span, &commit.writes),
             RangeBody::Prewrite(prewrite) => store.prewrite(&span, prewrite),
-            RangeBody::Record(record) => store.record(record).map_err(Stop::from),
-            RangeBody::Resolve(resolve) => Ok(store.resolve(&span, resolve)),
+            RangeBody::Record(record) => store.record(&span, record).map_err(Stop::from),
+            RangeBody::Resolve(resolve) | RangeBody::ResolveLater(resolve) => Ok(store.resolve(&span, resolve)),
             RangeBody::CheckKeys(check) => Ok(store.check_keys(check)),
             RangeBody::FollowerRead(follower_read) => store.read(&follower_read.read),
             RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
@@ -565,10 +565,10 @@ fn step_of(body: &RangeBody) -> Option<Step> {
         RangeBody::CommitOneRange(_) => Step::CommitOneRange,
         RangeBody::Prewrite(_) => Step::Prewrite,
         RangeBody::Ingest(_) => Step::Ingest,
-        RangeBody::Resolve(_) => Step::Resolve,
+        RangeBody::Resolve(_) | RangeBody::ResolveLater(_) => Step::Resolve,
         RangeBody::CheckKeys(_) => Step::CheckKeys,
         RangeBody::Record(record) => match record.op {
-            RecordOp::Commit { .. } => Step::CommitRecord,
+            RecordOp::Commit { .. } | RecordOp::CommitAndResolve { .. } => Step::CommitRecord,
             RecordOp::Abort => Step::AbortRecord,
             RecordOp::Heartbeat => Step::Heartbeat,
             RecordOp::Forget => Step::Forget,
@@ -631,5 +631,9 @@ impl Directory for FakeDirectory {
                 Err(error) => Err(error.into()),
             }
         })
+    }
+
+    fn cluster_version(&self) -> u32 {
+        keyspace::cluster_version::V9
     }
 }

@@ -520,12 +520,12 @@ impl Store {
         self.records.insert(txn, Record { state, last_sign: self.now });
     }
 
-    pub fn record(&mut self, request: &RecordRequest) -> KvResult<RangeReply> {
+    pub fn record(&mut self, range: &Span, request: &RecordRequest) -> KvResult<RangeReply> {
         let txn = request.txn;
         let state = self.records.get(&txn).map_or(TxnState::Missing, |record| record.state.clone());
         let undecided = !matches!(state, TxnState::Committed { .. } | TxnState::Aborted);
         let state = match &request.op {
-            RecordOp::Commit { at, attempt } => match state {
+            RecordOp::Commit { at, attempt } | RecordOp::CommitAndResolve { at, attempt, .. } => match state {
                 TxnState::Missing | TxnState::Pending => TxnState::Committed { at: *at },
                 TxnState::Staging { at: staged, attempt: of, .. }
                     if (staged, of) == (*at, *attempt) || of < *attempt =>
@@ -557,6 +557,9 @@ impl Store {
         };
         if state != TxnState::Missing {
             self.set_record(txn, state.clone());
+        }
+        if let (RecordOp::CommitAndResolve { keys, .. }, TxnState::Committed { at }) = (&request.op, &state) {
+            self.resolve(range, &ResolveRequest { txn, commit_at: Some(*at), keys: ResolveKeys::These(keys.clone()) });
         }
         Ok(RangeReply::Record(TxnRecord { state }))
     }

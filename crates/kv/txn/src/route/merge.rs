@@ -74,6 +74,7 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         | RangeBody::IntendInserts { .. }
         | RangeBody::Record(_)
         | RangeBody::Resolve(_)
+        | RangeBody::ResolveLater(_)
         | RangeBody::CheckKeys(_)
         | RangeBody::Ingest(_)
         | RangeBody::Sequence(_)

@@ -25,6 +25,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use env::cork::corked;
 use env::sync::{ReadMostly, RwLock};
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -46,6 +47,9 @@ const REQUEST_KEY_BYTES_MAX: usize = 8 << 20;
 
 /// An upper estimate of what the encoding of a request adds to each key or span.
 const KEY_OVERHEAD_BYTES: usize = 16;
+
+/// The requests for this many items leave in one message to each node. For more, the local work would hold them up.
+const CORKED_ITEMS_MAX: usize = 128;
 
 /// The source of range descriptors. `node` supplies `placement`'s directory. Results may be stale.
 pub trait Directory: Send + Sync + 'static {
@@ -330,6 +334,11 @@ impl Router {
         route.descriptor.replicas.iter().any(|replica| replica.node == self.node) && route.leader() != Some(self.node)
     }
 
+    /// True if this node is known to lead the range.
+    pub fn leads(&self, route: &Route) -> bool {
+        route.leader() == Some(self.node)
+    }
+
     /// True if the range's only replica is on this node.
     pub fn is_only_here(&self, route: &Route) -> bool {
         matches!(route.descriptor.replicas[..], [only] if only.node == self.node)
@@ -376,7 +385,7 @@ impl Router {
         items: Vec<T>,
         make: impl Fn(&[T]) -> RangeBody + Sync,
     ) -> Vec<(Vec<T>, KvResult<RangeReply>)> {
-        let make = &make;
+        let (make, is_small) = (&make, items.len() <= CORKED_ITEMS_MAX);
         let mut responses = Vec::new();
         let mut open = FuturesUnordered::new();
         let mut to_do = Some((items, Backoff::new()));
@@ -393,7 +402,7 @@ impl Router {
                     Err((rest, error)) => responses.push((rest, Err(error))),
                 }
             }
-            match open.next().await {
+            match if is_small { corked(open.next()).await } else { open.next().await } {
                 Some((share, _, Ok(Sent::Reply(reply)))) => responses.push((share, Ok(reply))),
                 Some((share, backoff, Ok(Sent::Rerouted))) => to_do = Some((share, backoff)),
                 Some((share, _, Err(error))) => responses.push((share, Err(error))),

@@ -18,6 +18,8 @@ pub(crate) struct Locker {
     pub leased_since: Option<Timestamp>,
     /// The result of the last lock request at a later timestamp, for the restart that it has caused.
     pub reread: Option<Box<Reread>>,
+    /// The last row for which the transaction has competed with another.
+    pub contended: Option<Key>,
     /// See [`LockHandle::reveal_id`](crate::LockHandle::reveal_id).
     pub is_id_revealed: bool,
     /// The locks that were granted with `Keep::ToTheEnd`, and not released since.
@@ -43,6 +45,7 @@ impl Locker {
             pinned_table: None,
             leased_since: None,
             reread: None,
+            contended: None,
             is_id_revealed: false,
             unvalidated: BTreeMap::new(),
             memory,

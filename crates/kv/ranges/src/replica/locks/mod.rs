@@ -414,6 +414,12 @@ impl Locks {
         self.state.lock().table.is_empty_within(first, last)
     }
 
+    /// True if a request waits for one of `keys`.
+    pub fn are_awaited<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> bool {
+        let state = self.state.lock();
+        keys.into_iter().any(|key| state.table.has_waiters(key))
+    }
+
     /// See [`LockTable::is_large`].
     pub fn is_large(&self, txn: TxnId) -> bool {
         self.state.lock().table.is_large(txn)

@@ -413,6 +413,10 @@ impl LockTable {
             || self.intentions.list().iter().any(|it| it.txn != txn && it.index == *index)
     }
 
+    pub fn has_waiters(&self, key: &Key) -> bool {
+        !self.waits.is_empty() && self.keys.get(key).is_some_and(|locks| !locks.queue.is_empty())
+    }
+
     /// Keys with a lock or a wait, and insert intentions.
     pub fn len(&self) -> usize {
         self.keys.len() + self.packed.by_key().len() + self.intentions.list().len()

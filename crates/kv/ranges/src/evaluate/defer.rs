@@ -1,0 +1,47 @@
+//! Proposing the entries that finish a transaction, which may be [deferred](crate::deferred).
+
+use env::hesitate;
+use keyspace::{Key, TxnId};
+use rpc::KvResult;
+use storage::Batch;
+
+use super::Evaluation;
+use crate::proposal::Held;
+use crate::replica::leadership::Ticket;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    Now,
+    /// With the range's next entry, unless a request waits for the transaction.
+    Later,
+}
+
+impl Evaluation<'_> {
+    /// Like [`Evaluation::propose`], for a command that changes the record of `txn` or resolves its intents at `keys`.
+    pub async fn propose_finish(
+        &self,
+        ticket: &Ticket,
+        (txn, keys): (TxnId, &[Key]),
+        writes: Batch,
+        mut held: Held,
+        urgency: Urgency,
+    ) -> KvResult<()> {
+        if urgency == Urgency::Now {
+            return self.propose(ticket, writes, held).await;
+        }
+        if env::sabotage("defer_without_registration") {
+            drop((held.in_flight_write.take(), held.latch.take()));
+        }
+        hesitate!(&self.shared.env, "hesitated_before_deferring", 0.01);
+        let (Evaluation { shared, replica, .. }, encoded) = (self, self.encode_writes(ticket, writes, &mut held)?);
+        self.submit((ticket.term, ticket.epoch), encoded, held, |proposal| {
+            shared.deferred.add(&shared.env, proposal);
+            // A waiter registers and then hurries the range, so one side sees the other.
+            if replica.records.is_watched(txn) || replica.locks.are_awaited(keys) {
+                shared.deferred.hurry(replica.range);
+            }
+            Ok(())
+        })
+        .await
+    }
+}
