@@ -71,9 +71,19 @@ impl Cluster {
 
     /// As [`Cluster::start`], with the clock, tasks and randomness of `host`.
     pub async fn start_on(host: Arc<dyn Host>, options: ClusterOptions) -> Result<Cluster, NodeError> {
+        let mut cluster = Cluster::without_nodes(host, options);
+        for _ in 0..cluster.options.nodes {
+            cluster.grow().await?;
+        }
+        cluster.until_replicated().await;
+        Ok(cluster)
+    }
+
+    /// Starts no node, so that the first one can be configured before [`Cluster::grow`].
+    pub fn without_nodes(host: Arc<dyn Host>, options: ClusterOptions) -> Cluster {
         let env = Env::new(host.clone(), options.knobs.clone());
         let network = InProcessNetwork::new(scheduler(&env));
-        let mut cluster = Cluster {
+        Cluster {
             options,
             host,
             env,
@@ -82,12 +92,7 @@ impl Cluster {
             versions: VERSIONS,
             locality: Locality::default(),
             external_dir: None,
-        };
-        for _ in 0..cluster.options.nodes {
-            cluster.grow().await?;
         }
-        cluster.until_replicated().await;
-        Ok(cluster)
     }
 
     pub fn network(&self) -> &InProcessNetwork {

@@ -16,6 +16,7 @@ mod health;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
+mod immediate_changes;
 mod incremental_views;
 mod index_advice;
 mod large_values;
