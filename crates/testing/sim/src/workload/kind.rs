@@ -25,6 +25,7 @@ use super::regions::Regions;
 use super::register::Register;
 use super::replicas;
 use super::reports::Reports;
+use super::revocations::Revocations;
 use super::rewrites;
 use super::scripted::Scripted;
 use super::sequence::Sequence;
@@ -67,6 +68,7 @@ pub enum Kind {
     Prepared,
     Branches,
     Replicas,
+    Revocations,
 }
 
 impl Kind {
@@ -88,6 +90,7 @@ impl Kind {
         (Kind::Branches, 0.15),
         (Kind::Views, 0.15),
         (Kind::Rewrites, 0.15),
+        (Kind::Revocations, 0.15),
     ];
 
     /// Workloads that record a history.
@@ -133,6 +136,7 @@ impl Kind {
             Kind::Regions => "regions",
             Kind::Prepared => "prepared",
             Kind::Replicas => "replicas",
+            Kind::Revocations => "revocations",
         }
     }
 
@@ -193,6 +197,7 @@ impl Kind {
             Kind::Regions => Regions::boxed(world),
             Kind::Prepared => Prepared::boxed(world),
             Kind::Replicas => Scripted::boxed(world, &replicas::REPLICAS),
+            Kind::Revocations => Revocations::boxed(world),
         }
     }
 }

@@ -36,6 +36,7 @@ mod regions;
 mod register;
 mod replicas;
 mod reports;
+mod revocations;
 mod rewrites;
 mod scripted;
 mod sequence;
