@@ -154,6 +154,7 @@ impl TxnClient {
         let core = Core {
             client: self.shared.clone(),
             id,
+            began_at: id.start().max(timestamp.at),
             modes: Modes::new(options.isolation, options.read_only || options.as_of.is_some()),
             historic: options.as_of.is_some(),
             settled,

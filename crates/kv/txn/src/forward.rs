@@ -6,21 +6,23 @@
 //!     ◄───────────────────── status, a spare id ───
 //!   without a response:
 //!     wait until the oracle has passed the deadline
-//!     fence the anchor there, and look for a version that the id has written
+//!     fence the anchor there, and look for the versions that the id has written
 //! ```
 //!
-//! The transaction writes the *anchor* if it writes anything, and commits at or below the deadline. So the gateway learns the
-//! outcome from the anchor's range alone, even if the proxy has died.
+//! The *anchor* is a list of disjoint spans that hold few rows, often just one key. The transaction writes in its anchor if it
+//! writes anything, and commits at or below the deadline. So the gateway learns the outcome from the anchor alone, even if the
+//! proxy has died.
 
+use std::collections::BTreeSet;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::{BoxFuture, Mono, probe};
-use keyspace::{Key, Span, Timestamp, TxnId};
-use rpc::KvError;
-use rpc::forward::{ForwardRequest, ForwardResponse, Status};
-use rpc::leader::Backoff;
-use rpc::range::{CheckKeysReply, CheckKeysRequest, RangeBody, RangeReply, RefreshRequest};
+use futures::future::try_join_all;
+use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
+use rpc::forward::{AnchorSpan, AnchorWrite, ForwardRequest, ForwardResponse, Status};
+use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, RangeReply};
 
 use crate::error::unexpected;
 use crate::forwarded_ids::SpareId;
@@ -29,11 +31,22 @@ use crate::{CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, 
 /// From the request to its deadline. It is less than a failover takes, which therefore hides the wait after a lost response.
 const WINDOW: Duration = Duration::from_millis(500);
 
+/// The keys whose writers a search checks at the same time.
+const CHECKS_MAX: usize = 64;
+
+/// A key of the anchor that the transaction has written.
+#[derive(Debug)]
+pub struct WrittenRow {
+    pub key: Key,
+    /// `None` for a deletion. A proxy also omits a value that the gateway does not need.
+    pub value: Option<Bytes>,
+}
+
 /// How a forwarded transaction has ended.
 #[derive(Debug)]
 pub enum Forwarded {
-    /// It has committed. The anchor's new value is included if the statement needs it.
-    Written(Option<Bytes>),
+    /// It has committed. The rows are in the order of the anchor's spans, and within each in key order.
+    Written(Vec<WrittenRow>),
     Unchanged,
     /// It has had no effect, so the gateway runs the statement.
     Declined,
@@ -41,10 +54,24 @@ pub enum Forwarded {
     Unsupported,
 }
 
+/// What the gateway learns from the proxy.
+#[derive(Debug, Default)]
+pub struct ProxyReply {
+    /// `None` if it is unknown.
+    pub outcome: Option<Forwarded>,
+    /// The encoded values that a declined statement has generated, for the gateway to use.
+    pub generated: Bytes,
+}
+
+impl From<Forwarded> for ProxyReply {
+    fn from(outcome: Forwarded) -> ProxyReply {
+        ProxyReply { outcome: Some(outcome), generated: Bytes::new() }
+    }
+}
+
 /// A forwarded transaction at its gateway.
 pub struct Forwarding<'a> {
     client: &'a TxnClient,
-    anchor: &'a Key,
     id: TxnId,
     began: Mono,
     deadline: Timestamp,
@@ -58,6 +85,7 @@ pub struct ProxyTicket {
     id: TxnId,
     deadline: Timestamp,
     pub timestamp: CatalogTimestamp,
+    pub anchor: Vec<Span>,
 }
 
 impl TxnClient {
@@ -66,18 +94,23 @@ impl TxnClient {
         self.shared.router.has_peers()
     }
 
-    /// True if another node is known to lead the key's range.
-    pub fn is_led_elsewhere(&self, key: &Key) -> bool {
+    /// The other node that is known to lead the start of each span.
+    pub fn proxy_of(&self, anchor: &[Span]) -> Option<NodeId> {
         let router = &self.shared.router;
-        router.cached(key).is_some_and(|route| router.remote_leader(&route).is_some())
+        let mut leaders = anchor.iter().map(|span| router.remote_leader(&*router.cached(&span.start)?));
+        let first = leaders.next()??;
+        leaders.all(|leader| leader == Some(first)).then_some(first)
+    }
+
+    /// The requests between nodes that are saved if `proxy` fetches the timestamp and asks about `keys` in place of this
+    /// node. It is negative if this node serves more of them itself.
+    pub fn requests_saved(&self, proxy: NodeId, keys: impl Iterator<Item = Key>) -> i32 {
+        // The oracle leads the first range.
+        keys.chain([Key::MIN]).map(|key| self.shared.router.saved_by(proxy, &key)).sum()
     }
 
     /// Chooses the id and the deadline. `unused` is a timestamp that was just fetched, and is no transaction's id.
-    pub async fn prepare_forwarding<'a>(
-        &'a self,
-        anchor: &'a Key,
-        unused: Option<Timestamp>,
-    ) -> TxnResult<Forwarding<'a>> {
+    pub async fn prepare_forwarding(&self, unused: Option<Timestamp>) -> TxnResult<Forwarding<'_>> {
         let (shared, now) = (&self.shared, self.shared.env.now());
         let spare = shared.spare_ids.take(now);
         let spare = unused.map(|at| SpareId { id: at.into(), requested: now }).or(spare);
@@ -92,7 +125,7 @@ impl TxnClient {
         let began = shared.env.now();
         let ahead_ms = (began.since(spare.requested) + WINDOW).as_millis() as u64;
         let deadline = Timestamp::new(spare.id.start().unix_ms() + ahead_ms, 0);
-        Ok(Forwarding { client: self, anchor, id: spare.id, began, deadline, _protection })
+        Ok(Forwarding { client: self, id: spare.id, began, deadline, _protection })
     }
 
     /// Lets this node act as a proxy. `incarnation` was fetched after its process had started.
@@ -100,11 +133,11 @@ impl TxnClient {
         self.shared.received_ids.open(incarnation);
     }
 
-    /// Serves a request at the proxy. `run` returns `None` if it does not know the outcome.
+    /// Serves a request at the proxy.
     pub async fn serve_forwarded<'a>(
         &self,
         request: &ForwardRequest,
-        run: impl FnOnce(ProxyTicket) -> BoxFuture<'a, Option<Forwarded>>,
+        run: impl FnOnce(ProxyTicket) -> BoxFuture<'a, ProxyReply>,
     ) -> ForwardResponse {
         let (id, deadline) = (TxnId(request.txn), Timestamp(request.deadline));
         let Ok(timestamp) = self.shared.fresh().await else { return ForwardResponse::default() };
@@ -112,15 +145,23 @@ impl TxnClient {
             probe!("forwarded_write_not_admitted");
             return ForwardResponse::default();
         }
-        let (status, value) = match run(ProxyTicket { id, deadline, timestamp }).await {
-            Some(Forwarded::Written(value)) => (Status::Written, value),
-            Some(Forwarded::Unchanged) => (Status::Unchanged, None),
-            Some(Forwarded::Declined) => (Status::Declined, None),
-            Some(Forwarded::Unsupported) => (Status::Unsupported, None),
-            None => (Status::Unknown, None),
+        let span = |span: &AnchorSpan| Span::new(Key::new(span.start.clone()), Key::new(span.end.clone()));
+        let anchor = match &request.spans[..] {
+            [] => vec![Span::point(Key::new(request.anchor.clone()))],
+            spans => spans.iter().map(span).collect(),
         };
+        let ProxyReply { outcome, generated } = run(ProxyTicket { id, deadline, timestamp, anchor }).await;
+        let (status, mut rows) = match outcome {
+            Some(Forwarded::Written(rows)) => (Status::Written, rows),
+            Some(Forwarded::Unchanged) => (Status::Unchanged, Vec::new()),
+            Some(Forwarded::Declined) => (Status::Declined, Vec::new()),
+            Some(Forwarded::Unsupported) => (Status::Unsupported, Vec::new()),
+            None => (Status::Unknown, Vec::new()),
+        };
+        let value = if request.spans.is_empty() { rows.pop().and_then(|row| row.value) } else { None };
+        let writes = rows.into_iter().map(|row| AnchorWrite { key: row.key.to_bytes(), value: row.value }).collect();
         let leader = self.shared.router.cached_leader(&request.anchor).map_or(0, |leader| leader.0);
-        ForwardResponse { status: status.into(), value, spare_id: timestamp.at.0, leader }
+        ForwardResponse { status: status.into(), value, spare_id: timestamp.at.0, leader, writes, generated }
     }
 
     pub fn begin_forwarded(&self, ticket: ProxyTicket, options: TxnOptions) -> Transaction {
@@ -131,73 +172,124 @@ impl TxnClient {
 }
 
 impl Transaction {
-    /// The outcome that the commit of a forwarded transaction would report. `None` if it must not commit, because it
-    /// has writes but none of its anchor.
-    pub fn outcome_at(&self, anchor: &Key) -> TxnResult<Option<Forwarded>> {
+    /// The rows that the commit of a forwarded transaction would report. `None` if it must not commit, because it has
+    /// writes but none in its anchor.
+    pub fn writes_in(&self, anchor: &[Span]) -> TxnResult<Option<Vec<WrittenRow>>> {
         let state = &mut *self.core().state.lock();
-        let below = state.commands.advance();
-        Ok(match state.buffer.get(anchor, below)? {
-            Some(value) => Some(Forwarded::Written(value)),
-            None => state.buffer.is_empty().then_some(Forwarded::Unchanged),
-        })
+        state.buffer.sort_backlog()?;
+        let (below, mut rows) = (state.commands.advance(), Vec::new());
+        for span in anchor {
+            state.buffer.visit(span, false, below, |written| {
+                rows.push(WrittenRow { key: written.to_key(), value: written.write.value.map(Bytes::copy_from_slice) });
+                ControlFlow::Continue(())
+            })?;
+        }
+        Ok((!rows.is_empty() || state.buffer.is_empty()).then_some(rows))
     }
 }
 
 impl Forwarding<'_> {
-    /// Sends the statement. After `None` only [`Forwarding::resolve`] can tell the outcome.
-    pub fn send(&self, statement: Bytes) -> BoxFuture<'_, Option<Forwarded>> {
+    /// The timestamps at which the transaction can begin and commit.
+    pub fn lifetime(&self) -> RangeInclusive<Timestamp> {
+        self.id.start()..=self.deadline
+    }
+
+    /// Sends the statement. If the reply has no outcome, only [`Forwarding::resolve`] can tell it.
+    pub fn send<'a>(&'a self, anchor: &'a [Span], statement: Bytes) -> BoxFuture<'a, ProxyReply> {
         Box::pin(async move {
-            let shared = &self.client.shared;
-            let route = shared.router.cached(self.anchor);
+            let (shared, first) = (&self.client.shared, &anchor[0].start);
+            let route = shared.router.cached(first);
             let Some((leader, route)) = route.and_then(|route| Some((shared.router.remote_leader(&route)?, route)))
             else {
-                return Some(Forwarded::Declined);
+                return Forwarded::Declined.into();
             };
-            let anchor = Bytes::copy_from_slice(self.anchor);
-            let request = ForwardRequest { txn: self.id.0, deadline: self.deadline.0, anchor, statement };
+            let is_one_key = matches!(anchor, [span] if span.as_point().is_some());
+            let span = |span: &Span| AnchorSpan { start: span.start.to_bytes(), end: span.end.to_bytes() };
+            let spans = if is_one_key { Vec::new() } else { anchor.iter().map(span).collect() };
+            let request = ForwardRequest {
+                txn: self.id.0,
+                deadline: self.deadline.0,
+                anchor: first.to_bytes(),
+                statement,
+                spans,
+            };
             shared.metrics.writes_forwarded.inc();
             let response = shared.router.forward(&route, leader, request).await;
             if response.spare_id != 0 {
                 shared.spare_ids.put(SpareId { id: TxnId(response.spare_id), requested: self.began });
             }
-            match response.status() {
-                Status::Written => Some(Forwarded::Written(response.value)),
+            let row = |write: AnchorWrite| WrittenRow { key: Key::new(write.key), value: write.value };
+            let outcome = match response.status() {
+                Status::Written if is_one_key => {
+                    Some(Forwarded::Written(vec![WrittenRow { key: first.clone(), value: response.value }]))
+                }
+                Status::Written => Some(Forwarded::Written(response.writes.into_iter().map(row).collect())),
                 Status::Unchanged => Some(Forwarded::Unchanged),
                 Status::Declined => Some(Forwarded::Declined),
                 Status::Unsupported => Some(Forwarded::Unsupported),
                 Status::Unknown => None,
-            }
+            };
+            ProxyReply { outcome, generated: response.generated }
         })
     }
 
     /// Decides the outcome without the proxy. Its only error is [`TxnError::OutcomeUnknown`].
-    pub fn resolve(&self) -> BoxFuture<'_, TxnResult<Forwarded>> {
+    pub fn resolve<'a>(&'a self, anchor: &'a [Span]) -> BoxFuture<'a, TxnResult<Forwarded>> {
         Box::pin(async move {
-            self.look_for_commit().await.map_err(|error| {
+            self.search(anchor).await.map_err(|error| {
                 self.client.shared.metrics.outcomes_unknown.inc();
                 TxnError::OutcomeUnknown { why: error.to_string() }
             })
         })
     }
 
-    async fn look_for_commit(&self) -> TxnResult<Forwarded> {
-        let Forwarding { client, anchor, id, .. } = *self;
+    /// An export fences its span and waits for the intents in it, so it returns every version that the transaction will ever
+    /// have, even of rows that were changed since. No other transaction has the same commit timestamp, so one key of each
+    /// timestamp is checked, and the timestamp then identifies all rows.
+    async fn search(&self, anchor: &[Span]) -> TxnResult<Forwarded> {
         let at = self.pass_deadline().await?;
-        self.settle_anchor(at).await?;
-        match client
-            .ask(anchor, RangeBody::CheckKeys(CheckKeysRequest { txn: id, at, keys: vec![anchor.clone()] }))
-            .await?
-        {
-            RangeReply::Checked(CheckKeysReply::Committed { at }) => {
-                probe!("forwarded_write_found_committed");
-                Ok(Forwarded::Written(client.read_one(at, anchor).await?))
+        let (mut checked, mut committed_at, mut rows) = (BTreeSet::new(), None, Vec::new());
+        for span in anchor {
+            let span = if env::sabotage("search_one_key") { Span::point(span.start.clone()) } else { span.clone() };
+            let mut next = Some(ExportRequest::new(span, Some(self.id.start()), at));
+            while let Some(request) = next {
+                let page = self.client.export(request).await?;
+                if committed_at.is_none() {
+                    let unchecked = page.versions.iter().filter(|it| it.at <= self.deadline && checked.insert(it.at));
+                    let mut keys: Vec<Key> = unchecked.map(|version| version.key.clone()).collect();
+                    keys.dedup();
+                    committed_at = self.find_commit(&keys, at).await?;
+                }
+                let own = page.versions.into_iter().filter(|version| Some(version.at) == committed_at);
+                rows.extend(own.map(|version| WrittenRow { key: version.key, value: version.value }));
+                next = page.resume;
             }
-            RangeReply::Checked(CheckKeysReply::Absent { .. }) => {
-                probe!("forwarded_write_fenced");
-                Ok(Forwarded::Declined)
-            }
-            other => Err(unexpected(&other)),
         }
+        if committed_at.is_none() {
+            probe!("forwarded_write_fenced");
+            return Ok(Forwarded::Declined);
+        }
+        probe!("forwarded_write_found_committed");
+        Ok(Forwarded::Written(rows))
+    }
+
+    /// The commit timestamp, if the transaction has written one of the keys.
+    async fn find_commit(&self, keys: &[Key], at: Timestamp) -> TxnResult<Option<Timestamp>> {
+        for keys in keys.chunks(CHECKS_MAX) {
+            let mut checks = Vec::new();
+            for key in keys {
+                let check = CheckKeysRequest { txn: self.id, at, keys: vec![key.clone()] };
+                checks.push(self.client.ask(key, RangeBody::CheckKeys(check)));
+            }
+            for reply in try_join_all(checks).await? {
+                match reply {
+                    RangeReply::Checked(CheckKeysReply::Committed { at }) => return Ok(Some(at)),
+                    RangeReply::Checked(CheckKeysReply::Absent { .. }) => {}
+                    other => return Err(unexpected(&other)),
+                }
+            }
+        }
+        Ok(None)
     }
 
     async fn pass_deadline(&self) -> TxnResult<Timestamp> {
@@ -208,26 +300,6 @@ impl Forwarding<'_> {
                 return Ok(now);
             }
             shared.env.sleep(Duration::from_millis(self.deadline.unix_ms() - now.unix_ms() + 1).min(WINDOW)).await;
-        }
-    }
-
-    /// Returns when the anchor has no intent at or below `at`, and can get none. A read waits until an intent is decided, and
-    /// a refresh passes only once it is resolved.
-    async fn settle_anchor(&self, at: Timestamp) -> TxnResult<()> {
-        let (client, mut backoff) = (self.client, Backoff::new());
-        loop {
-            client.read_one(at, self.anchor).await?;
-            let refresh = RefreshRequest {
-                txn: at.into(),
-                spans: vec![Span::point(self.anchor.clone())],
-                from: at.before(),
-                to: at,
-            };
-            match client.ask(self.anchor, RangeBody::Refresh(refresh)).await {
-                Ok(_) => return Ok(()),
-                Err(KvError::ReadChanged { .. }) if backoff.pause(&client.shared.env).await => {}
-                Err(error) => return Err(error.into()),
-            }
         }
     }
 }

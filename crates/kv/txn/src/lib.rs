@@ -126,7 +126,7 @@ pub use buffer::OwnPage;
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
-pub use forward::{Forwarded, Forwarding, ProxyTicket};
+pub use forward::{Forwarded, Forwarding, ProxyReply, ProxyTicket, WrittenRow};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use lease::Lease;
 pub use options::{Isolation, TxnOptions};

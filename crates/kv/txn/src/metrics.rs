@@ -44,7 +44,7 @@ impl Metrics {
             intents: counter("intents", "Intents that commits wrote, counted for each attempt"),
             writes_forwarded: counter(
                 "writes_forwarded",
-                "Single-row writes that were forwarded to the leader of the row's range",
+                "Autocommit writes that were forwarded to the leader of their rows",
             ),
             timestamps,
             rollbacks: counter("rollbacks", "Transactions that were rolled back"),

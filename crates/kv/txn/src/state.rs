@@ -39,6 +39,8 @@ use crate::{CatalogTimestamp, CommandId, Isolation, Snapshot, TxnResult};
 pub(crate) struct Core {
     pub client: Arc<Client>,
     pub id: TxnId,
+    /// See [`Transaction::began_at`](crate::Transaction::began_at).
+    pub began_at: Timestamp,
     pub modes: Modes,
     /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
     pub historic: bool,

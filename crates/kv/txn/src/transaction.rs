@@ -51,6 +51,11 @@ impl Transaction {
         self.core.id
     }
 
+    /// The timestamp that was fetched to begin it. It equals the id, except that a forwarded transaction has an older id.
+    pub fn began_at(&self) -> Timestamp {
+        self.core.began_at
+    }
+
     /// The read timestamp of the top-level statement, with the catalog version at that timestamp.
     pub fn timestamp(&self) -> CatalogTimestamp {
         self.core.state.lock().timestamps.read()

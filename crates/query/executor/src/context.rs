@@ -45,6 +45,8 @@ pub struct Shared {
     pub transaction_time: i64,
     /// The statement is the first attempt of its whole transaction, which commits right after it.
     pub autocommit: bool,
+    /// The statement runs again on another node after any error, so the client never sees which check has failed here.
+    pub discards_errors: bool,
     /// The plan is a step of a schema change, so its scans are not likely to be repeated.
     pub is_schema_change: bool,
     /// The transaction's counter of hidden row ids.
@@ -137,6 +139,7 @@ impl Context {
             host: shared.host.with_catalog(catalog.clone()),
             snapshot: shared.snapshot.clone(),
             autocommit: false,
+            discards_errors: false,
             is_schema_change: true,
             catalog,
             memory: shared.memory.clone(),

@@ -30,7 +30,7 @@ pub struct PointRead {
     output: Option<Vec<usize>>,
 }
 
-enum Part {
+pub(crate) enum Part {
     Param(usize),
     Const(Datum),
 }
@@ -62,14 +62,7 @@ impl PointRead {
 
     /// `None` if a part of the key is NULL, so that no row matches.
     pub fn key(&self, params: &[Datum]) -> SqlResult<Option<Key>> {
-        let value = |part: &Part| match part {
-            Part::Param(index) => params[*index].clone(),
-            Part::Const(value) => value.clone(),
-        };
-        match &self.key[..] {
-            [part] => self.format.primary().point(&[value(part)]),
-            parts => self.format.primary().point(&parts.iter().map(value).collect::<Vec<_>>()),
-        }
+        key_of(&self.format, &self.key, params)
     }
 
     /// The result, unless it includes a large value.
@@ -175,52 +168,19 @@ impl PointUpdate {
     }
 }
 
-/// An UPDATE or DELETE whose condition includes the whole primary key, whatever else the write has to maintain or check.
-pub struct RowWrite {
-    /// Makes the key, and the RETURNING list from the new row.
-    read: PointRead,
-}
-
-impl RowWrite {
-    /// `None` for other plans, and if RETURNING has more than columns of the updated row.
-    pub fn of(plan: &Plan, catalog: &Catalog, formats: &Formats) -> Option<RowWrite> {
-        let Node::Modify(node) = &plan.node else { return None };
-        let is_eligible = matches!(node.operation, Operation::Update(_))
-            || matches!(node.operation, Operation::Delete) && node.returning.is_empty();
-        let mut input = &node.input;
-        while let Node::Filter { input: below, .. } | Node::Project { input: below, .. } = &input.node {
-            input = &**below;
-        }
-        let Node::Scan(scan) = &input.node else { return None };
-        if !is_eligible || scan.table.oid != node.table.oid || plan.fields.iter().any(|field| field.ty.has_parts()) {
-            return None;
-        }
-        let format = formats.get(&scan.table, catalog).ok()?;
-        let key = primary_key_parts(scan, &format)?;
-        let returned = node.returning.iter().map(column).collect::<Option<Vec<_>>>()?;
-        let mut positions = returned.clone();
-        positions.sort_unstable();
-        positions.dedup();
-        let columns =
-            positions.iter().map(|position| format.columns.get(*position).copied()).collect::<Option<Vec<_>>>()?;
-        let layout = format.primary().layout(&scan.table, &columns, &positions).ok()?;
-        let output = returned.iter().map(|position| positions.partition_point(|other| other < position)).collect();
-        Some(RowWrite { read: PointRead { format, key, layout, output: Some(output) } })
-    }
-
-    /// See [`PointRead::key`].
-    pub fn key(&self, params: &[Datum]) -> SqlResult<Option<Key>> {
-        self.read.key(params)
-    }
-
-    /// The RETURNING list of the row that is stored as `value`. It fails if a column is stored outside the row.
-    pub fn returned(&self, key: &Key, value: &[u8]) -> SqlResult<Row> {
-        let row = crate::row_format::decode_row(&self.read.layout, key, value)?;
-        Ok(self.read.output.iter().flatten().map(|position| row[*position].clone()).collect())
+/// `None` if a part is NULL, so that no row matches.
+pub(crate) fn key_of(format: &TableFormat, parts: &[Part], params: &[Datum]) -> SqlResult<Option<Key>> {
+    let value = |part: &Part| match part {
+        Part::Param(index) => params[*index].clone(),
+        Part::Const(value) => value.clone(),
+    };
+    match parts {
+        [part] => format.primary().point(&[value(part)]),
+        parts => format.primary().point(&parts.iter().map(value).collect::<Vec<_>>()),
     }
 }
 
-fn column(expr: &Expr) -> Option<usize> {
+pub(crate) fn column(expr: &Expr) -> Option<usize> {
     match expr {
         Expr::Column { index, .. } => Some(*index),
         _ => None,
@@ -231,7 +191,7 @@ fn key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
     primary_key_parts(scan, format).filter(|_| scan.filter.is_none() && scan.lock.is_none())
 }
 
-fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
+pub(crate) fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
     let KeyRanges::Some(ranges) = &scan.ranges else { return None };
     let [KeyRange { equal, .. }] = &ranges[..] else { return None };
     let primary = format.primary();

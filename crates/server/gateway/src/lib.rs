@@ -5,6 +5,7 @@
 
 mod activity;
 mod broadcast;
+pub mod carried;
 mod cluster_settings;
 pub mod ddl_scope;
 pub mod extensions;

@@ -18,6 +18,7 @@ use sqlstate::{Notice, SqlResult};
 use txn::{LockHandle, Transaction};
 
 use crate::activity::{Activity, Phase};
+use crate::carried::CarriedValues;
 use crate::ddl_scope::DdlScope;
 use crate::pinned_names::PinnedNames;
 use crate::providers::{CursorRow, PreparedRow};
@@ -86,6 +87,7 @@ struct Inner {
     totals: Totals,
     lists: Lists,
     sequences: SessionSequences,
+    carried: CarriedValues,
     random: Rewindable<SeededRandom>,
     has_effects: bool,
     /// The running statement has had an irreversible effect.
@@ -131,6 +133,7 @@ impl SessionState {
             totals,
             lists: Lists::default(),
             sequences: SessionSequences::default(),
+            carried: CarriedValues::default(),
             random: Rewindable::default(),
             has_effects: false,
             is_irreversible: false,
@@ -434,6 +437,7 @@ impl SessionState {
     ) -> Tracking {
         let mut inner = self.inner.lock();
         inner.activity.end(phase, block_start, now);
+        inner.carried = CarriedValues::default();
         count(&mut inner.totals);
         inner.settings.active().tracking
     }
@@ -454,6 +458,10 @@ impl SessionState {
 
     pub fn sequences<T>(&self, action: impl FnOnce(&mut SessionSequences) -> T) -> T {
         action(&mut self.inner.lock().sequences)
+    }
+
+    pub fn carried<T>(&self, action: impl FnOnce(&mut CarriedValues) -> T) -> T {
+        action(&mut self.inner.lock().carried)
     }
 
     /// DISCARD SEQUENCES.

@@ -144,9 +144,8 @@ impl Membership {
                 Ok(ClusterReply::Sessions { answer: self.sql.answer(question).await })
             }
             ClusterRequest::Forward(request) => {
-                let anchor = Key::from(&request.anchor[..]);
-                self.store.note_forwarded(from, &anchor);
-                let run = sql::session::proxy_for(&self.sql, &anchor, &request.statement);
+                self.store.note_forwarded(from, &Key::new(request.anchor.clone()));
+                let run = sql::session::proxy_for(&self.sql, &request.statement);
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {

@@ -9,6 +9,7 @@ mod clearing;
 mod cluster;
 mod column_cache;
 mod formation;
+mod forwarded_inserts;
 mod forwarding;
 mod fuzz_targets;
 mod healing;

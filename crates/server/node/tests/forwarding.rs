@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use crate::sql_client::{connect, name, requests, run, start_cluster};
 
-const GATEWAY: usize = 2;
+pub const GATEWAY: usize = 2;
 const INCREMENT: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
 const COUNTER: &str = "SELECT n FROM t WHERE id = 1";
 const BLOCK: &str = "BEGIN; UPDATE plain SET n = n + 1 WHERE id = 1; SELECT n FROM plain WHERE id = 1; COMMIT";
@@ -21,7 +21,7 @@ const SCHEMA: &str = "
     INSERT INTO t SELECT i, 0, i, 'a' FROM generate_series(1, 4) i; INSERT INTO child VALUES (1, 3)";
 
 /// The gateway has a spare id, and the counter is 1.
-async fn start() -> (Cluster, Client) {
+pub async fn start() -> (Cluster, Client) {
     let cluster = start_cluster(3, Knobs::default()).await;
     let client = connect(cluster.node(GATEWAY)).await;
     client.batch_execute(SCHEMA).await.unwrap();
@@ -30,11 +30,11 @@ async fn start() -> (Cluster, Client) {
     (cluster, client)
 }
 
-async fn forwarded(client: &Client) -> u64 {
+pub async fn forwarded(client: &Client) -> u64 {
     run(client, "SELECT uses FROM cairn.fast_paths WHERE name = 'forwarded write'").await.parse().unwrap()
 }
 
-fn set_fate(cluster: &Cluster, of_response: bool, fate: Fate) {
+pub fn set_fate(cluster: &Cluster, of_response: bool, fate: Fate) {
     cluster.network().set_message_filter(move |passage| match passage.request.map(name) {
         Some("forward") if passage.is_answer == of_response => fate,
         _ => Fate::Deliver,
@@ -77,7 +77,7 @@ const CASES: &[(&str, &str, bool)] = &[
     ("DELETE FROM t WHERE id = 3", "1 rows", true),
     ("SELECT count(*) FROM child", "0", false),
     ("CREATE TABLE v (id int PRIMARY KEY, twice int GENERATED ALWAYS AS (2 * n) VIRTUAL, n int)", "0 rows", false),
-    ("INSERT INTO v (id, n) VALUES (1, 1)", "1 rows", false),
+    ("INSERT INTO v (id, n) VALUES (1, 1)", "1 rows", true),
     ("UPDATE v SET n = twice + 1 WHERE id = 1 RETURNING n", "3", true),
     ("UPDATE v SET n = 4 WHERE id = 1 RETURNING twice", "8", false),
     // Settings are forwarded with the statement. Any other session state keeps it at the gateway.
@@ -104,11 +104,15 @@ const CASES: &[(&str, &str, bool)] = &[
 
 #[tokio::test(start_paused = true)]
 async fn both_paths_give_the_same_results() {
+    compare_paths(CASES).await;
+}
+
+pub async fn compare_paths(cases: &[(&str, &str, bool)]) {
     for mode in ["on", "off"] {
         let (_cluster, client) = start().await;
         client.batch_execute(&format!("SET cairn.fast_paths = {mode}")).await.unwrap();
         let mut count = forwarded(&client).await;
-        for (text, result, is_forwarded) in CASES {
+        for (text, result, is_forwarded) in cases {
             count += u64::from(*is_forwarded && mode == "on");
             assert_eq!((&*run(&client, text).await, forwarded(&client).await), (*result, count), "{mode}: {text}");
             if text.contains("CREATE") {

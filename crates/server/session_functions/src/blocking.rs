@@ -3,6 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use catalog::StoredExpr;
 use env::BoxFuture;
 use executor::Context;
 use peers::{SharedSnapshot, SnapshotId};
@@ -67,7 +68,7 @@ pub fn call<'a>(
         return FUNCTIONS.start(session, ctx, function, args);
     };
     if is_read_only().unwrap_or(session.block.read_only) {
-        let what = if sequence::is_nextval(function) { "nextval()" } else { "setval()" };
+        let what = if StoredExpr::is_nextval(function) { "nextval()" } else { "setval()" };
         return Some(Box::pin(std::future::ready(Err(read_only_error(what)))));
     }
     Some(change)
@@ -113,7 +114,12 @@ mod tests {
     fn only_nextval_and_setval_change_sequences() {
         for function in functions::all() {
             let is_change = SEQUENCE_CHANGES.get(function.id).is_some();
-            assert_eq!(is_change, sequence::is_nextval(function.id) || function.name == "setval", "{}", function.name);
+            assert_eq!(
+                is_change,
+                StoredExpr::is_nextval(function.id) || function.name == "setval",
+                "{}",
+                function.name
+            );
             assert!(!is_change || FUNCTIONS.get(function.id).is_none(), "{}", function.name);
         }
     }

@@ -105,7 +105,8 @@ impl Environment for Functions {
     }
 
     fn random_u64(&self) -> SqlResult<u64> {
-        Ok(self.server.config.env.random_u64())
+        let carried = self.state.is_proxy().then(|| self.state.carried(|carried| carried.pop_random())).flatten();
+        Ok(carried.unwrap_or_else(|| self.server.config.env.random_u64()))
     }
 
     fn seedable_random_u64(&self) -> SqlResult<u64> {
@@ -121,6 +122,8 @@ impl Environment for Functions {
     }
 
     fn clock_time(&self, _ctx: &EvalContext<'_>) -> i64 {
+        // A proxy's clock may be behind the `now()` of its client. The statement is then declined before it commits.
+        let _is_remembered = self.state.require_client();
         self.server.now_micros()
     }
 }

@@ -32,7 +32,6 @@ use statement_cache::Planned;
 use types::{EvalContext, Oid};
 
 use self::sequence::StatementSequences;
-pub use self::sequence::is_nextval;
 use self::statement_settings::StatementSettings;
 pub use self::table::{Argument, Call, Entry, Leading, NameOr, Table, Waiting, records, void};
 

@@ -11,7 +11,7 @@ use gateway::Effect;
 use gateway::sequence::Blocks;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait, SequenceState};
-use types::{FunctionId, Oid};
+use types::Oid;
 
 use self::expected::ExpectedCalls;
 use crate::table::{Entry, Immediate, Waiting, immediate};
@@ -64,24 +64,39 @@ impl Functions {
         if !self.sequences.lock().locked.contains(&oid) {
             if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
                 self.with_blocks(known, |blocks| blocks.discard(oid));
+                self.state.carried(|carried| carried.discard(oid));
             }
             self.sequences.lock().locked.push(oid);
         }
         let wanted = self.sequences.lock().expected.take(oid);
-        let value = match self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
+        let value = match self.state.carried(|carried| carried.pop(oid, known)) {
             Some(value) => value,
             None => {
-                let catalog = self.current_catalog(ctx, oid).await?;
-                let (name, sequence) = find(&catalog, oid)?;
-                let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
-                let mut values = self.server.allocate(sequence, count).await?;
-                let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
-                self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
-                first
+                // The values of a sequence with a cache must come from the client's own cache, or they would not ascend.
+                if self.state.is_proxy() && (known.cache > 1 || !self.state.carried(|carried| carried.expects(oid))) {
+                    self.state.require_client()?;
+                }
+                let value = self.take_value(ctx, oid, known, wanted).await?;
+                self.state.carried(|carried| carried.record(oid, value));
+                value
             }
         };
         self.state.sequences(|sequences| sequences.note_nextval(oid, value));
         Ok(value)
+    }
+
+    /// The next unused value, or else the first of a new block of at least `wanted` values.
+    async fn take_value(&self, ctx: &Context, oid: Oid, known: &SequenceDescriptor, wanted: u64) -> SqlResult<i64> {
+        if let Some(value) = self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
+            return Ok(value);
+        }
+        let catalog = self.current_catalog(ctx, oid).await?;
+        let (name, sequence) = find(&catalog, oid)?;
+        let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
+        let mut values = self.server.allocate(sequence, count).await?;
+        let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
+        self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
+        Ok(first)
     }
 
     async fn setval(&self, ctx: &Context, oid: Oid, state: SequenceState) -> SqlResult<()> {
@@ -97,6 +112,7 @@ impl Functions {
         }
         self.server.set_sequence(sequence, state).await?;
         self.sequences.lock().blocks.discard(oid);
+        self.state.carried(|carried| carried.discard(oid));
         self.state.sequences(|sequences| sequences.note_setval(oid, state));
         Ok(())
     }
@@ -205,9 +221,4 @@ fn exhausted(name: &str, sequence: &SequenceDescriptor) -> SqlError {
         sqlstate::SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
         format!("nextval: reached {which} value of sequence \"{name}\" ({bound})"),
     )
-}
-
-pub fn is_nextval(function: FunctionId) -> bool {
-    const NEXTVAL: FunctionId = FunctionId(1574);
-    function == NEXTVAL || function == StoredExpr::IDENTITY_NEXTVAL
 }

@@ -18,6 +18,17 @@ impl Router {
         self.cached(key)?.leader()
     }
 
+    /// Like [`Router::cached_leader`], but the local replica's knowledge takes precedence.
+    fn likely_leader(&self, key: &[u8]) -> Option<NodeId> {
+        let route = self.cached(key)?;
+        self.directory.leader_here(route.descriptor.id).or_else(|| route.leader())
+    }
+
+    /// The requests between nodes that are saved if `proxy` sends one about `key` in place of this node: 1, 0 or -1.
+    pub fn saved_by(&self, proxy: NodeId, key: &[u8]) -> i32 {
+        self.likely_leader(key).map_or(0, |leader| i32::from(leader == proxy) - i32::from(leader == self.node))
+    }
+
     /// The leader, if it is another node and nothing suggests that it has moved or failed.
     pub fn remote_leader(&self, route: &Route) -> Option<NodeId> {
         let leader = route.leader().filter(|leader| *leader != self.node)?;

@@ -49,6 +49,11 @@ impl StoredExpr {
     /// because its parameter is declared as `internal`.
     pub const IDENTITY_NEXTVAL: FunctionId = FunctionId(9932);
 
+    /// True for both forms of `nextval`.
+    pub fn is_nextval(function: FunctionId) -> bool {
+        function == NEXTVAL || function == StoredExpr::IDENTITY_NEXTVAL
+    }
+
     /// Stores an expression without column references, such as a default.
     pub fn new(mut expr: Expr) -> StoredExpr {
         expr.clear_defaults();

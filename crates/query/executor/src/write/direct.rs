@@ -31,7 +31,9 @@ pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, rows: usize) ->
 /// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
 ///
 /// Until the commit a duplicate hides the committed row, which may grant access. So RETURNING must be unable to read tables.
+/// A foreign key violation would be reported in place of a duplicate, which matters only if the client gets the error.
 pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) -> bool {
+    let stages = stages - Stage::References.when(ctx.shared.discards_errors);
     ctx.shared.autocommit
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
         && stages.permit(FastPath::CheckAtCommit)
@@ -74,7 +76,7 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
     }
     let has_row_id = plan.width > plan.visible;
     if has_row_id {
-        let (id, first) = (txn.id(), ctx.shared.row_ids.fetch_add(count as u64, Ordering::Relaxed));
+        let (id, first) = (txn.began_at().into(), ctx.shared.row_ids.fetch_add(count as u64, Ordering::Relaxed));
         rows = rows.zip(Batch::from_values((first..first + count as u64).map(|it| row_id(id, it)).collect(), count));
     }
     let (mut bytes, mut entries) = (Encoded::for_rows(count), Vec::new());

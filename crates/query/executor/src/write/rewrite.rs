@@ -244,7 +244,7 @@ impl RewritePlan {
     /// The new version of a copy, with NULL in the columns that have to be computed.
     fn known_values(&self, ctx: &Context, change: &LinkedChange<'_>) -> Option<Row> {
         let row = change.new.as_ref()?.1;
-        let new_id = || row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
+        let new_id = || row_id(ctx.txn().began_at().into(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
         let values = self.columns.iter().enumerate().map(|(position, source)| match source {
             ColumnSource::Kept(old) => row[*old].clone(),
             ColumnSource::RowId => change.unchanged_value(position, &[]).unwrap_or_else(new_id),

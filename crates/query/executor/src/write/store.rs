@@ -119,8 +119,9 @@ pub(super) async fn store(
     let claims = writes.unique_by_key(&writes.written);
     // The commit must report a duplicate exactly as the statement would, although it knows only the key.
     let is_checked_at_commit = options.is_last_write
-        && matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
-        && !ctx.txn().may_inherit(writes.key(claims[0]))
+        && (matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
+            || ctx.shared.discards_errors && !claims.is_empty())
+        && !claims.iter().any(|claim| ctx.txn().may_inherit(writes.key(claim)))
         && ctx.fast_paths().take(FastPath::CheckAtCommit);
     let is_unlocked = !is_checked_at_commit && writes.may_claim_unlocked(ctx, &claims, options).await?;
     let is_checked_at_commit = is_checked_at_commit || is_unlocked;

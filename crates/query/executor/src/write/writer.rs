@@ -308,7 +308,7 @@ impl Writer {
 #[inline]
 fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut Change) {
     if let Some(row) = new.as_mut().filter(|_| old.is_none() && plan.stores_rows() && plan.width > plan.visible) {
-        row[plan.visible] = row_id(ctx.txn().id(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
+        row[plan.visible] = row_id(ctx.txn().began_at().into(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
     }
 }
 

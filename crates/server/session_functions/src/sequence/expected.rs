@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use catalog::StoredExpr;
 use functions::Expr;
 use planner::plan::expression::{is_row_free, is_volatile};
 use types::{Datum, EvalContext, Oid};
 
-use super::is_nextval;
 use crate::Functions;
 
 /// Calls that are still to come, by sequence.
@@ -54,7 +54,7 @@ impl Functions {
 fn sequence_of(call: &Expr, ctx: &EvalContext<'_>) -> Option<Oid> {
     let Expr::Call { function, args, .. } = call else { return None };
     let [arg] = &args[..] else { return None };
-    if !is_nextval(*function) || !is_row_free(arg) || is_volatile(arg) {
+    if !StoredExpr::is_nextval(*function) || !is_row_free(arg) || is_volatile(arg) {
         return None;
     }
     match arg.eval(&[], ctx) {

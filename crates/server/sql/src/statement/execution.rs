@@ -149,9 +149,9 @@ impl Execution {
         Execution { count: is_found.into(), ..Execution::new(ResultShape::Planned(planned)) }
     }
 
-    /// A write of one row that has run on another node, with its RETURNING list.
-    pub(super) fn of_forwarded(planned: Arc<Planned>, row: Option<Row>) -> Execution {
-        Execution { count: 1, ..Execution::of_point_read(planned, row) }
+    /// A write of `count` rows that has run on another node, with the rows of its RETURNING list.
+    pub(super) fn of_forwarded(planned: Arc<Planned>, count: usize, rows: Vec<Row>) -> Execution {
+        Execution { count: count as u64, ready: rows.into(), ..Execution::new(ResultShape::Planned(planned)) }
     }
 
     pub fn of_point_read(planned: Arc<Planned>, row: Option<Row>) -> Execution {

@@ -1,24 +1,31 @@
-//! The fast paths for a write of one row whose leader is another node (docs/internals/decisions/0090-forwarded-writes.md).
+//! The fast paths for a write of a few rows whose leader is another node (docs/internals/decisions/0090-forwarded-writes.md).
 //!
 //! A statement that is alone in its transaction is sent to that node, where a [`proxy`](super::proxy) runs it. The proxy either
 //! succeeds promptly or declines, and the statement then runs here. So errors, long lock waits and cancellations all take the
 //! general path. In a transaction block, the first lock request also fetches the timestamp.
 //!
-//! A statement is forwarded if it is an UPDATE or DELETE by the primary key of a table without partitions, has no join,
-//! subquery, trigger, user function or sequence, and returns at most plain columns of an UPDATE. Its session must never
-//! have created a temporary object, and must have neither an advisory lock nor a low priority.
+//! A statement is forwarded if it is a [`RowWrite`] of a table without partitions, has no join, subquery, trigger or user
+//! function, and uses sequences only to fill the columns of an INSERT. Its session must never have created a temporary object,
+//! and must have neither an advisory lock nor a low priority.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use catalog::Catalog;
+use catalog_store::sequence::value_key;
 use env::{FastPath, TaskPriority};
+use executor::{Anchor, Insertion, RowWrite};
+use gateway::carried::{CarriedValues, sequence_descriptor};
 use gateway::proxies::image_of;
-use keyspace::{Key, Timestamp};
-use peers::proto::ForwardedStatement;
+use keyspace::cluster_version::V9;
+use keyspace::{NodeId, Span};
+use peers::proto::{ForwardedStatement, GeneratedValues, SequenceValues};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
 use txn::{Forwarded, TxnError};
+use types::{Datum, Oid};
 
 use super::session_context::Beginning;
 use super::{Execution, Planned, Request, StatementContext, locks};
@@ -28,25 +35,29 @@ const STATEMENT_BYTES_MAX: usize = 32 << 10;
 
 /// A statement as it is planned under the session's last catalog, which may be outdated.
 struct Expected {
-    planned: std::sync::Arc<Planned>,
-    key: Key,
-    catalog: Timestamp,
+    planned: Arc<Planned>,
+    anchor: Anchor,
+    catalog: Arc<Catalog>,
 }
 
 /// Precedes a client's statement. `None` if that has to run here.
 pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
-    let applies = matches!(request.prepared.statement, Some(Statement::Update(_) | Statement::Delete(_)))
+    let (statement, txn) = (&request.prepared.statement, &cx.server().config.txn);
+    let is_insert = matches!(statement, Some(Statement::Insert(_)));
+    let applies = (is_insert || matches!(statement, Some(Statement::Update(_) | Statement::Delete(_))))
         && cx.fast_paths().are_enabled()
         // A proxy would run the statement at the normal priority.
         && TaskPriority::current() == TaskPriority::Normal
-        && cx.server().config.txn.may_begin_elsewhere();
+        && txn.may_begin_elsewhere()
+        && (!is_insert || txn.cluster_version() >= V9);
     if !applies {
         return Ok(None);
     }
     match cx.session.block(|block| block.explicit && !block.has_begun && !block.has_savepoints()) {
-        Some(true) => {
+        Some(true) if !is_insert => {
             let expected = Expected::of(cx, request).filter(|it| it.planned.point_update().is_some());
-            cx.session.transaction().beginning = expected.map(|it| Beginning::WithLock(it.key));
+            let row = expected.and_then(|mut it| it.anchor.spans.pop());
+            cx.session.transaction().beginning = row.map(|row| Beginning::WithLock(row.start));
         }
         // A retry means that the proxy has declined.
         None if cx.placement.is_alone && cx.session.transaction().retries.aborted.1 == 0 => {
@@ -54,7 +65,7 @@ pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlRe
                 return Box::pin(expected.forward(cx, request)).await;
             }
         }
-        Some(false) | None => {}
+        Some(_) | None => {}
     }
     Ok(None)
 }
@@ -62,51 +73,82 @@ pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlRe
 impl Expected {
     /// A session with temporary objects has a catalog of its own, which has no version.
     fn of(cx: &StatementContext, request: Request<'_>) -> Option<Expected> {
-        let catalog = Some(cx.catalog()).filter(|it| request.outdated_input(it).is_none())?;
-        let version = catalog.version()?;
+        let catalog = Some(cx.catalog()).filter(|it| it.version().is_some() && request.outdated_input(it).is_none())?;
         let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
         let planned = invocation.planned;
-        let key = planned.row_write.as_ref()?.key(&invocation.slots).ok()??;
-        let may_run = planned.denial.is_none()
+        let write = planned.row_write.as_ref().filter(|_| planned.denial.is_none())?;
+        let anchor = anchor_of(cx, write, &invocation.slots, &catalog)?;
+        let proxy = cx.server().config.txn.proxy_of(&anchor.spans)?;
+        let applies = write.insertion().is_none_or(|insertion| saves_requests(cx, insertion, proxy, &catalog))
             && request.check_result_type(&planned).is_ok()
             && !locks::may_be_contested(cx, &planned);
-        (may_run && cx.server().config.txn.is_led_elsewhere(&key)).then_some(Expected {
-            planned,
-            key,
-            catalog: version,
-        })
+        applies.then_some(Expected { planned, anchor, catalog })
     }
 
-    async fn forward(&self, cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
+    async fn forward(mut self, cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
         // The proxy would commit even if this node had lost the session's advisory locks by then (protocol.md, rule 59).
         if cx.state().advisory.holds_any() {
             return Ok(None);
         }
         let Some(statement) = self.encode(cx, request) else { return Ok(None) };
         let unused = cx.session.transaction().prefetched.take().map(|prefetched| prefetched.timestamp.at);
-        let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(&self.key, unused)).await?;
+        let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(unused)).await?;
+        if let Some(row_ids) = self.write().insertion().and_then(|it| it.row_ids(forwarding.lifetime())) {
+            self.anchor.spans = vec![row_ids];
+        }
         cx.state().cancel.check()?;
         // Like a commit, the request cannot be cancelled.
-        let outcome = match forwarding.send(statement).await {
+        let reply = forwarding.send(&self.anchor.spans, statement).await;
+        let outcome = match reply.outcome {
             Some(outcome) => outcome,
-            None => cx.guard(forwarding.resolve()).await.map_err(as_unknown)?,
+            None => cx.guard(forwarding.resolve(&self.anchor.spans)).await.map_err(as_unknown)?,
         };
-        let planned = self.planned.clone();
-        let execution = match outcome {
-            Forwarded::Written(value) => {
-                let returning = planned.fields().and(planned.row_write.as_ref());
-                let row = returning.map(|write| write.returned(&self.key, &value.unwrap_or_default()));
-                Execution::of_forwarded(planned, row.transpose().map_err(as_unknown)?)
-            }
-            Forwarded::Unchanged => Execution::of_point_update(planned, false),
-            Forwarded::Declined => return cx.state().cancel.check().map(|()| None),
-            Forwarded::Unsupported => {
-                planned.needs_client.store(true, Ordering::Relaxed);
+        let written = match outcome {
+            Forwarded::Written(written) => written,
+            Forwarded::Unchanged => Vec::new(),
+            refusal @ (Forwarded::Declined | Forwarded::Unsupported) => {
+                self.planned.needs_client.fetch_or(matches!(refusal, Forwarded::Unsupported), Ordering::Relaxed);
+                if let Some(returned) =
+                    GeneratedValues::decode(reply.generated).ok().filter(|it| !it.sequences.is_empty())
+                {
+                    self.carry(cx, returned);
+                }
                 return cx.state().cancel.check().map(|()| None);
             }
         };
+        let result = self.write().result(&written).map_err(as_unknown)?;
+        for (sequence, value) in result.last_values {
+            cx.state().sequences(|sequences| sequences.note_nextval(sequence, value));
+        }
         cx.fast_paths().count(FastPath::ForwardedWrite);
-        Ok(Some(execution))
+        Ok(Some(Execution::of_forwarded(self.planned, written.len(), result.rows)))
+    }
+
+    fn write(&self) -> &RowWrite {
+        self.planned.row_write.as_ref().expect("the anchor was made from it")
+    }
+
+    /// Keeps sequence values for the case that the statement runs here.
+    fn carry(&self, cx: &StatementContext, values: GeneratedValues) {
+        let values = CarriedValues::new(values, &self.catalog);
+        cx.state().carried(|carried| *carried = values);
+    }
+
+    /// Names the sequences of an INSERT, and takes the values of those with a cache from the session. `None` if it has too few.
+    fn lend_values(&self, cx: &StatementContext, insertion: &Insertion) -> Option<GeneratedValues> {
+        let (mut lent, mut has_all) = (GeneratedValues::default(), true);
+        for oid in insertion.sequences() {
+            let descriptor = sequence_descriptor(&self.catalog, oid)?;
+            let wanted = if descriptor.cache > 1 { insertion.row_count() } else { 0 };
+            let pop = |_| cx.state().sequences(|sequences| sequences.blocks.pop(oid, descriptor));
+            let values: Vec<i64> = (0..wanted).map_while(pop).collect();
+            has_all &= values.len() == wanted;
+            lent.sequences.push(SequenceValues { oid: oid.0, values });
+        }
+        if lent.sequences.iter().any(|sequence| !sequence.values.is_empty()) {
+            self.carry(cx, lent.clone());
+        }
+        has_all.then(|| GeneratedValues { random: self.anchor.random.clone(), ..lent })
     }
 
     /// `None` if the statement cannot be forwarded.
@@ -123,11 +165,35 @@ impl Expected {
             text: request.literals.map_or_else(|| request.prepared.text(), |it| it.text()).to_owned(),
             parameter_types: declared.iter().map(|ty| ty.oid.0).collect(),
             parameters,
-            catalog: self.catalog.0,
+            catalog: self.catalog.version()?.0,
             started_at: cx.started_at,
+            generated: match self.write().insertion() {
+                Some(insertion) => Some(self.lend_values(cx, insertion)?),
+                None => None,
+            },
         };
-        (statement.encoded_len() <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
+        let anchor_bytes: usize = self.anchor.spans.iter().map(|span| span.start.len()).sum();
+        (statement.encoded_len() + anchor_bytes <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
     }
+}
+
+/// `None` if the keys that the statement writes cannot be foreseen.
+fn anchor_of(cx: &StatementContext, write: &RowWrite, slots: &[Datum], catalog: &Catalog) -> Option<Anchor> {
+    let Some(insertion) = write.insertion() else {
+        return Some(Anchor { spans: vec![Span::point(write.key(slots).ok()??)], random: Vec::new() });
+    };
+    let last_value = |oid: Oid| {
+        Some((cx.state().sequences(|sequences| sequences.currval(oid))?, sequence_descriptor(catalog, oid)?.increment))
+    };
+    let scope = cx.eval_scope();
+    insertion.anchor(&scope.eval().with_params(slots), last_value)
+}
+
+/// The forwarded statement takes the place of the commit, so it pays off only if the proxy is closer to the other requests.
+fn saves_requests(cx: &StatementContext, insertion: &Insertion, proxy: NodeId, catalog: &Catalog) -> bool {
+    let sequences = insertion.sequences().filter_map(|oid| sequence_descriptor(catalog, oid));
+    let allocations = sequences.filter(|sequence| sequence.cache <= 1).map(|sequence| value_key(sequence.storage));
+    insertion.locking_reads() + cx.server().config.txn.requests_saved(proxy, allocations) > 0
 }
 
 fn session_image(cx: &StatementContext) -> Vec<u8> {

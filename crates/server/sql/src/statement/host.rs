@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{
-    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, Table, TableDescriptor,
-    TableUse, TriggerEvent,
+    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, StoredExpr, Table,
+    TableDescriptor, TableUse, TriggerEvent,
 };
 use catalog_store::UsedTables;
 use env::{BoxFuture, Budget};
@@ -80,6 +80,7 @@ pub fn executor_context(
         transaction_time,
         is_schema_change: false,
         autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
+        discards_errors: cx.state().is_proxy(),
         row_ids: open.row_ids.clone(),
         has_met_large_values: false.into(),
         deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),
@@ -150,7 +151,7 @@ impl SessionHost {
         let [Datum::Oid(sequence)] = args else { return false };
         let relation = self.functions.catalog.table(Oid(*sequence));
         let Some(RelationKind::Sequence(sequence)) = relation.map(|it| &it.kind) else { return false };
-        session_functions::is_nextval(function)
+        StoredExpr::is_nextval(function)
             && sequence.owned_by.zip(self.functions.target()).is_some_and(|((table, _), target)| table == target.oid)
     }
 
@@ -217,15 +218,18 @@ impl Calls for SessionHost {
         function: FunctionId,
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
-        if let Err(error) = self.cx.state().require_client() {
-            return Some(Box::pin(std::future::ready(Err(error))));
-        }
         self.note_volatility(functions::by_id(function).map_or(Volatility::Volatile, |entry| entry.volatility));
         let is_read_only = || self.cx.session.block(|block| block.modes.read_only);
         let call = session_functions::blocking::call(&self.functions, ctx, function, args, is_read_only)
             .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))?;
+        // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it.
+        if !StoredExpr::is_nextval(function)
+            && let Err(error) = self.cx.state().require_client()
+        {
+            return Some(Box::pin(std::future::ready(Err(error))));
+        }
         if self.cx.state().runs_code_as_owners.load(Ordering::Relaxed) && !self.is_serial_default(function, args) {
             return Some(Box::pin(self.restrict_builtin(call)));
         }

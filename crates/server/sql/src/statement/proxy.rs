@@ -1,16 +1,19 @@
 //! Runs a statement that another node has [forwarded](super::forward), on the ordinary path but in a proxy session.
 //!
-//! It commits only if the gateway can derive the statement's whole result from the anchor: that row was changed or nothing was,
-//! the RETURNING list is in its stored value, and nothing has happened to the session.
+//! It commits only if the gateway can derive the statement's whole result from the anchor: the changed rows are exactly those
+//! written there, their stored values hold the RETURNING list and `currval`, and nothing else has happened to the session.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use keyspace::{Key, Timestamp};
+use executor::{Insertion, WriteResult};
+use gateway::carried::CarriedValues;
+use keyspace::{Span, Timestamp};
 use peers::proto::ForwardedStatement;
+use prost::Message;
 use sqlstate::SqlResult;
 use statement_cache::Lookup;
-use txn::{Forwarded, ProxyTicket};
+use txn::{Forwarded, ProxyReply, ProxyTicket};
 use types::{Oid, Row};
 
 use super::execution::Consumer;
@@ -21,13 +24,25 @@ use super::{Execution, Placement, Request, SessionContext, StatementContext, com
 /// The time up to the commit. A longer wait belongs at the gateway, where it can be seen and cancelled.
 const TIME_MAX: Duration = Duration::from_millis(200);
 
+pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut statement: ForwardedStatement) -> ProxyReply {
+    let lent = CarriedValues::new(statement.generated.take().unwrap_or_default(), &session.catalog.current());
+    session.state.carried(|carried| *carried = lent);
+    let outcome = run_and_commit(session, ticket, &statement).await;
+    // The next statement of this session may be another client's.
+    session.state.sequences(|sequences| *sequences = Default::default());
+    let carried = session.state.carried(std::mem::take);
+    let is_refused = matches!(outcome, Some(Forwarded::Declined | Forwarded::Unsupported));
+    let generated = if is_refused { carried.into_returned().encode_to_vec() } else { Vec::new() };
+    ProxyReply { outcome, generated: generated.into() }
+}
+
 /// `None` if the outcome is unknown.
-pub async fn run(
+async fn run_and_commit(
     session: &Arc<SessionContext>,
-    ticket: ProxyTicket,
-    anchor: &Key,
+    mut ticket: ProxyTicket,
     statement: &ForwardedStatement,
 ) -> Option<Forwarded> {
+    let anchor = std::mem::take(&mut ticket.anchor);
     session.state.begin_message();
     let mut cx = StatementContext::top_level(session, Placement { is_alone: true, commits: true, in_message: false });
     let limit = cx.env().now() + TIME_MAX;
@@ -38,7 +53,7 @@ pub async fn run(
     session.block(|block| block.began_at = statement.started_at);
     session.transaction().beginning = Some(Beginning::Forwarded(ticket));
 
-    let outcome = execute(&cx, anchor, statement).await.unwrap_or(Forwarded::Declined);
+    let outcome = execute(&cx, &anchor, statement).await.unwrap_or(Forwarded::Declined);
     let needs_client = session.state.misses_client() || !session.state.take_notices().is_empty();
     let outcome = if needs_client { Forwarded::Unsupported } else { outcome };
     if matches!(outcome, Forwarded::Declined | Forwarded::Unsupported) {
@@ -57,7 +72,7 @@ pub async fn run(
 }
 
 /// Does all but the commit. `None` after any error, which the gateway will meet again.
-async fn execute(cx: &StatementContext, anchor: &Key, statement: &ForwardedStatement) -> Option<Forwarded> {
+async fn execute(cx: &StatementContext, anchor: &[Span], statement: &ForwardedStatement) -> Option<Forwarded> {
     let (cache, text) = (&cx.server().statements, &statement.text[..]);
     let declared: Vec<Oid> = statement.parameter_types.iter().copied().map(Oid).collect();
     let mut params = Vec::new();
@@ -77,21 +92,45 @@ async fn execute(cx: &StatementContext, anchor: &Key, statement: &ForwardedState
     let is_same_catalog = cx.catalog().version() == Some(Timestamp(statement.catalog));
     commit::check_deferred(cx, true).await.ok().filter(|()| is_same_catalog)?;
 
-    let outcome = cx.session.open()?.txn.outcome_at(anchor).ok()?;
-    Some(match (outcome, execution.row_count(), &rows[..]) {
-        (Some(Forwarded::Unchanged), 0, []) => Forwarded::Unchanged,
-        (Some(Forwarded::Written(_)), 1, []) => Forwarded::Written(None),
-        (Some(Forwarded::Written(Some(value))), 1, [row]) => {
-            let derived = execution.planned()?.row_write.as_ref()?.returned(anchor, &value).ok()?;
-            if stored(&derived) == stored(row) { Forwarded::Written(Some(value)) } else { Forwarded::Unsupported }
-        }
-        _ => Forwarded::Unsupported,
-    })
+    outcome_of(cx, anchor, &execution, &rows)
 }
 
-fn stored(row: &Row) -> Vec<u8> {
+/// What the gateway is told of a statement that has run and has returned `rows`, if it then commits.
+fn outcome_of(cx: &StatementContext, anchor: &[Span], execution: &Execution, rows: &[Row]) -> Option<Forwarded> {
+    let write = execution.planned()?.row_write.as_ref()?;
+    let written = cx.session.open()?.txn.writes_in(anchor).ok()?;
+    let Some(mut written) = written.filter(|written| written.len() as u64 == execution.row_count()) else {
+        if env::sabotage("commit_outside_the_anchor") {
+            return Some(Forwarded::Written(Vec::new()));
+        }
+        let may_fit_next_time = write.insertion().is_some_and(Insertion::has_serial_key);
+        return Some(if may_fit_next_time { Forwarded::Declined } else { Forwarded::Unsupported });
+    };
+    // An UPDATE has changed the key.
+    if write.needs_values() && written.iter().any(|row| row.value.is_none()) {
+        return Some(Forwarded::Unsupported);
+    }
+    if !is_actual_result(cx, &write.result(&written).ok()?, rows) {
+        return Some(Forwarded::Unsupported);
+    }
+    if !write.needs_values() {
+        written.iter_mut().for_each(|row| row.value = None);
+    }
+    Some(if written.is_empty() { Forwarded::Unchanged } else { Forwarded::Written(written) })
+}
+
+/// True if the statement has returned the derived rows, and has left the derived values in the session.
+fn is_actual_result(cx: &StatementContext, derived: &WriteResult, rows: &[Row]) -> bool {
+    let has_values = cx.state().sequences(|sequences| {
+        sequences.lastval() == derived.last_values.last().copied()
+            && derived.last_values.iter().all(|(sequence, value)| sequences.currval(*sequence) == Some(*value))
+    });
+    has_values && stored(&derived.rows) == stored(rows)
+}
+
+fn stored(rows: &[Row]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    row.iter().for_each(|value| types::stored::put(&mut bytes, value));
+    rows.iter().flatten().for_each(|value| types::stored::put(&mut bytes, value));
     bytes
 }
 

@@ -103,6 +103,7 @@ async fn context(
         statement_time: program.statement_time,
         transaction_time: program.transaction_time,
         autocommit: false,
+        discards_errors: false,
         is_schema_change: false,
         row_ids: Arc::default(),
         has_met_large_values: false.into(),
