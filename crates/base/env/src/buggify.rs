@@ -23,6 +23,7 @@ pub const BUGGIFIED: &[&str] = &[
     "writes_are_stalled",
     "campaigns_early",
     "raft_thread_preempted",
+    "proposals_are_not_merged",
     "messages_leave_with_the_next_turn",
     "hesitated_before_registering",
     "hesitated_before_proposing",

@@ -20,6 +20,7 @@ pub const PROBES: &[&str] = &[
     "log_truncated_past_slow_follower",
     "log_truncated",
     "proposal_with_stale_epoch",
+    "proposals_merged",
     "proposed_when_no_longer_leading",
     "reads_confirmed_together",
     "restarted_with_a_vote",

@@ -128,6 +128,15 @@ impl Intent {
     }
 
     pub fn decode(stored: &[u8]) -> Result<Intent> {
+        Intent::decode_with(stored, Bytes::copy_from_slice)
+    }
+
+    /// Like [`Intent::decode`], but leaves a value empty instead of copying it.
+    pub fn decode_without_value(stored: &[u8]) -> Result<Intent> {
+        Intent::decode_with(stored, |_| Bytes::new())
+    }
+
+    fn decode_with(stored: &[u8], take_value: fn(&[u8]) -> Bytes) -> Result<Intent> {
         let mut reader = Reader::new("an intent", stored);
         reader.expect_version(FORMAT)?;
         let flags = reader.flags(DELETES | CHANGES_KEY | IS_RUN | IS_LOCK)?;
@@ -148,7 +157,7 @@ impl Intent {
         if deletes {
             reader.expect_end()?;
         }
-        let value = (!deletes).then(|| Bytes::copy_from_slice(reader.rest()));
+        let value = (!deletes).then(|| take_value(reader.rest()));
         Ok(Intent { txn, at, anchor, attempt, sequence, value, changes_key: flags & CHANGES_KEY != 0, run_last, lock })
     }
 }

@@ -91,6 +91,11 @@ impl Record {
         matches!(self, Record::Committed { .. } | Record::Aborted)
     }
 
+    /// Like [`Record::is_decided`] for an encoded record, whose keys it does not decode.
+    pub fn is_stored_decided(stored: &[u8]) -> Result<bool> {
+        Ok(!stored.starts_with(&[FORMAT, STAGING]) && Record::decode(stored)?.is_decided())
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut stored = vec![FORMAT];
         match self {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use keyspace::{Epoch, RangeId, TxnId};
 use rpc::{KvError, KvResult};
-use storage::SortedBatch;
+use storage::{Batch, SortedBatch};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::format::command::Run;
@@ -44,6 +44,8 @@ pub struct Held {
     pub ends: Option<(Arc<Replica>, TxnId)>,
     /// Keeps scans from remembering the written keys as empty.
     pub pending: Option<PendingWrite>,
+    /// The writes that the command encodes, so that the leader need not decode them.
+    pub writes: Option<Batch>,
     pub prepared: Option<Box<PreparedRun>>,
 }
 
@@ -58,7 +60,7 @@ pub struct PreparedRun {
 impl Completion {
     /// The entry is applied.
     pub fn applied(self) {
-        let Held { in_flight_write, latch, ends, pending, prepared: _ } = self.held;
+        let Held { in_flight_write, latch, ends, pending, writes: _, prepared: _ } = self.held;
         drop(pending);
         drop(in_flight_write);
         drop(latch);

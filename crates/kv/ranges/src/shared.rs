@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use env::sync::{Mutex, ReadMostly, RwLock};
 use env::{Env, Mono, PinnedMemory};
@@ -223,11 +222,6 @@ impl Shared {
             silence: knobs.promise(),
             promise_ticks: Some(knobs.promise_ticks()),
         }
-    }
-
-    /// The duration of a leader lease. `None` if leases are off.
-    pub fn lease(&self) -> Option<Duration> {
-        self.env.knobs().lease()
     }
 
     pub(crate) fn add_replica(&self, identity: &Identity) -> Arc<Replica> {

@@ -9,6 +9,7 @@ mod contention;
 mod damage;
 mod deferred;
 mod disk_work;
+mod entries;
 mod export;
 mod follower_reads;
 mod leases;

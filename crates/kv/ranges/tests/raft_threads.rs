@@ -20,7 +20,7 @@ async fn write_concurrently(nodes: u64, threads: usize) -> u64 {
     for key in KEYS {
         client.put(key, "first").await.unwrap();
     }
-    (1..=nodes).for_each(|node| cluster.always(node, &["raft_thread_preempted"]));
+    (1..=nodes).for_each(|node| cluster.always(node, &["raft_thread_preempted", "proposals_are_not_merged"]));
     let before = cluster.counter(1, "log_entries_applied_serially");
     join_all(KEYS.map(|key| async move {
         for round in 1..=ROUNDS {

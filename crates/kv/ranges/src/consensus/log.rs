@@ -229,7 +229,8 @@ fn from_log(entry: LogEntry) -> raft::Result<Entry> {
 const HARD_STATE_VERSION: u8 = 1;
 
 pub fn encode_hard_state(state: &HardState) -> Bytes {
-    let mut out = vec![HARD_STATE_VERSION];
+    let mut out = Vec::with_capacity(32);
+    out.push(HARD_STATE_VERSION);
     for number in [state.term, state.vote, state.commit] {
         put_varint(&mut out, number);
     }

@@ -806,20 +806,22 @@ impl Consensus {
 
     /// For a leader: the matched index of each other replica, and whether it responded recently.
     pub fn peers(&self) -> BTreeMap<ReplicaId, Peer> {
-        if !self.is_leader() {
-            return BTreeMap::new();
-        }
-        let others = self.raft.raft.prs().iter().filter(|(id, _)| **id != self.raft.raft.id);
         let peer = |progress: &raft::Progress| Peer {
             matched: progress.matched,
             is_active: progress.recent_active,
             needs_snapshot: progress.state == raft::ProgressState::Snapshot,
         };
-        others.map(|(id, progress)| (ReplicaId(*id), peer(progress))).collect()
+        self.followers().map(|(id, progress)| (id, peer(progress))).collect()
+    }
+
+    /// Empty unless this replica leads.
+    fn followers(&self) -> impl Iterator<Item = (ReplicaId, &raft::Progress)> {
+        let others = self.raft.raft.prs().iter().filter(|(id, _)| self.is_leader() && **id != self.raft.raft.id);
+        others.map(|(id, progress)| (ReplicaId(*id), progress))
     }
 
     fn slowest_match(&self) -> Option<u64> {
-        self.peers().values().filter(|peer| peer.is_active).map(|peer| peer.matched).min()
+        self.followers().filter(|(_, progress)| progress.recent_active).map(|(_, progress)| progress.matched).min()
     }
 
     fn current_standing(&self) -> Standing {

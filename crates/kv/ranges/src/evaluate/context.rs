@@ -246,12 +246,14 @@ impl<'a> Evaluation<'a> {
         admission.admit(env, &self.replica.admission, bytes, || engine.is_behind(), proposal).await
     }
 
-    /// Encodes the command for `writes`. It also keeps their keys out of the cache of empty spans for as long as `held`
-    /// lives.
+    /// Encodes the command for `writes`, and leaves them in `held` for the apply. It also keeps their keys out of the cache of
+    /// empty spans for as long as `held` lives.
     pub fn encode_writes(&self, ticket: &Ticket, writes: Batch, held: &mut Held) -> KvResult<Vec<u8>> {
         let rows = mvcc::written_rows(&writes);
         held.pending = (!rows.is_empty()).then(|| self.replica.empty_spans.begin_write(rows));
-        let encoded = Body::Writes(writes).encode(ticket.term, ticket.epoch);
+        let body = Body::Writes(writes);
+        let encoded = body.encode(ticket.term, ticket.epoch);
+        held.writes = body.into_writes();
         let bytes_max = (self.shared.env.knobs().entry_bytes_max * LARGE_ENTRY).min(ENTRY_BYTES_MAX);
         if encoded.len() > bytes_max {
             return Err(KvError::TooLarge { bytes: encoded.len() });

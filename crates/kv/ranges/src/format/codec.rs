@@ -1,7 +1,7 @@
 //! Primitives for the encodings of log entries, replica state and peer messages. Decoding slices one shared buffer and
 //! never panics: invalid input is [`Malformed`].
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use thiserror::Error;
@@ -12,6 +12,12 @@ use thiserror::Error;
 pub struct Malformed {
     what: &'static str,
     problem: &'static str,
+}
+
+impl Malformed {
+    pub fn new(what: &'static str, problem: &'static str) -> Malformed {
+        Malformed { what, problem }
+    }
 }
 
 impl From<Malformed> for storage::Error {
@@ -73,16 +79,15 @@ impl Reader {
     }
 
     pub fn malformed(&self, problem: &'static str) -> Malformed {
-        Malformed { what: self.what, problem }
+        Malformed::new(self.what, problem)
     }
 
     pub fn u8(&mut self) -> Result<u8> {
-        Ok(self.take(1)?[0])
+        self.rest.try_get_u8().map_err(|_| self.malformed("is too short"))
     }
 
     pub fn u64(&mut self) -> Result<u64> {
-        let bytes = self.take(8)?;
-        Ok(u64::from_be_bytes(bytes[..].try_into().expect("eight bytes were taken")))
+        self.rest.try_get_u64().map_err(|_| self.malformed("is too short"))
     }
 
     pub fn bool(&mut self) -> Result<bool> {

@@ -9,9 +9,10 @@
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
 //! evaluation. If either differs at apply, the entry is a no-op on every replica (protocol.md, rule 6). `sequence`
-//! increases with each command of a term, so that a duplicate is a no-op too.
+//! increases with each command of a term, so that a duplicate is a no-op too. One command may have the writes of several
+//! proposals ([`merge`]).
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use keyspace::{Block, Epoch, Key, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Family, Operation};
@@ -157,6 +158,10 @@ impl Body {
         out
     }
 
+    pub fn into_writes(self) -> Option<Batch> {
+        if let Body::Writes(batch) = self { Some(batch) } else { None }
+    }
+
     fn size_hint(&self) -> usize {
         match self {
             Body::Writes(batch) => batch.bytes() + batch.operations().len() * 7,
@@ -171,12 +176,22 @@ pub fn set_sequence(encoded: &mut [u8], sequence: u64) {
     encoded[SEQUENCE_AT..SEQUENCE_AT + 8].copy_from_slice(&sequence.to_be_bytes());
 }
 
+/// Appends the writes of `next` to `encoded`, if both are plain writes of one term and epoch that fit into `bytes_max` together.
+/// Returns false otherwise.
+pub fn merge(encoded: &mut Vec<u8>, next: &[u8], bytes_max: usize) -> bool {
+    let may_merge = is_writes(encoded)
+        && is_writes(next)
+        && encoded[..SEQUENCE_AT] == next[..SEQUENCE_AT]
+        && encoded.len() + next.len() - HEADER_LEN <= bytes_max;
+    if may_merge && !env::sabotage("merge_without_the_writes") {
+        encoded.extend_from_slice(&next[HEADER_LEN..]);
+    }
+    may_merge
+}
+
 /// The evaluation term of an encoded command, without decoding its body.
 pub fn term_of(encoded: &[u8]) -> Option<u64> {
-    match encoded.split_first_chunk::<9>() {
-        Some(([VERSION, term @ ..], _)) => Some(u64::from_be_bytes(*term)),
-        _ => None,
-    }
+    header(encoded).ok().map(|(term, ..)| term)
 }
 
 /// The size of an encoded command without compression, which is a measure of the work of applying it.
@@ -213,9 +228,10 @@ pub fn sets_metadata(encoded: &[u8], name: &[u8]) -> bool {
 }
 
 impl Command {
-    pub fn decode(bytes: Bytes) -> Result<Command> {
+    pub fn decode(mut bytes: Bytes) -> Result<Command> {
+        let (term, epoch, sequence) = header(&bytes)?;
+        bytes.advance(HEADER_LEN - 1);
         let mut reader = Reader::new("a command", bytes);
-        let (term, epoch, sequence) = read_header(&mut reader)?;
         let body = match reader.u8()? {
             WRITES => Body::Writes(read_writes(&mut reader)?),
             METADATA => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
@@ -237,14 +253,15 @@ impl Command {
 }
 
 /// Decodes only the term, the epoch and the sequence number.
-pub fn header(encoded: Bytes) -> Result<(u64, Epoch, u64)> {
-    read_header(&mut Reader::new("a command", encoded))
-}
-
-/// The term, the epoch and the sequence number.
-fn read_header(reader: &mut Reader) -> Result<(u64, Epoch, u64)> {
-    reader.version(VERSION)?;
-    Ok((reader.u64()?, Epoch { config: reader.u64()?, span: reader.u64()? }, reader.u64()?))
+pub fn header(encoded: &[u8]) -> Result<(u64, Epoch, u64)> {
+    match encoded.first_chunk::<HEADER_LEN>() {
+        Some([VERSION, numbers @ .., _kind]) => {
+            let number = |position: usize| u64::from_be_bytes(numbers.as_chunks::<8>().0[position]);
+            Ok((number(0), Epoch { config: number(1), span: number(2) }, number(3)))
+        }
+        Some(_) => Err(Malformed::new("a command", "has an unknown version")),
+        None => Err(Malformed::new("a command", "is too short")),
+    }
 }
 
 fn put_writes(out: &mut Vec<u8>, batch: &Batch) {
@@ -375,6 +392,27 @@ mod tests {
                 assert!(Command::decode(bytes.slice(..bytes.len() - 1)).is_err());
             }
         }
+    }
+
+    #[test]
+    fn only_plain_writes_of_one_term_and_epoch_are_merged() {
+        let (epoch, writes) = (Epoch { config: 5, span: 6 }, examples().remove(0));
+        let Body::Writes(first) = writes.clone() else { unreachable!("the first example has writes") };
+        let mut second = Batch::new();
+        second.delete(Family::Data, &b"key"[..]);
+        let next = Body::Writes(second.clone());
+        let mut both = first;
+        both.append(second);
+        let merged = Body::Writes(both).encode(4, epoch);
+
+        let mut encoded = writes.encode(4, epoch);
+        for other in [next.encode(5, epoch), next.encode(4, Epoch { span: 7, ..epoch }), run().encode(4, epoch)] {
+            assert!(!merge(&mut encoded, &other, usize::MAX));
+        }
+        assert!(!merge(&mut run().encode(4, epoch), &encoded, usize::MAX));
+        assert!(!merge(&mut encoded, &next.encode(4, epoch), merged.len() - 1));
+        assert!(merge(&mut encoded, &next.encode(4, epoch), merged.len()));
+        assert_eq!(encoded, merged);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! A turn appends the entries of all ranges to the log as one batch, which a crash keeps or loses as a whole. For a sole voter
 //! a durable entry is committed. So it is enough to propose them in one turn, where nothing can make one of them a no-op.
 
+use std::collections::BTreeMap;
+
 use keyspace::RangeId;
 use rpc::KvError;
 
@@ -24,9 +26,12 @@ impl Colocated {
 
     /// Proposes or rejects each queued group. The caller must poll the replicas before it handles any other event.
     pub fn propose(&mut self, replicas: &mut Replicas) {
+        // The proposals of each range with their bytes, so that they share an entry.
+        let mut accepted: BTreeMap<RangeId, (Vec<Proposal>, usize)> = BTreeMap::new();
         for mut group in std::mem::take(&mut self.waiting) {
             let is_certain = |proposal: &Proposal| {
-                replicas.peers.get(&proposal.range).is_some_and(|peer| peer.is_sure_to_apply(proposal))
+                let bytes_before = accepted.get(&proposal.range).map_or(0, |(_, bytes)| *bytes);
+                replicas.peers.get(&proposal.range).is_some_and(|peer| peer.is_sure_to_apply(proposal, bytes_before))
             };
             if !group.iter().all(is_certain) && !env::sabotage("colocate_without_checks") {
                 let error = KvError::Refused { why: "a range is changing".to_owned() };
@@ -37,10 +42,15 @@ impl Colocated {
                 self.waiting.push(group.split_off(1));
             }
             for proposal in group {
-                self.proposed.push(proposal.range);
-                replicas.mark_active(proposal.range);
-                replicas.touch(proposal.range).expect("the replica was just checked").propose_now(proposal);
+                let (proposals, bytes) = accepted.entry(proposal.range).or_default();
+                *bytes += proposal.encoded.len();
+                proposals.push(proposal);
             }
+        }
+        for (range, (proposals, _)) in accepted {
+            self.proposed.push(range);
+            replicas.mark_active(range);
+            replicas.touch(range).expect("the replica was just checked").propose_now(proposals);
         }
     }
 

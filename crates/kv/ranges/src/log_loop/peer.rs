@@ -4,12 +4,12 @@ mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
-use env::{Mono, probe};
+use env::{Env, Mono, buggify, probe};
 use keyspace::{Key, NodeId, RangeId, ReplicaId};
 use rpc::KvError;
 use rpc::range::{RangeDescriptor, ReplicaRole};
+use storage::Batch;
 use tokio::sync::oneshot;
 
 use super::leader_transfer::{LeaderTransfer, LeftLocks};
@@ -18,7 +18,7 @@ use super::log_size::LogSize;
 use super::sleep::Sleep;
 use crate::consensus::{Committed, Consensus, Content, Defect, MemberStep, NotProposed, RandomBelow, Role};
 use crate::disk_space::DiskSpace;
-use crate::format::command;
+use crate::format::command::{self, Command};
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity, Installing};
 use crate::peer_message::PeerMessage;
@@ -32,6 +32,7 @@ pub struct SentSnapshot {
 }
 
 pub struct Peer {
+    env: Env,
     pub replica: Arc<Replica>,
     pub identity: Identity,
     pub applied: Applied,
@@ -79,6 +80,7 @@ pub struct Peer {
     sequence: u64,
     /// The proposals that arrived during this turn.
     queue: Vec<Proposal>,
+    /// In the order of the log. The proposals of a merged entry have the same index.
     in_flight: VecDeque<InFlight>,
     lease_renewal: LeaseRenewal,
 }
@@ -129,14 +131,14 @@ pub struct Incoming {
 }
 
 impl Peer {
-    /// `log_bytes` is the size of the applied log, and `lease` the duration of a lease (`lease_renewal.rs`).
+    /// `log_bytes` is the size of the applied log.
     pub fn new(
+        env: Env,
         replica: Arc<Replica>,
         identity: Identity,
         applied: Applied,
         consensus: Consensus,
         log_bytes: u64,
-        lease: Option<Duration>,
     ) -> Peer {
         let mut peer = Peer {
             opened_at: consensus.last_index(),
@@ -167,7 +169,8 @@ impl Peer {
             sequence: 0,
             queue: Vec::new(),
             in_flight: VecDeque::new(),
-            lease_renewal: LeaseRenewal::new(lease),
+            lease_renewal: LeaseRenewal::new(env.knobs().lease()),
+            env,
             identity,
         };
         peer.learn_addresses();
@@ -306,24 +309,23 @@ impl Peer {
     pub fn propose_queued(&mut self) {
         if !self.queue.is_empty() {
             let queue = std::mem::take(&mut self.queue);
-            self.propose_all(queue.into_iter());
+            self.propose_now(queue);
         }
     }
 
-    /// Proposes a command ahead of the queued ones.
-    pub fn propose_now(&mut self, proposal: Proposal) {
-        self.propose_all(std::iter::once(proposal));
+    /// True if [`Peer::propose_now`] would append the command after others of `bytes_before`, and it would take effect as soon as
+    /// it is durable here. An earlier entry that changes the epoch either pauses the range or changes its members.
+    pub fn is_sure_to_apply(&self, proposal: &Proposal, bytes_before: usize) -> bool {
+        self.obstacle(proposal.term, proposal.epoch).is_none()
+            && self.consensus.commits_alone(bytes_before + proposal.encoded.len())
     }
 
-    /// True if [`Peer::propose_now`] would append the command, and it would take effect as soon as it is durable here. An
-    /// earlier entry that changes the epoch either pauses the range or changes its members.
-    pub fn is_sure_to_apply(&self, proposal: &Proposal) -> bool {
-        self.obstacle(proposal.term, proposal.epoch).is_none() && self.consensus.commits_alone(proposal.encoded.len())
-    }
-
-    /// Proposes commands in one step, except for those whose term or epoch has changed.
-    fn propose_all(&mut self, proposals: impl ExactSizeIterator<Item = Proposal>) {
-        let mut commands = Vec::with_capacity(proposals.len());
+    /// Proposes commands in one step and ahead of the queued ones, except for those whose term or epoch has changed.
+    /// Consecutive plain writes share an entry.
+    pub fn propose_now(&mut self, proposals: Vec<Proposal>) {
+        let merges = proposals.len() > 1 && !buggify!(&self.env, "proposals_are_not_merged", 0.5);
+        let merged_bytes_max = if merges { self.env.knobs().entry_bytes_max } else { 0 };
+        let mut commands: Vec<Vec<u8>> = Vec::new();
         let mut proposed = Vec::with_capacity(proposals.len());
         for proposal in proposals {
             let Proposal { term, epoch, mut encoded, completion, .. } = proposal;
@@ -335,21 +337,25 @@ impl Peer {
                 completion.failed(error);
                 continue;
             }
-            command::set_sequence(&mut encoded, self.next_sequence());
-            commands.push(encoded);
-            proposed.push((term, completion));
+            if commands.last_mut().is_some_and(|last| command::merge(last, &encoded, merged_bytes_max)) {
+                probe!("proposals_merged");
+            } else {
+                command::set_sequence(&mut encoded, self.next_sequence());
+                commands.push(encoded);
+            }
+            proposed.push((commands.len() as u64 - 1, term, completion));
         }
         if commands.is_empty() {
             return;
         }
         match self.consensus.propose(commands) {
             Ok(first) => {
-                for (index, (term, completion)) in (first..).zip(proposed) {
-                    self.await_application(index, term, completion);
+                for (position, term, completion) in proposed {
+                    self.await_application(first + position, term, completion);
                 }
             }
             Err(NotProposed::NotLeader | NotProposed::Busy) => {
-                for (_, completion) in proposed {
+                for (.., completion) in proposed {
                     completion.failed(self.replica.not_leader());
                 }
             }
@@ -367,7 +373,7 @@ impl Peer {
     pub fn propose_and_pause(&mut self, proposal: Proposal) {
         self.propose_queued();
         let before = self.consensus.last_index();
-        self.propose_now(proposal);
+        self.propose_now(vec![proposal]);
         let last = self.consensus.last_index();
         if last > before && !env::sabotage("apply_under_another_epoch") {
             self.pause_until(last);
@@ -426,7 +432,7 @@ impl Peer {
         self.sequence
     }
 
-    /// Takes the completion of the entry being applied, if it was proposed here. A proposal at this index from another
+    /// Takes the next completion of the entry being applied, if it was proposed here. A proposal at this index from another
     /// term has been replaced.
     pub fn take_completion(&mut self, index: u64, term: u64) -> Option<Completion> {
         while let Some(first) = self.in_flight.front() {
@@ -440,6 +446,25 @@ impl Peer {
             completion.failed(KvError::Ambiguous { range: self.replica.range });
         }
         None
+    }
+
+    /// Takes the writes of the entry being applied from its proposers, if it was proposed here.
+    pub fn take_proposed_writes(&mut self, entry: &Committed) -> Option<Batch> {
+        let first = self.in_flight.partition_point(|proposed| proposed.index < entry.index);
+        let proposals =
+            self.in_flight.range_mut(first..).take_while(|it| (it.index, it.term) == (entry.index, entry.term));
+        let mut batches = proposals.map(|proposed| proposed.completion.held.writes.take());
+        let mut writes = batches.next()??;
+        for batch in batches {
+            writes.append(batch?);
+        }
+        if self.env.knobs().checks_invariants
+            && let Content::Command(encoded) = &entry.content
+        {
+            let logged = Command::decode(encoded.clone()).ok().and_then(|command| command.body.into_writes());
+            assert!(logged.as_ref() == Some(&writes), "a leader applies the writes that its log has");
+        }
+        Some(writes)
     }
 
     /// Takes what the proposer of this entry has prepared, if it was proposed here.

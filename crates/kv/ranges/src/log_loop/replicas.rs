@@ -164,7 +164,7 @@ impl Replicas {
             Ok(mut consensus) => {
                 consensus.pace_backfill();
                 let log_bytes = self.shared.engine.logs().bytes_through(replica.range.0, applied.index);
-                let peer = Peer::new(replica, identity, applied, consensus, log_bytes, self.shared.lease());
+                let peer = Peer::new(env, replica, identity, applied, consensus, log_bytes);
                 self.awake.insert(peer.replica.range);
                 self.peers.insert(Box::new(peer));
                 Ok(())

@@ -93,7 +93,7 @@ impl Turn<'_> {
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         peer.propose_queued();
         if peer.halted.is_some() {
-            return peer.check_invariants(self.replicas.shared.env.knobs());
+            return peer.check_invariants();
         }
         if !self.is_stalled && apply::throttles_replay(peer) {
             return;
@@ -109,7 +109,7 @@ impl Turn<'_> {
         let mut snapshot_log = Batch::new();
         let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
         match peer.consensus.poll(log) {
-            Ok(None) => peer.check_invariants(self.replicas.shared.env.knobs()),
+            Ok(None) => peer.check_invariants(),
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
                 self.replicas.dirty.insert(range);

@@ -16,8 +16,7 @@ use keyspace::RangeId;
 use storage::{Batch, Durability};
 
 use super::{
-    ApplyResult, Changes, Effect, apply_entries, conclude, has_only_plain_writes, note_intent, note_record,
-    take_for_one_turn,
+    ApplyResult, Changes, Effect, apply_entries, conclude, has_only_plain_writes, note_intent, take_for_one_turn,
 };
 use crate::consensus::Defect;
 use crate::format::state::Applied;
@@ -78,7 +77,9 @@ fn new_job(shared: &Shared, peer: &mut Peer) -> Result<ApplyJob, Defect> {
     for effect in changes.effects {
         match effect {
             Effect::Done { index, term, response, .. } => {
-                completions.extend(peer.take_completion(index, term).map(|completion| (completion, response)));
+                while let Some(completion) = peer.take_completion(index, term) {
+                    completions.push((completion, response.clone()));
+                }
             }
             effect => effects.push(effect),
         }
@@ -104,7 +105,7 @@ pub fn run_jobs(shared: &Shared, mut jobs: Vec<ApplyJob>) -> storage::Result<()>
         for effect in effects {
             match effect {
                 Effect::Intent { key, head, .. } => note_intent(&replica, &key, head),
-                Effect::Record { key, value, .. } => note_record(&replica, &key, value)?,
+                Effect::Record { txn, is_decided, .. } => replica.records.changed(txn, is_decided),
                 _ => unreachable!("plain writes have no other effects"),
             }
         }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{buggify, moment, probe};
-use keyspace::{Epoch, Key, RangeId, ReplicaId, Span, Timestamp};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
@@ -45,10 +45,11 @@ pub enum Effect {
         key: Key,
         head: Option<IntentHead>,
     },
+    /// The record of a transaction was written. One that was removed counts as decided.
     Record {
         range: RangeId,
-        key: Bytes,
-        value: Option<Bytes>,
+        txn: TxnId,
+        is_decided: bool,
     },
     /// The descriptor has changed.
     Described {
@@ -97,7 +98,8 @@ struct Changes {
     freed_bytes: u64,
 }
 
-/// The result for the proposer.
+/// The result for the proposers of an entry.
+#[derive(Clone)]
 pub enum ApplyResult {
     Applied,
     /// The entry had no effect, and never will.
@@ -265,9 +267,9 @@ fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effec
                 note_intent(&peer.replica, &key, head);
             }
         }
-        Effect::Record { range, key, value } => {
+        Effect::Record { range, txn, is_decided } => {
             if let Some(peer) = replicas.peers.get(&range) {
-                note_record(&peer.replica, &key, value)?;
+                peer.replica.records.changed(txn, is_decided);
             }
         }
         Effect::Described { range, index } => {
@@ -294,8 +296,8 @@ fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effec
 
 fn done(replicas: &mut Replicas, range: RangeId, index: u64, term: u64, response: ApplyResult) {
     let Some(peer) = replicas.peers.get_mut(&range) else { return };
-    if let Some(completion) = peer.take_completion(index, term) {
-        conclude(completion, response);
+    while let Some(completion) = peer.take_completion(index, term) {
+        conclude(completion, response.clone());
         moment!(&replicas.shared.env, "acknowledged");
     }
     peer.unpause(index);
@@ -320,7 +322,7 @@ fn prepare_next(shared: &Arc<Shared>, writer: &mut StateWriter<Replicas>, peer: 
     if !command::is_run(encoded) {
         return command::right_range(encoded).is_none_or(|right| !writer.holds(right));
     }
-    let takes_effect = command::header(encoded.clone()).is_ok_and(|header| refusal(peer, entry, header).is_none());
+    let takes_effect = command::header(encoded).is_ok_and(|header| refusal(peer, entry, header).is_none());
     if takes_effect {
         let (entry, encoded) = (entry.clone(), encoded.clone());
         let task = run::begin(shared.clone(), peer, &entry, encoded);
@@ -364,14 +366,8 @@ fn note_intent(replica: &Replica, key: &Key, head: Option<IntentHead>) {
     }
 }
 
-fn note_record(replica: &Replica, key: &Bytes, value: Option<Bytes>) -> storage::Result<()> {
-    let Some((_, txn)) = key.split_last_chunk::<8>() else { return Ok(()) };
-    let is_decided = match value {
-        Some(value) => mvcc::Record::decode(&value)?.is_decided(),
-        None => true,
-    };
-    replica.records.changed(keyspace::TxnId(u64::from_be_bytes(*txn)), is_decided);
-    Ok(())
+fn txn_of_record(key: &[u8]) -> TxnId {
+    TxnId(u64::from_be_bytes(*key.last_chunk().expect("`written_key` has checked its length")))
 }
 
 fn apply_entries(
@@ -409,13 +405,21 @@ fn apply_entry(
     };
     if let Some(ingestion) = peer.ingestion.take() {
         let Ingestion::Done(run) = ingestion else { unreachable!("an entry waits for its ingestion") };
-        let header = command::header(bytes.clone()).map_err(|error| Defect::Unreadable(error.to_string()))?;
+        let header = command::header(bytes).map_err(|error| Defect::Unreadable(error.to_string()))?;
         let refusal = take_sequence(peer, entry, header);
         assert!(refusal.is_none(), "only a run that takes effect is ingested");
         apply_run(peer, run, changes);
         return Ok(ApplyResult::Applied);
     }
-    let command = (!bytes.is_empty()).then(|| Command::decode(bytes.clone()));
+    let command = (!bytes.is_empty()).then(|| match peer.take_proposed_writes(entry) {
+        Some(writes) => command::header(bytes).map(|(term, epoch, sequence)| Command {
+            term,
+            epoch,
+            sequence,
+            body: Body::Writes(writes),
+        }),
+        None => Command::decode(bytes.clone()),
+    });
     let command = command.transpose().map_err(|error| Defect::Unreadable(error.to_string()))?;
     let refusal = command.as_ref().and_then(|it| take_sequence(peer, entry, (it.term, it.epoch, it.sequence)));
     if let Some(change) = change {
@@ -491,7 +495,8 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
         }
         match operation {
             Operation::Put { family: Family::Intents, key, value } => {
-                let intent = mvcc::Intent::decode(value).map_err(|error| Defect::Unreadable(error.to_string()))?;
+                let intent =
+                    mvcc::Intent::decode_without_value(value).map_err(|error| Defect::Unreadable(error.to_string()))?;
                 changes.effects.push(Effect::Intent {
                     range,
                     key: Key::new(key.clone()),
@@ -502,10 +507,12 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
                 changes.effects.push(Effect::Intent { range, key: Key::new(key.clone()), head: None });
             }
             Operation::Put { family: Family::Txns, key, value } => {
-                changes.effects.push(Effect::Record { range, key: key.clone(), value: Some(value.clone()) });
+                let is_decided =
+                    mvcc::Record::is_stored_decided(value).map_err(|error| Defect::Unreadable(error.to_string()))?;
+                changes.effects.push(Effect::Record { range, txn: txn_of_record(key), is_decided });
             }
             Operation::Delete { family: Family::Txns, key } => {
-                changes.effects.push(Effect::Record { range, key: key.clone(), value: None });
+                changes.effects.push(Effect::Record { range, txn: txn_of_record(key), is_decided: true });
             }
             Operation::Put { family: Family::Data, key, value } => {
                 peer.applied.bytes += (key.len() + value.len()) as u64;

@@ -5,12 +5,10 @@
 //!             applied < proposals in flight           ≤ last
 //! ```
 
-use env::Knobs;
-
 use super::Peer;
 
 impl Peer {
-    pub fn check_invariants(&self, knobs: &Knobs) {
+    pub fn check_invariants(&self) {
         if self.halted.is_some() {
             // Its log and its state may disagree, because of a defect or a snapshot.
             assert!(self.replica.leadership.ticket().is_none(), "a halted replica does not serve");
@@ -18,7 +16,7 @@ impl Peer {
         }
         assert!(self.applied.index <= self.consensus.committed_index(), "only committed entries are applied");
         assert!(self.consensus.committed_index() <= self.consensus.last_index(), "the log has all committed entries");
-        if knobs.checks_invariants {
+        if self.env.knobs().checks_invariants {
             self.check_positions();
             self.check_role();
         }
