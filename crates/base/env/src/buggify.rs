@@ -24,6 +24,7 @@ pub const BUGGIFIED: &[&str] = &[
     "campaigns_early",
     "raft_thread_preempted",
     "proposals_are_not_merged",
+    "sync_is_expected_to_be_quick",
     "messages_leave_with_the_next_turn",
     "hesitated_before_registering",
     "hesitated_before_proposing",

@@ -84,12 +84,12 @@ pub struct Knobs {
     pub entry_bytes_max: usize,
     /// Locks go to the next leader in log entries of about this size.
     pub lock_part_bytes: usize,
-    /// A log loop that sends no heartbeats syncs up to this many entries on its own thread, and more on another thread.
-    /// 0 always uses another thread.
+    /// Other work may wait for a sync of up to this many small entries, if no heartbeat depends on it. With 0 it always runs beside
+    /// the sync.
     pub inline_sync_entries: usize,
-    /// The threads that run raft and apply writes. With 0 the log loop does that itself.
+    /// The threads that run raft and apply writes at a time. One more may sync the log. With 0 the log loop does that itself.
     pub raft_threads: usize,
-    /// The entries of work, at least 1, beyond which a Raft thread leaves ranges and their apply to further threads.
+    /// The small entries of work, at least 1, beyond which a Raft thread leaves ranges and their apply to further threads.
     pub turn_entries: usize,
     /// The bytes of applied log that are kept for lagging followers, so that they need no snapshot.
     pub log_keep_bytes: u64,

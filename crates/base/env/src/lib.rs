@@ -88,6 +88,15 @@ pub trait Host: Send + Sync + 'static {
     /// Runs `task` on a dedicated thread, for loops that make blocking disk calls. The simulator runs it like any other
     /// task.
     fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>);
+    /// Like [`Host::spawn_thread`] for a task that needs neither a timer of its own nor [`Priority::Reserved`]. Its thread has
+    /// no runtime, which makes it cheaper to park and to wake.
+    fn spawn_plain_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        self.spawn_thread(name, task);
+    }
+    /// True if dedicated threads are real ones, whose blocking stops no other task.
+    fn has_threads(&self) -> bool {
+        false
+    }
     /// Runs blocking `work` (an fsync, a flush) off the async threads. The simulator runs it in place,
     /// after a simulated delay.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
@@ -248,6 +257,17 @@ impl Env {
 
     pub fn spawn_thread(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.host.spawn_thread(name, Box::pin(task));
+    }
+
+    /// See [`Host::spawn_plain_thread`].
+    pub fn spawn_plain_thread(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.host.spawn_plain_thread(name, Box::pin(task));
+    }
+
+    /// Does blocking `work` on the dedicated thread of the caller. In a simulation it takes the time of [`Env::blocking`], in
+    /// which the other tasks run.
+    pub async fn blocking_in_place<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        if self.host.has_threads() { work() } else { self.blocking(work).await }
     }
 
     /// The delay of [`hesitate!`]: usually brief, and one time in three up to eight seconds.

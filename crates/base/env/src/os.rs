@@ -95,6 +95,21 @@ impl Host for Os {
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread for us");
     }
 
+    fn spawn_plain_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        let runtime = self.runtime.clone();
+        let run = move || {
+            // For the timers and tasks that the network starts on behalf of this thread.
+            let _context = runtime.enter();
+            futures::executor::block_on(task);
+            interrupt::end_thread();
+        };
+        std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread for us");
+    }
+
+    fn has_threads(&self) -> bool {
+        true
+    }
+
     /// The runtime of a dedicated thread has its own pool.
     fn reserved(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         Box::pin(completion_of(tokio::task::spawn_blocking(work)))

@@ -1,9 +1,11 @@
 //! The Raft threads carry the writes, and leave the same state as the log loop alone.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use keyspace::{Key, Span};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, with_leader};
 
 const KEYS: [&str; 8] = ["a", "b", "c", "d", "n", "o", "x", "y"];
 const ROUNDS: u64 = 20;
@@ -48,4 +50,23 @@ async fn the_log_loop_applies_only_what_its_ticks_meet() {
         let serially = write_concurrently(nodes, threads).await;
         assert!(serially <= writes / 5, "{serially} of {writes} entries with {threads} threads on {nodes} nodes");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sync_that_was_expected_to_be_quick_stops_no_heartbeat() {
+    let (cluster, client, leader) = with_leader(2).await;
+    let term = cluster.elected(leader, 2);
+    cluster.always(leader, &["sync_is_expected_to_be_quick"]);
+    // Longer than a lease and the silence after which a follower campaigns, but the leader does not step down yet.
+    cluster.slow_down(leader, Duration::from_millis(950));
+    let reads = async {
+        for _ in 0..8 {
+            client.get("b").await.unwrap();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!(cluster.leased(leader, 2), term);
+    };
+    let (written, ()) = tokio::join!(client.put("a", "2"), reads);
+    written.unwrap();
+    assert_eq!(cluster.elected(leader, 2), term);
 }

@@ -136,14 +136,28 @@ pub struct SnapshotAt {
     pub term: u64,
 }
 
+/// An amount of log entries.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Volume {
+    pub entries: usize,
+    /// The sum of their [`entry_weight`]s.
+    pub weight: usize,
+}
+
+/// The work for an entry of `bytes`, counted in small entries. A merged entry weighs about as much as its parts.
+pub fn entry_weight(bytes: usize) -> usize {
+    const SMALL_ENTRY_BYTES: usize = 512;
+    (bytes / SMALL_ENTRY_BYTES).max(1)
+}
+
 #[derive(Default)]
 pub struct Output {
     /// The argument for [`Consensus::persisted`] once the batch is durable.
     pub number: u64,
     /// True if the batch must be synced before `after_sync` is sent.
     pub must_sync: bool,
-    /// The count of log entries in the batch.
-    pub entries_to_sync: usize,
+    /// The log entries in the batch.
+    pub to_sync: Volume,
     /// The new role, term and leader, if any of them has changed.
     pub standing: Option<Standing>,
     pub messages: Vec<Message>,
@@ -618,7 +632,8 @@ impl Consensus {
             self.lacks_state = false;
         }
         let entries = ready.take_entries();
-        output.entries_to_sync = entries.len();
+        let weight = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
+        output.to_sync = Volume { entries: entries.len(), weight };
         store.append(entries, batch);
         // A commit index alone is not worth a write, because the next leader recovers it. It is included in every other
         // write. A log with a membership change thus records that the previous change is committed, and a restarted

@@ -18,9 +18,9 @@
 //! A request has evaluated a write at the leader of a range with three voters, and sends it here as a proposal.
 //!
 //! 1. A thread claims the replica and polls raft, which returns the new entry. The thread writes it to the log, sends
-//!    the appends and starts a sync.
+//!    the appends, releases the replica and syncs the log.
 //! 2. Each follower writes the entry to its own log. Its acknowledgement is held until its sync has finished.
-//! 3. When the leader's sync ends, a later turn reports the entry as persisted.
+//! 3. When the leader's sync ends, the thread's next turn reports the entry as persisted.
 //! 4. With the first acknowledgement, two of three voters have the entry, and raft returns it as committed. The thread
 //!    applies it to the engine, unregisters the in-flight write, and wakes the request.
 //! 5. The followers learn the commit index from the next append or heartbeat, and apply the entry too.
@@ -31,8 +31,8 @@
 //!   meanwhile shares the next sync.
 //! * **A sole voter's commit** costs one hop to a Raft thread and one wake-up, because that thread syncs a few entries
 //!   itself. It applies first, so that no committed entry waits for the sync of later ones.
-//! * **A node that only follows** syncs inline too, and applies entries in groups. A leader with followers
-//!   syncs on another thread, so that a slow disk does not stop its heartbeats.
+//! * **A node that only follows** syncs inline too, and applies entries in groups. On a node that leads followers,
+//!   a thread syncs only while it holds no replica, so that a slow disk does not stop the heartbeats.
 //! * **All other disk work has other threads**: ingestion and changes of replicas (`state_writer.rs`), old entries for followers
 //!   (`backfill.rs`) and the engine's status (`engine_status.rs`). No statement can occupy those threads.
 //! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies nothing, and followers take no
@@ -280,6 +280,7 @@ impl LogLoop {
         self.transfers.take_requests(&mut self.replicas);
         let flush = truncate::truncate_logs(&mut self.replicas, &mut log)?;
         self.turn().append(&log)?;
+        self.turn().start_sync_job();
         if let Some(flush) = flush {
             if !flush.frees_space && !self.lifecycle.is_replaying() {
                 truncate::reclaim_space(&self.replicas);
@@ -291,7 +292,8 @@ impl LogLoop {
         for range in self.applier.apply(&mut self.replicas, &mut self.lifecycle)? {
             self.stepper.deliver_held(&mut self.replicas, range);
         }
-        self.turn().sync()?;
+        self.turn().sync_inline()?;
+        self.turn().start_sync_job();
         let replicas = &mut self.replicas;
         if self.lifecycle.is_replaying() {
             for callback in replicas.writer.write_inline(&*replicas.shared.engine)? {
@@ -337,7 +339,7 @@ impl LogLoop {
             Event::Fetched(fetched) => self.backfill.send(&mut self.replicas, fetched),
             Event::Synced(outcome) => {
                 outcome?;
-                self.turn().end_sync();
+                self.replicas.syncs.end(&self.replicas.shared);
                 if self.pool.is_running() {
                     self.pool.note_synced();
                 }

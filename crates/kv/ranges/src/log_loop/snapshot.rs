@@ -36,7 +36,7 @@ use super::replicas::Replicas;
 use super::snapshot_sender::{ALL, BUSY, TRIES_MAX};
 use super::stepper::Stepper;
 use super::sync_pipeline::Unsynced;
-use crate::consensus::{RaftMessage, SnapshotAt};
+use crate::consensus::{RaftMessage, SnapshotAt, Volume};
 use crate::format::state::{self, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
@@ -227,7 +227,7 @@ pub fn accept_snapshot(replicas: &mut Replicas, range: RangeId, at: SnapshotAt, 
     replicas.writer.write(ranges, log, Durability::Logged, move |replicas| {
         if replicas.peers.get(&range).is_some_and(|peer| matches!(peer.halted, Some(Halt::Installing))) {
             // It must follow the replica's earlier output.
-            replicas.syncs.add(range, Unsynced { snapshot: Some(Box::new(installing)), ..output }, 0);
+            replicas.syncs.add(range, Unsynced { snapshot: Some(Box::new(installing)), ..output }, Volume::default());
         }
     });
 }

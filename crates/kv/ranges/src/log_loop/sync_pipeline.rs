@@ -10,15 +10,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{Env, Mono};
+use env::{Mono, buggify, moment};
 use keyspace::{RangeId, ReplicaId};
 use storage::Engine;
 
 use super::job::Job;
-use crate::consensus::RaftMessage;
+use crate::consensus::{RaftMessage, Volume};
 use crate::format::state::Installing;
+use crate::inbox::SyncLength;
+use crate::shared::Shared;
+
+/// Inputs may wait this long for a sync, which is cheaper than waking another thread for each of them.
+const QUICK_SYNC: Duration = Duration::from_micros(500);
+/// A disk counts as quick until this many syncs in a row were not. Single ones also take longer if their thread waits for a core.
+const SLOW_SYNCS_MAX: u8 = 8;
 
 /// The output of one replica that must not take effect before its log writes are durable.
 pub struct Unsynced {
@@ -36,10 +44,10 @@ type SyncGroup = BTreeMap<RangeId, Unsynced>;
 /// One thread's handle to the node's log syncs.
 #[derive(Default)]
 pub struct SyncPipeline {
-    /// Each output with its count of entries.
-    polled: Vec<(RangeId, Unsynced, usize)>,
+    /// Each output with its entries.
+    polled: Vec<(RangeId, Unsynced, Volume)>,
     stages: Arc<Mutex<Stages>>,
-    /// The running sync, if this thread has handed it to another.
+    /// The running sync, if the log loop has handed it to another.
     job: Job<storage::Result<()>>,
 }
 
@@ -47,13 +55,15 @@ pub struct SyncPipeline {
 struct Stages {
     /// Written since the last sync began.
     waiting: SyncGroup,
-    waiting_entries: usize,
+    waiting_volume: Volume,
     /// True if a sync is due even if no output waits for it.
     is_requested: bool,
     running: SyncGroup,
     running_since: Option<Mono>,
     /// In the order of their syncs.
     synced: Vec<(RangeId, Unsynced)>,
+    /// The slow syncs after which the disk no longer counts as quick.
+    slow_syncs_left: u8,
 }
 
 impl SyncPipeline {
@@ -62,9 +72,9 @@ impl SyncPipeline {
         SyncPipeline { stages: self.stages.clone(), ..SyncPipeline::default() }
     }
 
-    /// Queues a replica's output, which has `entries` log entries, behind its earlier output.
-    pub fn add(&mut self, range: RangeId, output: Unsynced, entries: usize) {
-        self.polled.push((range, output, entries));
+    /// Queues a replica's output, which has `volume` of log entries, behind its earlier output.
+    pub fn add(&mut self, range: RangeId, output: Unsynced, volume: Volume) {
+        self.polled.push((range, output, volume));
     }
 
     /// Reports that the log has the writes of all added outputs, so that the next sync of any thread covers them.
@@ -73,8 +83,9 @@ impl SyncPipeline {
             return;
         }
         let mut stages = self.stages.lock();
-        for (range, output, entries) in self.polled.drain(..) {
-            stages.waiting_entries += entries;
+        for (range, output, volume) in self.polled.drain(..) {
+            stages.waiting_volume.entries += volume.entries;
+            stages.waiting_volume.weight += volume.weight;
             let Some(earlier) = stages.waiting.get_mut(&range) else {
                 stages.waiting.insert(range, output);
                 continue;
@@ -113,25 +124,33 @@ impl SyncPipeline {
         stages.is_due() || !stages.synced.is_empty()
     }
 
-    /// The count of entries of the sync that is due, and whether `test` holds for all its ranges.
+    /// The weight of the entries of the sync that is due, and whether `test` holds for all its ranges.
     pub fn inspect_due(&self, test: impl Fn(&RangeId) -> bool) -> Option<(usize, bool)> {
         let stages = self.stages.lock();
-        stages.is_due().then(|| (stages.waiting_entries, stages.waiting.keys().all(test)))
+        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.keys().all(test)))
     }
 
-    /// Returns a count of entries if a sync is due. The caller must then sync the log and call [`SyncPipeline::end`].
-    pub fn begin(&mut self, now: Mono) -> Option<usize> {
+    /// Returns `None` unless a sync is due. The caller must then call [`sync_log`] and [`SyncPipeline::end`].
+    pub fn begin(&mut self, shared: &Shared) -> Option<SyncLength> {
         let stages = &mut *self.stages.lock();
-        stages.is_due().then(|| {
-            (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(now));
-            stages.is_requested = false;
-            std::mem::take(&mut stages.waiting_entries)
-        })
+        if !stages.is_due() {
+            return None;
+        }
+        (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(shared.env.now()));
+        stages.is_requested = false;
+        let Volume { entries, weight } = std::mem::take(&mut stages.waiting_volume);
+        shared.metrics.entries_synced.inc_by(entries as u64);
+        let is_quick = stages.slow_syncs_left > 0 || buggify!(&shared.env, "sync_is_expected_to_be_quick", 0.5);
+        let is_small = weight.max(1) <= shared.env.knobs().inline_sync_entries;
+        Some(if is_quick && is_small { SyncLength::Brief } else { SyncLength::Long })
     }
 
-    /// Syncs the log on another thread.
-    pub fn start_job(&mut self, env: &Env, engine: Arc<dyn Engine>) {
-        self.job.start(env, move || engine.sync());
+    /// Syncs the log on another thread, if that is due.
+    pub fn start_job(&mut self, shared: &Shared) {
+        if self.begin(shared).is_some() {
+            let engine = shared.engine.clone();
+            self.job.start(&shared.env, move || sync_log(&*engine));
+        }
     }
 
     /// Waits for that sync. It is cancel-safe, and pending while there is none.
@@ -139,11 +158,18 @@ impl SyncPipeline {
         self.job.finished().await
     }
 
-    /// Reports that the running sync has succeeded. Returns its start time.
-    pub fn end(&mut self) -> Mono {
-        let stages = &mut *self.stages.lock();
-        stages.synced.extend(std::mem::take(&mut stages.running));
-        stages.running_since.take().expect("a sync was running")
+    /// Reports that the running sync has succeeded.
+    pub fn end(&mut self, shared: &Shared) {
+        let took = {
+            let stages = &mut *self.stages.lock();
+            let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
+            stages.synced.extend(std::mem::take(&mut stages.running));
+            stages.slow_syncs_left =
+                if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
+            took
+        };
+        shared.metrics.note_sync(took);
+        moment!(&shared.env, "synced");
     }
 
     pub fn visit_synced(&self, visit: impl FnMut(RangeId)) {
@@ -173,6 +199,10 @@ impl SyncPipeline {
         stages.running.remove(&range);
         stages.synced.retain(|(it, _)| *it != range);
     }
+}
+
+pub fn sync_log(engine: &dyn Engine) -> storage::Result<()> {
+    if env::sabotage("skip_sync") { Ok(()) } else { engine.sync() }
 }
 
 impl Stages {

@@ -7,7 +7,7 @@ use storage::{Batch, Durability};
 use super::colocated::Colocated;
 use super::peer::Peer;
 use super::replicas::{Replicas, SnapshotRequest};
-use super::sync_pipeline::Unsynced;
+use super::sync_pipeline::{Unsynced, sync_log};
 use super::{apply, election, messages, snapshot};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
 use crate::input::RaftInput;
@@ -62,7 +62,7 @@ impl Turn<'_> {
         Ok(log)
     }
 
-    /// Writes the log and sends the messages that need no sync. The caller applies next, and then calls [`Turn::sync`].
+    /// Writes the log and sends the messages that need no sync. The caller applies next, and then calls [`Turn::sync_inline`].
     pub fn append(&mut self, log: &Batch) -> storage::Result<()> {
         if !log.is_empty() {
             self.replicas.shared.engine.write(log, Durability::Logged)?;
@@ -70,33 +70,56 @@ impl Turn<'_> {
         }
         self.replicas.syncs.publish();
         self.replicas.send();
-        // A sync on another thread runs beside the apply. One on this thread follows it only if a proposer may be waiting.
-        match self.syncs_inline() {
-            Some(inline) if !inline || !apply::serves_a_leader(self.replicas) => self.begin_sync(inline),
-            _ => Ok(()),
+        // The sync follows the apply only if a proposer may be waiting.
+        if apply::serves_a_leader(self.replicas) { Ok(()) } else { self.sync_inline() }
+    }
+
+    /// Syncs everything written since the last sync began, if that may be done within the turn.
+    pub fn sync_inline(&mut self) -> storage::Result<()> {
+        if self.syncs_inline() != Some(true) {
+            return Ok(());
+        }
+        let Replicas { syncs, shared, .. } = &mut *self.replicas;
+        if syncs.begin(shared).is_some() {
+            sync_log(&*shared.engine)?;
+            syncs.end(shared);
+            self.deliver_synced();
+            self.replicas.send();
+        }
+        Ok(())
+    }
+
+    /// For the log loop: hands a sync that may not be done within the turn to another thread.
+    pub fn start_sync_job(&mut self) {
+        if self.syncs_inline() == Some(false) {
+            self.replicas.syncs.start_job(&self.replicas.shared);
         }
     }
 
-    /// Starts a sync of everything written since the last one began, unless a sync is running.
-    pub fn sync(&mut self) -> storage::Result<()> {
-        self.syncs_inline().map_or(Ok(()), |inline| self.begin_sync(inline))
+    /// Keeps only those replicas dirty for which another poll would return an output.
+    pub fn settle(&mut self) {
+        let (now, mut dirty) = (self.replicas.shared.env.now(), std::mem::take(&mut self.replicas.dirty));
+        dirty.retain(|range| {
+            let Some(peer) = self.prepare(*range, now) else { return false };
+            let has_output = peer.consensus.has_output();
+            if !has_output {
+                peer.check_invariants();
+            }
+            has_output
+        });
+        self.replicas.dirty = dirty;
     }
 
-    /// Reports that the sync which this thread has begun has succeeded.
-    pub fn end_sync(&mut self) {
-        let since = self.replicas.syncs.end();
-        self.replicas.shared.metrics.note_sync(self.replicas.shared.env.now().since(since));
-        moment!(&self.replicas.shared.env, "synced");
-    }
-
-    fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
-        let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
+    /// Passes what is queued for a replica to its raft. Returns `None` if it must not be polled.
+    fn prepare(&mut self, range: RangeId, now: Mono) -> Option<&mut Peer> {
+        let peer = self.replicas.peers.get_mut(&range)?;
         peer.propose_queued();
         if peer.halted.is_some() {
-            return peer.check_invariants();
+            peer.check_invariants();
+            return None;
         }
         if !self.is_stalled && apply::throttles_replay(peer) {
-            return;
+            return None;
         }
         if !peer.consensus.is_applying() {
             peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
@@ -105,6 +128,11 @@ impl Turn<'_> {
         for follower in peer.consensus.take_backfill_requests() {
             self.replicas.backfill_requests.extend(peer.node_of(follower).map(|node| (node, range, follower)));
         }
+        Some(peer)
+    }
+
+    fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
+        let Some(peer) = self.prepare(range, now) else { return };
         // The reset of the log must be atomic with the snapshot's marker, which the state writer writes.
         let mut snapshot_log = Batch::new();
         let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
@@ -130,7 +158,7 @@ impl Turn<'_> {
             reads,
             snapshot,
             outgoing,
-            entries_to_sync,
+            to_sync,
             transfers_in,
         } = output;
         if let (Some(standing), Some(peer)) = (standing, self.replicas.peers.get_mut(&range)) {
@@ -148,7 +176,7 @@ impl Turn<'_> {
         }
         peer.unapplied.extend(entries);
         // While appends keep arriving, a follower applies several with one write. The next tick ends the wait.
-        let is_streaming = entries_to_sync > 0 && !peer.consensus.is_leader();
+        let is_streaming = to_sync.entries > 0 && !peer.consensus.is_leader();
         if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
             self.replicas.to_apply.insert(range);
         }
@@ -164,37 +192,21 @@ impl Turn<'_> {
             return self.enqueue_raft(range, after_sync, Vec::new());
         }
         let unsynced = Unsynced { replica, number, after_sync, snapshot: None };
-        self.replicas.syncs.add(range, unsynced, entries_to_sync);
+        self.replicas.syncs.add(range, unsynced, to_sync);
     }
 
-    /// True if this thread does the next sync itself, which saves two thread switches, and `None` if no sync is due. A slow disk
-    /// then delays the ticks, so no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
+    /// True if this thread may do the next sync while it holds its replicas, and `None` if no sync is due. A slow disk then delays
+    /// the ticks, so no other node may depend on its heartbeats. A replay polls no futures, so it always syncs inline.
     fn syncs_inline(&self) -> Option<bool> {
         let Replicas { syncs, peers, shared, has_followers, .. } = &*self.replicas;
-        let (entries, are_alone) =
+        let (weight, are_alone) =
             syncs.inspect_due(|range| peers.get(range).is_some_and(|peer| peer.consensus.is_sole_voter()))?;
-        let few = entries.max(1) <= shared.env.knobs().inline_sync_entries;
-        let is_no_election = entries > 0 || are_alone;
+        let few = weight.max(1) <= shared.env.knobs().inline_sync_entries;
+        let is_no_election = weight > 0 || are_alone;
         Some(self.is_replaying || few && !has_followers && is_no_election)
     }
 
-    fn begin_sync(&mut self, inline: bool) -> storage::Result<()> {
-        let Replicas { syncs, shared, .. } = &mut *self.replicas;
-        let Some(entries) = syncs.begin(shared.env.now()) else { return Ok(()) };
-        shared.metrics.entries_synced.inc_by(entries as u64);
-        if !env::sabotage("skip_sync") {
-            if !inline {
-                syncs.start_job(&shared.env, shared.engine.clone());
-                return Ok(());
-            }
-            shared.engine.sync()?;
-        }
-        self.end_sync();
-        self.deliver_synced();
-        Ok(())
-    }
-
-    /// Lets the synced outputs of this thread's replicas take effect. A turn begins with this.
+    /// Lets the synced outputs of this thread's replicas take effect. A turn begins with this, and sends their messages with its own.
     pub fn deliver_synced(&mut self) {
         let Replicas { syncs, peers, .. } = &mut *self.replicas;
         let group = syncs.take_synced(|range| peers.contains(range));
@@ -210,8 +222,8 @@ impl Turn<'_> {
                 snapshot::install(self.replicas, range, installing);
             }
         }
-        self.replicas.send();
         if voted {
+            self.replicas.send();
             moment!(&self.replicas.shared.env, "voted");
         }
     }

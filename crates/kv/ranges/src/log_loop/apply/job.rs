@@ -18,9 +18,9 @@ use storage::{Batch, Durability};
 use super::{
     ApplyResult, Changes, Effect, apply_entries, conclude, has_only_plain_writes, note_intent, take_for_one_turn,
 };
-use crate::consensus::Defect;
+use crate::consensus::{Committed, Defect, entry_weight};
 use crate::format::state::Applied;
-use crate::log_loop::peer::Peer;
+use crate::log_loop::peer::{Peer, content_bytes};
 use crate::log_loop::replicas::Replicas;
 use crate::proposal::Completion;
 use crate::replica::Replica;
@@ -28,21 +28,23 @@ use crate::shared::Shared;
 
 pub struct ApplyJob {
     pub replica: Arc<Replica>,
-    pub entries: usize,
+    /// The sum of the [`entry_weight`]s.
+    pub weight: usize,
     applied: Applied,
     batch: Batch,
     effects: Vec<Effect>,
     completions: Vec<(Completion, ApplyResult)>,
 }
 
-/// Turns the scheduled entries into jobs, if there are enough of them to be worth another thread.
+/// True if the scheduled entries are enough to be worth another thread.
+pub fn is_worth_a_thread(replicas: &Replicas) -> bool {
+    let entries = detachable(replicas).flat_map(|peer| &peer.unapplied);
+    weight(entries) >= replicas.shared.env.knobs().turn_entries
+}
+
+/// Turns the scheduled entries into jobs.
 pub fn detach(replicas: &mut Replicas) -> Vec<ApplyJob> {
-    let peers =
-        || replicas.to_apply.iter().filter_map(|range| replicas.peers.get(range)).filter(|peer| may_detach(peer));
-    if peers().map(|peer| peer.unapplied.len()).sum::<usize>() < replicas.shared.env.knobs().turn_entries {
-        return Vec::new();
-    }
-    let ranges: Vec<RangeId> = peers().map(|peer| peer.replica.range).collect();
+    let ranges: Vec<RangeId> = detachable(replicas).map(|peer| peer.replica.range).collect();
     let mut jobs = Vec::with_capacity(ranges.len());
     for range in ranges {
         match new_job(&replicas.shared, replicas.peers.get_mut(&range).expect("it was just found")) {
@@ -54,6 +56,14 @@ pub fn detach(replicas: &mut Replicas) -> Vec<ApplyJob> {
         }
     }
     jobs
+}
+
+fn weight<'e>(entries: impl Iterator<Item = &'e Committed>) -> usize {
+    entries.map(|entry| entry_weight(content_bytes(&entry.content))).sum()
+}
+
+fn detachable(replicas: &Replicas) -> impl Iterator<Item = &Peer> {
+    replicas.to_apply.iter().filter_map(|range| replicas.peers.get(range)).filter(|peer| may_detach(peer))
 }
 
 /// True if the replica's entries may be applied by a job. That excludes a leader that does not serve yet or is
@@ -69,8 +79,8 @@ fn may_detach(peer: &Peer) -> bool {
 
 fn new_job(shared: &Shared, peer: &mut Peer) -> Result<ApplyJob, Defect> {
     let (mut changes, taken) = (Changes::default(), take_for_one_turn(&mut peer.unapplied));
-    let entries = taken.len();
-    shared.metrics.entries_applied.inc_by(entries as u64);
+    let weight = weight(taken.iter());
+    shared.metrics.entries_applied.inc_by(taken.len() as u64);
     apply_entries(&shared.engine, peer, taken, &mut changes)?;
     peer.consensus.begin_applying();
     let (mut effects, mut completions) = (Vec::new(), Vec::new());
@@ -86,7 +96,7 @@ fn new_job(shared: &Shared, peer: &mut Peer) -> Result<ApplyJob, Defect> {
     }
     Ok(ApplyJob {
         replica: peer.replica.clone(),
-        entries,
+        weight,
         applied: peer.applied,
         batch: changes.batch,
         effects,

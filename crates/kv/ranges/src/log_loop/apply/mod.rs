@@ -35,7 +35,7 @@ use crate::replica::Replica;
 use crate::replica::checksums::{COMPARED, ChecksumRequest};
 use crate::replica::intents::IntentHead;
 use crate::shared::Shared;
-pub use job::{ApplyJob, detach, finish_job, run_jobs};
+pub use job::{ApplyJob, detach, finish_job, is_worth_a_thread, run_jobs};
 
 /// An effect of an entry outside the engine. Effects are processed in log order.
 pub enum Effect {

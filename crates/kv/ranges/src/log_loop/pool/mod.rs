@@ -13,6 +13,8 @@
 //! * The log loop waits until all claims and apply jobs have ended. It then has every replica, and the engine has all that
 //!   they have applied. So splits, merges, snapshots and flushes need no further synchronization.
 //! * A thread writes a replica's entries to the log before it releases the replica, so they stay in order.
+//! * A thread that finds a sync due after its turn does it itself, without any replica. The log loop does not wait for it, and
+//!   a spare thread stands in for it unless the sync is expected to be brief.
 //! * Locks are taken in this order: the scheduler, and then the inbox or the syncs. None is held during a turn.
 
 mod scheduler;
@@ -58,8 +60,8 @@ impl Pool {
 
     pub fn spawn_threads(&self, replicas: &Replicas) {
         let env = &replicas.shared.env;
-        for number in 0..env.knobs().raft_threads {
-            env.spawn_thread("raft", RaftThread::new(number, self.scheduler.clone(), replicas.sibling()).run());
+        for number in 0..self.inbox.threads() {
+            env.spawn_plain_thread("raft", RaftThread::new(number, self.scheduler.clone(), replicas.sibling()).run());
         }
     }
 

@@ -11,7 +11,7 @@ use keyspace::RangeId;
 use rpc::RaftEnvelope;
 use tokio::sync::Notify;
 
-use crate::inbox::PoolMode;
+use crate::inbox::{PoolMode, SyncLength};
 use crate::input::{Input, RaftInput};
 use crate::log_loop::apply::{self, ApplyJob};
 use crate::log_loop::replicas::Replicas;
@@ -60,6 +60,10 @@ pub enum Next {
     Work {
         leaves_work: bool,
     },
+    /// The thread must sync the log, and likewise wakes another first.
+    Sync {
+        leaves_work: bool,
+    },
     Parked,
     End,
 }
@@ -84,8 +88,9 @@ impl Scheduler {
 
     // ---- for the Raft threads ----
 
-    /// Fills `claim` with either apply jobs or ranges, whose replicas go to `held`.
-    pub fn next(&mut self, thread: usize, held: &mut Replicas, claim: &mut Claim) -> Next {
+    /// Fills `claim` with either apply jobs or ranges, whose replicas go to `held`. A thread that `has_worked` just now syncs the
+    /// log first, so that turns and syncs alternate.
+    pub fn next(&mut self, thread: usize, has_worked: bool, held: &mut Replicas, claim: &mut Claim) -> Next {
         loop {
             let mode = self.idle.shared.inbox.take(&mut claim.inputs);
             if mode == PoolMode::Ended {
@@ -97,13 +102,24 @@ impl Scheduler {
                 let Replicas { syncs, dirty, .. } = &mut self.idle;
                 syncs.visit_synced(|range| dirty.extend([range]));
             }
-            if self.claim_jobs(claim) || is_running && (self.claim_ranges(held, claim) || self.idle.syncs.is_due()) {
+            if is_running
+                && has_worked
+                && self.jobs.is_empty()
+                && let Some(sync) = self.begin_sync()
+            {
+                return sync;
+            }
+            if self.admits_thread() && (self.claim_jobs(claim) || is_running && self.claim_ranges(held, claim)) {
                 self.busy_threads += 1;
                 if self.busy_threads > 1 {
                     probe!("raft_threads_overlapped");
                 }
                 (held.has_followers, claim.allows_jobs) = (self.idle.has_followers, self.allows_jobs);
-                return Next::Work { leaves_work: !self.jobs.is_empty() || is_running && self.has_claimable_ranges() };
+                let has_more = !self.jobs.is_empty() || is_running && self.has_claimable_ranges();
+                return Next::Work { leaves_work: has_more && self.admits_thread() };
+            }
+            if is_running && let Some(sync) = self.begin_sync() {
+                return sync;
             }
             if self.idle.shared.inbox.park(thread) {
                 return Next::Parked;
@@ -140,6 +156,19 @@ impl Scheduler {
         self.drained.notify_one();
     }
 
+    fn begin_sync(&mut self) -> Option<Next> {
+        let length = self.idle.syncs.begin(&self.idle.shared)?;
+        self.idle.shared.inbox.begin_sync(length);
+        Some(Next::Sync {
+            leaves_work: length == SyncLength::Long && self.admits_thread() && self.has_claimable_ranges(),
+        })
+    }
+
+    /// True if one more thread may claim work.
+    fn admits_thread(&self) -> bool {
+        self.busy_threads < self.idle.shared.env.knobs().raft_threads
+    }
+
     fn deliver(&mut self, input: RaftInput) {
         match input {
             RaftInput::Propose(Proposal { range, .. })
@@ -168,7 +197,7 @@ impl Scheduler {
         while entries < self.entries_max()
             && let Some(job) = self.jobs.pop_front()
         {
-            entries += job.entries;
+            entries += job.weight;
             claim.jobs.push(job);
         }
         !claim.jobs.is_empty()

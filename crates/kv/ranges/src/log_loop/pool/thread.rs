@@ -1,11 +1,10 @@
-//! One Raft thread: it claims work from the scheduler, does it, and releases it.
+//! One Raft thread: it claims work from the scheduler, does it, and releases it. Between its turns it syncs the log.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::buggify;
 use env::sync::Mutex;
-use futures::FutureExt;
 
 use super::scheduler::{Claim, Next, Scheduler};
 use crate::inbox::PoolMode;
@@ -13,6 +12,7 @@ use crate::input::Input;
 use crate::log_loop::apply;
 use crate::log_loop::colocated::Colocated;
 use crate::log_loop::replicas::Replicas;
+use crate::log_loop::sync_pipeline::sync_log;
 use crate::log_loop::turn::Turn;
 use crate::shared::Shared;
 
@@ -46,42 +46,42 @@ impl RaftThread {
     async fn drive(&mut self) -> storage::Result<()> {
         let shared = self.held.shared.clone();
         loop {
-            let synced = match self.next() {
+            let next = self.next();
+            if matches!(next, Next::Work { leaves_work: true } | Next::Sync { leaves_work: true }) {
+                shared.inbox.wake_thread();
+            }
+            match next {
                 Next::End => return Ok(()),
-                Next::Parked => {
-                    let synced = tokio::select! {
-                        biased;
-                        synced = self.held.syncs.job_finished() => Some(synced),
-                        () = shared.inbox.woken(self.number) => None,
-                    };
-                    shared.inbox.unpark(self.number);
-                    synced
-                }
-                Next::Work { leaves_work } => {
-                    if leaves_work {
-                        shared.inbox.wake_thread();
-                    }
+                Next::Parked => shared.inbox.woken(self.number).await,
+                Next::Sync { .. } => self.sync(&shared).await?,
+                Next::Work { .. } => {
                     self.work(&shared).await?;
-                    // A task that never yields would not see its sync end.
+                    // In a simulation, a task that never yields would stop all others.
                     tokio::task::coop::consume_budget().await;
-                    self.held.syncs.job_finished().now_or_never()
-                }
-            };
-            if synced.transpose()?.is_some() {
-                self.turn().end_sync();
-                if shared.inbox.mode() == PoolMode::Bypassed {
-                    let _stopped = shared.send(Input::Wake);
                 }
             }
         }
     }
 
+    async fn sync(&mut self, shared: &Shared) -> storage::Result<()> {
+        let engine = shared.engine.clone();
+        shared.env.blocking_in_place(move || sync_log(&*engine)).await?;
+        // In this order, because another thread may begin the next sync as soon as this one has ended.
+        shared.inbox.end_sync();
+        self.held.syncs.end(shared);
+        if shared.inbox.mode() == PoolMode::Bypassed {
+            let _stopped = shared.send(Input::Wake);
+        }
+        Ok(())
+    }
+
     fn next(&mut self) -> Next {
         let mut scheduler = self.scheduler.lock();
-        if std::mem::take(&mut self.has_claim) {
+        let has_worked = std::mem::take(&mut self.has_claim);
+        if has_worked {
             scheduler.release(&mut self.held, &mut self.claim);
         }
-        let next = scheduler.next(self.number, &mut self.held, &mut self.claim);
+        let next = scheduler.next(self.number, has_worked, &mut self.held, &mut self.claim);
         self.has_claim = matches!(next, Next::Work { .. });
         next
     }
@@ -101,16 +101,35 @@ impl RaftThread {
         self.turn().deliver_synced();
         inputs.drain(..).for_each(|input| self.turn().take(input));
         self.claim.inputs = inputs;
+        self.advance(shared).await?;
+        // An inline sync may have committed entries, which are not worth another claim.
+        if !self.held.dirty.is_empty() && self.claim.jobs.is_empty() {
+            self.advance(shared).await?;
+        }
+        Ok(())
+    }
+
+    /// Polls the dirty replicas, writes their logs and applies their entries.
+    async fn advance(&mut self, shared: &Shared) -> storage::Result<()> {
         let log = self.turn().poll_all()?;
         preempt(shared).await;
         self.turn().append(&log)?;
+        let is_apply_large = apply::is_worth_a_thread(&self.held);
+        if is_apply_large && self.held.syncs.is_due() {
+            // That thread syncs meanwhile.
+            shared.inbox.wake_thread();
+        }
         preempt(shared).await;
-        if self.claim.allows_jobs {
+        if is_apply_large && self.claim.allows_jobs {
             self.claim.jobs = apply::detach(&mut self.held);
         }
         apply::apply_plain_writes(&mut self.held)?;
-        // An inline sync would delay the jobs. The next turn begins it.
-        if self.claim.jobs.is_empty() { self.turn().sync() } else { Ok(()) }
+        // An inline sync would delay the jobs.
+        if self.claim.jobs.is_empty() {
+            self.turn().sync_inline()?;
+        }
+        self.turn().settle();
+        Ok(())
     }
 
     /// The pool runs neither during a write stall nor in a replay.
