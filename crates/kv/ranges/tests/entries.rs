@@ -1,8 +1,11 @@
-//! The cost of concurrent writes in log entries.
+//! The cost of concurrent writes in log entries, packets and syncs.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::cluster::{Cluster, settle};
+use crate::cluster::{Cluster, settle, split, with_leader};
 
 const WRITERS: u64 = 12;
 
@@ -38,4 +41,27 @@ async fn a_merged_entry_keeps_the_size_limit() {
     // Four of the rows fit.
     let cluster = Cluster::new(2, 3, |knobs| knobs.entry_bytes_max = 1000);
     assert_eq!(count_entries(cluster, 3, &[]).await, WRITERS / 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ranges_of_a_turn_share_one_urgent_batch_and_one_sync() {
+    const KEYS: [&str; 4] = ["a", "g", "n", "u"];
+    const ROUNDS: u64 = 30;
+    let (cluster, client, leader) = with_leader(3).await;
+    for (right, key) in (3..).zip(&KEYS[1..]) {
+        split(&client, key, right).await;
+        assert_eq!(cluster.leader(key).await, leader);
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let counts = || (cluster.world.urgent_batches.load(Ordering::SeqCst), cluster.calls(leader).count("sync") as u64);
+    let (before, began) = (counts(), tokio::time::Instant::now());
+    for _ in 0..ROUNDS {
+        assert!(join_all(KEYS.map(|key| client.put(key, "value"))).await.iter().all(Result::is_ok));
+        settle().await;
+    }
+    let (batches, syncs) = (counts().0 - before.0, counts().1 - before.1);
+    assert_eq!(syncs, ROUNDS);
+    // The first turn after a tick sends to both followers at once.
+    let ticks = 1 + began.elapsed().as_millis() as u64 / 100;
+    assert!(batches <= ROUNDS + ticks + 1, "{batches} batches in {ROUNDS} rounds and {ticks} ticks");
 }

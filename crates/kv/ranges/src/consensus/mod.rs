@@ -24,7 +24,6 @@ mod log;
 mod logger;
 mod messages;
 mod refusal;
-mod voter_ranking;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -49,7 +48,6 @@ pub use messages::{
     RaftMessage, Vote, decode_message, decode_vote, encode_message, is_encoded_append, vote_in, withhold_commit,
 };
 use refusal::Refusal;
-use voter_ranking::VoterRanking;
 
 /// Why a replica is quarantined. It keeps its state for inspection and no longer takes part in its range.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -199,7 +197,6 @@ pub struct Consensus {
     /// nothing until it receives a snapshot.
     lacks_state: bool,
     refusal: Refusal,
-    voter_ranking: VoterRanking,
     known: KnownCommit,
     /// A defect found by a method that cannot return it; see [`Consensus::deferred`].
     defect: Option<Defect>,
@@ -302,18 +299,8 @@ impl Consensus {
         let refusal = Refusal::begin(timing.silence, hard_state.term, now);
         // The applied state was flushed, including the membership.
         let known = KnownCommit { members_since: applied, kept: applied, written: None, is_due: false, number: 0 };
-        let mut consensus = Consensus {
-            raft,
-            timing,
-            election_timeout,
-            standing,
-            elapsed,
-            lacks_state,
-            refusal,
-            voter_ranking: VoterRanking::default(),
-            known,
-            defect,
-        };
+        let mut consensus =
+            Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
         consensus.draw_timeout(draw);
         Ok(consensus)
     }
@@ -340,11 +327,6 @@ impl Consensus {
             // entries.
             MessageType::MsgHeartbeat if message.term >= self.raft.raft.term && message.commit > self.last_index() => {
                 return Err(Defect::LostEntries { last: self.last_index(), commit: message.commit });
-            }
-            MessageType::MsgAppendResponse
-                if !message.reject && self.raft.raft.prs().conf().voters().contains(message.from) =>
-            {
-                self.voter_ranking.acknowledged(message.from, message.index);
             }
             _ => {}
         }
@@ -387,7 +369,6 @@ impl Consensus {
     pub fn tick(&mut self, now: Mono, draw: RandomBelow<'_>) -> Result<(), Defect> {
         let raft = &mut self.raft;
         guarded(|| raft.tick())?;
-        self.voter_ranking.tick(self.last_index());
         let elapsed = self.raft.raft.election_elapsed;
         if elapsed < self.elapsed {
             self.draw_timeout(draw);
@@ -663,7 +644,6 @@ impl Consensus {
         let standing = self.current_standing();
         if standing != self.standing {
             self.standing = standing;
-            self.voter_ranking = VoterRanking::default();
             output.standing = Some(standing);
         }
         Ok(Some(output))
@@ -801,13 +781,20 @@ impl Consensus {
         !raft.promotable() && is_forsaken
     }
 
-    /// True for an append that a commit will probably not wait for.
+    /// True for an append that may be held if a commit does not wait for its receiver.
     pub fn may_defer(&self, message: &Message) -> bool {
-        let raft = &self.raft.raft;
-        !message.entries.is_empty()
-            && !self.is_transferring()
-            && !raft.has_pending_conf()
-            && self.voter_ranking.may_defer(message.to, message.index, raft.prs().conf().voters().ids().len() / 2)
+        !message.entries.is_empty() && !self.is_transferring() && !self.raft.raft.has_pending_conf()
+    }
+
+    /// The count of other voters that a commit waits for.
+    pub fn acknowledgements_needed(&self) -> usize {
+        self.raft.raft.prs().conf().voters().ids().len() / 2
+    }
+
+    /// For a leader: the other voters with their matched indexes.
+    pub fn other_voters(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
+        let voters = self.followers().filter(|(id, _)| self.raft.raft.prs().conf().voters().contains(id.0));
+        voters.map(|(id, progress)| (id, progress.matched))
     }
 
     /// True during a leader transfer.
@@ -929,6 +916,11 @@ pub fn is_from_a_leader(message: &Message) -> bool {
 /// True if the message is only a follower's acknowledgement.
 pub fn is_answer(message: &Message) -> bool {
     matches!(message.msg_type(), MessageType::MsgHeartbeatResponse | MessageType::MsgAppendResponse)
+}
+
+/// The index up to which the message acknowledges appended entries, if it does.
+pub fn acknowledged_index(message: &Message) -> Option<u64> {
+    (message.msg_type() == MessageType::MsgAppendResponse && !message.reject).then_some(message.index)
 }
 
 fn read_context(context: &[u8]) -> Option<u64> {

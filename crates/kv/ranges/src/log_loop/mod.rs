@@ -58,6 +58,7 @@ mod lifecycle;
 mod log_size;
 mod messages;
 mod node_heartbeats;
+mod node_ranking;
 mod outbox;
 mod peer;
 mod peers;

@@ -615,6 +615,12 @@ impl Peer {
         followers.find(|(id, peer)| peer.matched < last && self.node_of(*id) == Some(node)).map(|(id, _)| id)
     }
 
+    /// For a leader: the nodes of the other voters that have what was committed a tick ago, with their matched indexes.
+    pub fn responsive_voters(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        let responsive = self.consensus.other_voters().filter(|(_, matched)| *matched >= self.recent_commits[1]);
+        responsive.filter_map(|(id, matched)| Some((self.node_of(id)?, matched)))
+    }
+
     /// Messages for replicas that have not been heard, whose nodes may not have them yet. A candidate sends them too: a
     /// node that received a snapshot from beyond a split does not know the right-hand side, and its vote may be needed.
     pub fn introductions(&self, silence: u64) -> Vec<(ReplicaId, PeerMessage)> {

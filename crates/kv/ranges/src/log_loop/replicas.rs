@@ -7,9 +7,11 @@ use env::probe;
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::LinkHealth;
 use rpc::range::RangeDescriptor;
+use smallvec::SmallVec;
 use storage::{Batch, Durability, RaftLog};
 
 use super::flushes::Flushes;
+use super::node_ranking::NodeRanking;
 use super::outbox::Outbox;
 use super::peer::Peer;
 use super::peers::Peers;
@@ -42,6 +44,7 @@ pub struct Replicas {
     /// True if this node leads a range with other voters. It is reset only by a tick.
     pub has_followers: bool,
     pub outbox: Outbox,
+    pub ranking: NodeRanking,
     pub syncs: SyncPipeline,
     pub writer: StateWriter<Replicas>,
     pub flushes: Flushes,
@@ -69,6 +72,7 @@ impl Replicas {
             ticks: 0,
             has_followers: false,
             outbox: Outbox::new(shared.node),
+            ranking: NodeRanking::default(),
             syncs: SyncPipeline::default(),
             writer: StateWriter::default(),
             flushes: Flushes::default(),
@@ -78,9 +82,9 @@ impl Replicas {
         }
     }
 
-    /// An empty table for another thread, which shares the syncs of the log.
+    /// An empty table for another thread, which shares the syncs of the log and the ranking of nodes.
     pub fn sibling(&self) -> Replicas {
-        Replicas { syncs: self.syncs.sibling(), ..Replicas::new(self.shared.clone()) }
+        Replicas { syncs: self.syncs.sibling(), ranking: self.ranking.sibling(), ..Replicas::new(self.shared.clone()) }
     }
 
     /// Takes the replicas of `other`, and everything that a turn can queue there.
@@ -302,11 +306,15 @@ impl Replicas {
         if self.shared.env.knobs().defers_appends
             && matches!(message, PeerMessage::Raft(message) if peer.consensus.may_defer(message))
         {
-            self.outbox.defer_last(node);
+            let voters: SmallVec<[NodeId; 4]> = peer.responsive_voters().map(|(node, _)| node).collect();
+            if self.ranking.may_defer(node, &voters, peer.consensus.acknowledgements_needed()) {
+                self.outbox.defer_last(node);
+            }
         }
     }
 
     pub fn send(&mut self) {
         self.outbox.flush(&self.shared.env, &*self.shared.network);
+        self.ranking.sent();
     }
 }

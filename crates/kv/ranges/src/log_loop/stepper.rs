@@ -8,7 +8,7 @@ use super::early::EarlyMessages;
 use super::peer::{Halt, Peer};
 use super::replicas::Replicas;
 use super::sleep;
-use crate::consensus::{RaftMessage, is_from_a_leader};
+use crate::consensus::{RaftMessage, acknowledged_index, is_from_a_leader};
 use crate::peer_message::PeerMessage;
 
 pub struct Stepper {
@@ -89,6 +89,12 @@ pub fn step(
     }
     if is_from_a_leader(&message) && message.term >= peer.consensus.term() {
         peer.heard_commit = peer.heard_commit.max(Some(message.commit));
+    }
+    if let Some(index) = acknowledged_index(&message)
+        && let Some(node) = peer.node_of(from)
+    {
+        let beaten = peer.responsive_voters().filter(|(_, matched)| *matched < index);
+        replicas.ranking.acknowledged(node, beaten.map(|(node, _)| node));
     }
     notify_if_not_member(replicas, range, from);
     sleep::wake_for(replicas, range, &message);

@@ -24,6 +24,7 @@ impl Ticker {
 
     pub fn tick(&mut self, replicas: &mut Replicas, now: Mono) {
         replicas.ticks += 1;
+        replicas.ranking.tick();
         replicas.has_followers = replicas.peers.values().any(Peer::has_followers);
         let oldest_work = replicas.syncs.running_since().unwrap_or(now);
         *replicas.shared.moved_at.lock() = Some(oldest_work.min(replicas.writer.running_since().unwrap_or(now)));

@@ -49,6 +49,8 @@ pub struct World {
     raft_messages: AtomicU64,
     /// The most bytes that one turn of a log loop has sent to one node.
     pub largest_burst: AtomicU64,
+    /// The count of batches with an append that is not deferred.
+    pub urgent_batches: AtomicU64,
     /// While this is set, the oracle issues no timestamps.
     pub oracle_down: std::sync::atomic::AtomicBool,
     /// The transactions that their gateways have forgotten.
@@ -167,6 +169,8 @@ impl Network for Wires {
     fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
         let bytes = envelopes.iter().map(|envelope| envelope.message.len() as u64).sum();
         self.world.largest_burst.fetch_max(bytes, Ordering::SeqCst);
+        let is_urgent = envelopes.iter().any(|envelope| envelope.lane == Lane::Log);
+        self.world.urgent_batches.fetch_add(u64::from(is_urgent), Ordering::SeqCst);
         for envelope in envelopes {
             self.world.raft_messages.fetch_add(u64::from(envelope.range != RangeId(0)), Ordering::SeqCst);
             let (lost, delay) = {
@@ -249,6 +253,7 @@ impl Cluster {
             clock: AtomicU64::new(1000),
             raft_messages: AtomicU64::new(0),
             largest_burst: AtomicU64::new(0),
+            urgent_batches: AtomicU64::new(0),
             oracle_down: Default::default(),
             gone: Mutex::default(),
         });
