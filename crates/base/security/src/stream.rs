@@ -47,6 +47,14 @@ impl<S: AsyncRead + Unpin> Stream<S> {
         Stream::Plain(Peekable::new(socket))
     }
 
+    /// The socket itself, unless it is encrypted or a peeked byte is still unread.
+    pub fn into_unencrypted(self) -> Result<S, Stream<S>> {
+        match self {
+            Stream::Plain(Peekable { socket, peeked: None, .. }) => Ok(socket),
+            other => Err(other),
+        }
+    }
+
     pub(crate) fn tls(&self) -> Option<&CommonState> {
         match self {
             Stream::Plain(_) => None,

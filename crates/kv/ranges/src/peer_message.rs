@@ -5,7 +5,9 @@ use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::range::RangeDescriptor;
 use rpc::{Lane, RaftEnvelope};
 
-use crate::consensus::{RaftMessage, Vote, decode_message, decode_vote, encode_message, is_append, is_encoded_append};
+use crate::consensus::{
+    RaftMessage, Vote, decode_message, decode_vote, encode_message, is_acknowledgement, is_append, is_encoded_append,
+};
 use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_varint};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -72,6 +74,7 @@ impl PeerMessage {
     pub fn envelope(&self, range: RangeId, from: (NodeId, ReplicaId), to: (NodeId, ReplicaId)) -> RaftEnvelope {
         let lane = match self {
             PeerMessage::Raft(message) if is_append(message) => Lane::Log,
+            PeerMessage::Raft(message) if is_acknowledgement(message) => Lane::Acknowledgement,
             PeerMessage::Chunk { .. } | PeerMessage::Finish { .. } => Lane::Snapshot,
             _ => Lane::Control,
         };

@@ -9,7 +9,7 @@
 //! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
-//!   copying or a thread hop. [`GrpcNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
+//!   copying or a thread hop. [`TcpNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
 //!   process, and the simulator has its own.
 //! * [`leader`]: the retry loop that finds the leader of a range.
 //! * [`codec`]: the wire encoding.
@@ -29,15 +29,15 @@ mod batch;
 pub mod codec;
 mod error;
 pub mod fuzzing;
-mod grpc;
 mod in_process;
 mod network;
 mod scheduler;
+mod tcp;
 #[cfg(test)]
 mod testing;
 
 pub use error::{AskError, KvError, KvResult, NetworkError};
-pub use grpc::{GrpcNetwork, Listening};
 pub use in_process::{Fate, InProcessEndpoint, InProcessNetwork, Passage};
 pub use network::{BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport};
 pub use scheduler::Scheduler;
+pub use tcp::{Listening, TcpNetwork};

@@ -41,9 +41,11 @@ pub struct RaftEnvelope {
 /// Raft messages of one lane keep their order, and never queue behind those of another lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Heartbeats, votes and acknowledgements: small, and urgent.
+    /// Heartbeats and votes: small, and urgent.
     #[default]
     Control,
+    /// The responses to appends. They may share the connection of [`Lane::Control`].
+    Acknowledgement,
     /// Appends of any size. A follower rejects an append that has overtaken an earlier one.
     Log,
     /// Appends that no commit waits for. They keep their order with those of [`Lane::Log`], but may be held for some

@@ -1,4 +1,4 @@
-//! The tasks and timers that the transports use. Their owner supplies them, so that they name no runtime.
+//! The tasks and timers that the in-process network uses. Its owner supplies them, so that it names no runtime.
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,15 +30,6 @@ impl Scheduler {
 
     pub(crate) fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         (self.sleep)(duration)
-    }
-
-    /// `future`'s output, or `None` when `duration` passes first.
-    pub(crate) async fn timeout<F: Future>(&self, duration: Duration, future: F) -> Option<F::Output> {
-        tokio::select! {
-            biased;
-            output = future => Some(output),
-            () = self.sleep(duration) => None,
-        }
     }
 }
 

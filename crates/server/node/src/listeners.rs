@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use env::Env;
 use pgfront::{Front, Limits};
-use rpc::{GrpcNetwork, Scheduler, Transport};
+use rpc::{Scheduler, TcpNetwork, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
@@ -179,7 +179,7 @@ impl Listeners {
 
         let (engine, home) = open_store(disk, config.store_keys.clone(), config.cache_bytes / 16 * 3, &env).await?;
 
-        let network = GrpcNetwork::new(scheduler(&env), security.clone());
+        let network = TcpNetwork::new(env.clone(), security.clone());
         let answering = network.listen(peers::authenticated(rpc, env.clone(), security));
         env.spawn("rpc", async move {
             if let Err(error) = answering.await {

@@ -1,4 +1,4 @@
-//! Nodes as a process runs them: sockets on loopback, gRPC between them, RocksDB below.
+//! Nodes as a process runs them: sockets on loopback between them, and RocksDB below.
 
 use std::path::Path;
 use std::time::Duration;

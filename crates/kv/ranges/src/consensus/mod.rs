@@ -909,6 +909,10 @@ pub fn is_append(message: &Message) -> bool {
     message.msg_type() == MessageType::MsgAppend
 }
 
+pub fn is_acknowledgement(message: &Message) -> bool {
+    message.msg_type() == MessageType::MsgAppendResponse
+}
+
 pub fn is_from_a_leader(message: &Message) -> bool {
     matches!(message.msg_type(), MessageType::MsgHeartbeat | MessageType::MsgAppend | MessageType::MsgSnapshot)
 }

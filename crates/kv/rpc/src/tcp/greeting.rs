@@ -1,5 +1,7 @@
 //! The handshake, in which peers identify themselves and negotiate a version.
 
+use std::time::Duration;
+
 use env::TaskPriority;
 use keyspace::NodeId;
 use keyspace::cluster_version::FLOOR;
@@ -7,6 +9,18 @@ use keyspace::cluster_version::FLOOR;
 use super::proto;
 use crate::codec;
 use crate::error::UPGRADE_ADVICE;
+
+/// The time within which a peer must respond to our greeting.
+pub const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a connection was not established.
+pub enum Rejection {
+    /// The peer cannot be reached, or is not ready.
+    Unavailable,
+    Timeout,
+    /// With a message for the operator.
+    Refused(String),
+}
 
 /// Zeros until the process belongs to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

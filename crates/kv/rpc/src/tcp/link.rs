@@ -12,31 +12,28 @@
 //! the service is told when that begins and ends ([`LinkHealth`]).
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::sync::Mutex;
-use futures::StreamExt;
+use futures::FutureExt;
 use keyspace::NodeId;
 use tokio::sync::{Notify, oneshot, watch};
-use tonic::Streaming;
 
-use super::greeting::is_from_older_peer;
-use super::proto::frame::Content;
-use super::proto::peer_client::PeerClient;
-use super::proto::{Frame, Greeting};
-use super::{Class, Shared, endpoint, reason, socket};
-use crate::batch::{self, FRAME_BYTES_MAX, Frames, Kind, NotSent, OUTBOX_BYTES_MAX, Outbox};
+use super::greeting::{Rejection, is_from_older_peer};
+use super::inbox::{End, Inbox};
+use super::outbox::{Flush, NotSent, OUTBOX_BYTES_MAX, Outbox};
+use super::proto::{Greeting, Purpose};
+use super::{Class, Shared, grpc, plain};
+use crate::batch::{self, Kind, Message};
 use crate::error::UPGRADE_ADVICE;
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long [`Lane::DeferredLog`] is held. A commit is delayed by that much when the quickest follower stalls.
-const DEFERRAL: Duration = Duration::from_millis(8);
 
 pub struct Link {
     shared: Weak<Shared>,
@@ -51,6 +48,7 @@ pub struct Link {
     peer_is_up: Notify,
     /// The service was last told [`LinkHealth::Lossy`].
     is_lossy: AtomicBool,
+    /// Calls with a deferrable response do not count, because they wait without being a load.
     pending_calls: AtomicUsize,
 }
 
@@ -75,7 +73,6 @@ struct Connection {
     ids: AtomicU64,
     /// Raft resends an oversized message with every heartbeat; it is logged once.
     has_logged_too_large: AtomicBool,
-    is_flush_scheduled: AtomicBool,
     /// The callers that wait for responses, by request id. `None` once the connection has ended.
     waiting: Mutex<Option<BTreeMap<u64, oneshot::Sender<Reply>>>>,
 }
@@ -116,12 +113,16 @@ impl Link {
 
     pub async fn call(self: &Arc<Self>, request: Request) -> Result<Response, NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
-        self.pending_calls.fetch_add(1, Ordering::Relaxed);
-        let _pending = PendingCall(&self.pending_calls);
+        let (is_deferrable, has_deferrable_response) = match &request {
+            Request::Range(request) => (request.body.is_deferrable(), request.body.has_deferrable_response()),
+            Request::Cluster(_) => (false, false),
+        };
+        let _pending = (!has_deferrable_response).then(|| PendingCall::new(&self.pending_calls));
         let connection = self.connection().await?;
         let (id, reply) = connection.begin().ok_or(unreachable.clone())?;
         let _forget = Forget { connection: &connection, id };
-        match connection.outbox.push_when_room(Kind::Request, id, &request, connection.version).await {
+        let flush = if is_deferrable { Flush::Deferred } else { Flush::among(self.pending_calls()) };
+        match connection.outbox.push_when_room(Kind::Request, id, &request, connection.version, flush).await {
             Ok(()) => {}
             Err(NotSent::TooLarge { bytes }) => return Err(NetworkError::TooLarge { bytes }),
             Err(NotSent::Closed | NotSent::Full) => return Err(unreachable),
@@ -153,13 +154,9 @@ impl Link {
         }
     }
 
-    fn push_raft(&self, connection: &Arc<Connection>, envelope: &RaftEnvelope) {
-        let Connection { outbox, version, .. } = &**connection;
-        let pushed = match envelope.lane {
-            Lane::DeferredLog => outbox.push_deferred(envelope, *version).map(|()| self.flush_later(connection)),
-            Lane::Control | Lane::Log | Lane::Snapshot => outbox.push(Kind::Raft, 0, envelope, *version),
-        };
-        match pushed {
+    fn push_raft(&self, connection: &Connection, envelope: &RaftEnvelope) {
+        let flush = if envelope.lane == Lane::DeferredLog { Flush::Deferred } else { Flush::Now };
+        match connection.outbox.push(Kind::Raft, 0, envelope, connection.version, flush) {
             Ok(()) => self.report(LinkHealth::Restored),
             Err(NotSent::Closed | NotSent::Full) => self.report(LinkHealth::Lossy),
             Err(NotSent::TooLarge { bytes }) => {
@@ -168,19 +165,6 @@ impl Link {
                     tracing::error!(%peer, %range, bytes, "a raft message is too large to send: the range cannot replicate");
                 }
             }
-        }
-    }
-
-    fn flush_later(&self, connection: &Arc<Connection>) {
-        if !connection.is_flush_scheduled.swap(true, Ordering::SeqCst)
-            && let Some(shared) = self.shared.upgrade()
-        {
-            let (scheduler, connection) = (shared.scheduler.clone(), connection.clone());
-            shared.scheduler.spawn("rpc flush", async move {
-                scheduler.sleep(DEFERRAL).await;
-                connection.is_flush_scheduled.store(false, Ordering::SeqCst);
-                connection.outbox.flush();
-            });
         }
     }
 
@@ -213,7 +197,7 @@ impl Link {
             is_idle
         });
         if let (true, Some(shared)) = (is_ours, self.shared.upgrade()) {
-            shared.scheduler.spawn("rpc link", self.clone().run());
+            shared.env.spawn("rpc link", self.clone().run());
         }
         self.state.borrow().clone()
     }
@@ -240,9 +224,10 @@ impl Link {
         let connected = self.connect().await;
         let was_up = connected.is_ok();
         let (error, backoff) = match connected {
-            Ok((connection, incoming)) => {
-                self.come_up(&connection);
-                self.serve(&connection, incoming).await;
+            Ok((connection, inbox)) => {
+                env::cork::with_cork(|| self.come_up(&connection));
+                // A panic of the service must not leave the link up without a reader.
+                let _ended = AssertUnwindSafe(self.serve(&connection, inbox)).catch_unwind().await;
                 connection.end();
                 (NetworkError::Unreachable(self.peer), BACKOFF_MIN)
             }
@@ -251,8 +236,8 @@ impl Link {
         tracing::debug!(peer = %self.peer, class = ?self.class, %error, "no connection");
         *self.next_backoff.lock() = (backoff * 2).min(BACKOFF_MAX);
         self.go_down(error);
-        let Some(scheduler) = self.shared.upgrade().map(|shared| shared.scheduler.clone()) else { return };
-        let was_greeted = scheduler.timeout(backoff, self.peer_is_up.notified()).await.is_some();
+        let Some(env) = self.shared.upgrade().map(|shared| shared.env.clone()) else { return };
+        let was_greeted = env.timeout(backoff, self.peer_is_up.notified()).await.is_some();
         self.state.send_replace(State::Idle);
         // Lost appends are sent again as soon as the link is back, so it does not wait for the next message.
         let is_open = self.shared.upgrade().is_some_and(|shared| !*shared.closed.borrow());
@@ -278,58 +263,46 @@ impl Link {
         self.report(LinkHealth::Lossy);
     }
 
-    async fn connect(&self) -> Result<(Arc<Connection>, Streaming<Frame>), NetworkError> {
+    async fn connect(&self) -> Result<(Arc<Connection>, Inbox), NetworkError> {
         let unreachable = NetworkError::Unreachable(self.peer);
         let shared = self.shared.upgrade().ok_or(unreachable.clone())?;
-        let (identity, scheduler, security) = (shared.identity(), shared.scheduler.clone(), shared.security.clone());
+        let identity = shared.identity();
         let address = shared.address_of(self.peer).ok_or(unreachable.clone())?;
-        drop(shared);
-        let endpoint = endpoint(&address).map_err(|error| self.refused(reason(&error)))?;
-        let channel = socket::connect(&endpoint, &address, security).await.map_err(|error| {
-            tracing::debug!(peer = %self.peer, %address, error = reason(&error), "cannot connect");
-            unreachable.clone()
-        })?;
-        let mut client =
-            PeerClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX).max_encoding_message_size(usize::MAX);
-
-        let outbox = Arc::new(Outbox::default());
         let greeting = Greeting { is_low_priority: self.class == Class::LowPriority, ..identity.greeting(self.peer) };
-        let greeting = Frame { content: Some(Content::Greeting(greeting)) };
-        let batches = Frames(outbox.clone()).map(|batch| Frame { content: Some(Content::Batch(batch)) });
-        let frames = futures::stream::iter([greeting]).chain(batches);
-        let greet = async {
-            let reply = match self.class {
-                Class::Timestamps | Class::Requests(_) | Class::LowPriority => client.requests(frames).await,
-                Class::Raft(_) => client.raft(frames).await,
-            };
-            let mut incoming = reply?.into_inner();
-            let first = incoming.message().await?;
-            Ok::<_, tonic::Status>((first, incoming))
-        };
-        let greeted = scheduler.timeout(GREETING_TIMEOUT, greet).await.ok_or(NetworkError::Timeout(self.peer))?;
-        let (first, incoming) = greeted.map_err(|status| match status.code() {
-            tonic::Code::FailedPrecondition if is_from_older_peer(status.message()) => {
-                self.log_refusal(&address, UPGRADE_ADVICE)
-            }
-            tonic::Code::FailedPrecondition => self.log_refusal(&address, status.message()),
-            _ => unreachable.clone(),
+        let (greeting, inbox) = self.open(&shared, &address, greeting).await.map_err(|rejection| match rejection {
+            Rejection::Unavailable => unreachable,
+            Rejection::Timeout => NetworkError::Timeout(self.peer),
+            Rejection::Refused(why) if is_from_older_peer(&why) => self.log_refusal(&address, UPGRADE_ADVICE),
+            Rejection::Refused(why) => self.log_refusal(&address, &why),
         })?;
-        let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
-            return Err(self.refused("it did not greet".into()));
-        };
         let known = identity.accept_node(&greeting).map_err(|why| self.log_refusal(&address, &why))?;
         if known.peer != self.peer {
             return Err(self.refused(format!("{} answers at {address}", known.peer)));
         }
         let connection = Connection {
-            outbox,
+            outbox: inbox.outbox().clone(),
             version: known.version,
             ids: AtomicU64::new(1),
             has_logged_too_large: AtomicBool::new(false),
-            is_flush_scheduled: AtomicBool::new(false),
             waiting: Mutex::new(Some(BTreeMap::new())),
         };
-        Ok((Arc::new(connection), incoming))
+        Ok((Arc::new(connection), inbox))
+    }
+
+    /// Opens a plain stream if the class and the peer have those, and else a gRPC stream.
+    async fn open(&self, shared: &Shared, address: &str, greeting: Greeting) -> Result<(Greeting, Inbox), Rejection> {
+        let purpose = match self.class {
+            Class::Timestamps | Class::Requests(_) | Class::LowPriority => Purpose::Requests,
+            Class::Raft(Lane::Log) => Purpose::Appends,
+            Class::Raft(_) => Purpose::Raft,
+        };
+        if shared.env.knobs().plain_streams
+            && self.class != Class::Raft(Lane::Snapshot)
+            && let Some(opened) = plain::open(shared, address, greeting, purpose).await?
+        {
+            return Ok(opened);
+        }
+        grpc::open(shared, address, greeting, purpose).await
     }
 
     /// Logs why a handshake has failed, unless the last one failed in the same way.
@@ -340,21 +313,17 @@ impl Link {
         self.refused(why.to_owned())
     }
 
-    /// Dispatches responses until the connection ends or the network is closed.
-    async fn serve(&self, connection: &Connection, mut incoming: Streaming<Frame>) {
-        let Some(closed) = self.shared.upgrade().map(|shared| shared.closed()) else { return };
-        let read = async {
-            while let Ok(Some(frame)) = incoming.message().await {
-                let Some(Content::Batch(batch)) = frame.content else { return };
-                if connection.dispatch(batch).is_err() {
-                    return;
-                }
+    /// Dispatches responses or acknowledgements until the connection ends.
+    async fn serve(&self, connection: &Connection, mut inbox: Inbox) -> Result<(), End> {
+        let mut messages = Vec::new();
+        loop {
+            inbox.receive(&mut messages).await?;
+            if matches!(self.class, Class::Raft(_)) {
+                let service = self.shared.upgrade().and_then(|shared| shared.service()).ok_or(End::Closed)?;
+                service.raft(self.peer, batch::take_envelopes(&mut messages)?);
+            } else {
+                env::cork::with_cork(|| messages.drain(..).try_for_each(|message| connection.dispatch(message)))?;
             }
-        };
-        tokio::select! {
-            biased;
-            () = closed => {}
-            () = read => {}
         }
     }
 }
@@ -367,17 +336,17 @@ impl Connection {
         Some((id, receive))
     }
 
-    fn dispatch(&self, mut batch: Bytes) -> Result<(), codec::DecodeError> {
-        while let Some(message) = batch::take_message(&mut batch)? {
-            let reply = match message.kind {
-                Kind::Response => Reply::Response(message.body),
-                Kind::Refusal => Reply::Refusal(message.body),
-                Kind::Request | Kind::Raft => return Err(codec::DecodeError::Invalid("a response was expected")),
-            };
-            let caller = self.waiting.lock().as_mut().and_then(|waiting| waiting.remove(&message.id));
-            if let Some(caller) = caller {
-                let _caller_was_cancelled = caller.send(reply);
+    fn dispatch(&self, message: Message) -> Result<(), codec::DecodeError> {
+        let reply = match message.kind {
+            Kind::Response => Reply::Response(message.body),
+            Kind::Refusal => Reply::Refusal(message.body),
+            Kind::Request | Kind::Raft | Kind::Ping => {
+                return Err(codec::DecodeError::Invalid("a response was expected"));
             }
+        };
+        let caller = self.waiting.lock().as_mut().and_then(|waiting| waiting.remove(&message.id));
+        if let Some(caller) = caller {
+            let _caller_was_cancelled = caller.send(reply);
         }
         Ok(())
     }
@@ -405,6 +374,13 @@ impl Drop for Forget<'_> {
 
 /// Counts a call for as long as it lasts.
 struct PendingCall<'a>(&'a AtomicUsize);
+
+impl PendingCall<'_> {
+    fn new(calls: &AtomicUsize) -> PendingCall<'_> {
+        calls.fetch_add(1, Ordering::Relaxed);
+        PendingCall(calls)
+    }
+}
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {

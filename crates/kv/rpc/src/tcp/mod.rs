@@ -1,67 +1,66 @@
-//! The gRPC transport between processes.
+//! The transport between processes.
 //!
 //! ```text
 //!   node 1                                         node 2
-//!   Link(2, Requests) ══ one stream, for as long as both live ══► Acceptor ─► Service
-//!   Link(2, Raft(…))  ══ another connection for each lane     ══► Acceptor ─► Service
-//!   Acceptor ◄══ the same the other way round                 ══  Link(1, …)
+//!   Link(2, Requests) ══ one connection, for as long as both live ══► acceptor ─► Service
+//!   Link(2, Raft(…))  ══ another connection for each lane         ══► acceptor ─► Service
+//!   acceptor ◄══ the same the other way round                     ══  Link(1, …)
 //! ```
 //!
-//! * [`link`](mod@link) is the client side. It connects on demand, sends batches and dispatches the responses. When the
+//! * [`link`](mod@link) is the client side. It connects on demand, sends requests and dispatches the responses. When the
 //!   connection ends, all waiting callers fail at once. Reconnecting backs off, and calls fail at once during the
 //!   backoff.
-//! * [`acceptor`] is the server side.
-//! * [`socket`] connects the gRPC library to sockets that may be encrypted.
+//! * [`acceptor`] is the server side, and [`requests`] runs the requests that it receives.
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
+//! * Both sides see a connection as an [`inbox`] and an [`outbox`](mod@outbox). It is a [`plain`] stream if the peer has those,
+//!   and else a [`grpc`] stream.
 //!
 //! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
 //! Timestamps have one too, because every transaction waits for one. One task at the peer decodes a connection's requests and
 //! evaluates the brief ones, so other requests spread over several connections, but only under load: fewer make larger batches.
+//!
+//! On a plain stream, acknowledgements return on the connection of the appends. TCP's own acknowledgements then travel with the
+//! data in both directions, instead of doubling the packets.
 
 mod acceptor;
 mod greeting;
+mod grpc;
+mod inbox;
 mod link;
+mod outbox;
+mod plain;
+mod poll_set;
+mod proto;
+mod requests;
 mod socket;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
-use env::TaskPriority;
 use env::sync::{ReadMostly, RwLock};
+use env::{Env, Place, Places, TaskPriority};
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, future};
 use keyspace::NodeId;
 use security::Security;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tonic::transport::{Endpoint, Server};
+use tokio::io::AsyncReadExt;
 
-use crate::batch::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use crate::batch::Kind;
 use crate::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
 use crate::network::is_open_to_strangers;
 use crate::range::{RangeBody, RangeRequest};
-use crate::{
-    AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Scheduler, Service, Transport,
-    codec,
-};
-use acceptor::Acceptor;
+use crate::{AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport};
+use acceptor::{ADMISSION_TIMEOUT, ReturnPath};
 use greeting::Identity;
+use inbox::{Inbox, Source};
 use link::Link;
-use proto::peer_client::PeerClient;
-use proto::peer_server::PeerServer;
+use outbox::{Counters, Flush, Outbox};
+use socket::{Accepted, Socket, Writer};
 
-mod proto {
-    tonic::include_proto!("cairn.peer.v1");
-}
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The idle time after which a connection is pinged.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// The time to wait for the ping's response before the connection is closed.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-const STREAM_WINDOW_BYTES: u32 = 8 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+/// Accepted connections whose protocol or plain greeting has not arrived yet. Beyond it the oldest is closed.
+const ADMISSIONS_MAX: usize = 500;
 /// The most connections to one peer for requests other than timestamps.
 const REQUEST_LINKS: u8 = 8;
 /// The pending calls on a connection from which the next connection is used.
@@ -80,10 +79,11 @@ enum Class {
 
 /// Cheap to clone; every clone is the same node.
 #[derive(Clone, Debug)]
-pub struct GrpcNetwork(Arc<Shared>);
+pub struct TcpNetwork(Arc<Shared>);
 
 struct Shared {
-    scheduler: Scheduler,
+    env: Env,
+    counters: Counters,
     security: Arc<Security>,
     cluster: AtomicU64,
     node: AtomicU64,
@@ -91,6 +91,7 @@ struct Shared {
     service: ReadMostly<Option<Arc<dyn Service>>>,
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
+    return_paths: RwLock<BTreeMap<NodeId, ReturnPath>>,
     closed: tokio::sync::watch::Sender<bool>,
 }
 
@@ -103,10 +104,11 @@ impl std::fmt::Debug for Shared {
 /// A future that serves peers until the network is closed.
 pub type Listening = BoxFuture<'static, Result<(), io::Error>>;
 
-impl GrpcNetwork {
-    pub fn new(scheduler: Scheduler, security: Arc<Security>) -> GrpcNetwork {
-        GrpcNetwork(Arc::new(Shared {
-            scheduler,
+impl TcpNetwork {
+    pub fn new(env: Env, security: Arc<Security>) -> TcpNetwork {
+        TcpNetwork(Arc::new(Shared {
+            counters: Counters::register(&env),
+            env,
             security,
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
@@ -114,36 +116,82 @@ impl GrpcNetwork {
             service: ReadMostly::default(),
             addresses: RwLock::default(),
             links: RwLock::default(),
+            return_paths: RwLock::default(),
             closed: tokio::sync::watch::Sender::new(false),
         }))
     }
 
     /// Returns a future that serves the connections from `incoming`. The caller has authenticated them
     /// ([`Security::accept_peer`]), and should have set `TCP_NODELAY`.
-    pub fn listen<S, IO>(&self, incoming: S) -> Listening
-    where
-        S: Stream<Item = IO> + Send + 'static,
-        IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
-        let acceptor = PeerServer::new(Acceptor::new(self.0.clone()))
-            .max_decoding_message_size(FRAME_BYTES_MAX)
-            .max_encoding_message_size(usize::MAX);
-        let shared = self.0.clone();
-        Box::pin(async move {
-            Server::builder()
-                .initial_stream_window_size(STREAM_WINDOW_BYTES)
-                .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-                .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-                .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-                .add_service(acceptor)
-                .serve_with_incoming_shutdown(incoming.map(socket::accepted), shared.closed())
-                .await
-                .map_err(io::Error::other)
-        })
+    pub fn listen(&self, incoming: impl Stream<Item = Socket> + Send + 'static) -> Listening {
+        let (shared, places) = (self.0.clone(), Places::new(ADMISSIONS_MAX));
+        let for_grpc: BoxStream<'static, io::Result<Accepted>> = incoming
+            .map(move |socket| shared.clone().accept(socket, places.take()))
+            .buffer_unordered(usize::MAX)
+            .filter_map(|accepted| future::ready(accepted.map(Ok)))
+            .boxed();
+        grpc::listen(self.0.clone(), for_grpc)
     }
 }
 
 impl Shared {
+    /// Has a plain stream served, and returns any other connection.
+    async fn accept(self: Arc<Self>, mut socket: Socket, place: Place) -> Option<Accepted> {
+        let recognize = async {
+            let first = socket.read_u8().await.ok()?;
+            if first != plain::MAGIC[0] || !self.env.knobs().plain_streams {
+                return Some(Accepted::new(first, socket));
+            }
+            let _peer_is_gone = plain::accept(&self, socket).await;
+            None
+        };
+        tokio::select! {
+            biased;
+            accepted = self.env.timeout(ADMISSION_TIMEOUT, recognize) => accepted.flatten(),
+            () = place => None,
+        }
+    }
+
+    fn outbox(&self, writer: Option<Writer>) -> Arc<Outbox> {
+        Outbox::new(self.env.clone(), self.counters.clone(), writer)
+    }
+
+    /// Starts the task that keeps a connection's timers, so that its reader polls none. The connection ends with `driver`.
+    fn start_connection(
+        &self,
+        source: impl Source + 'static,
+        outbox: Arc<Outbox>,
+        driver: impl Future<Output = ()> + Send + 'static,
+    ) -> Inbox {
+        let (inbox, network_closed) = (Inbox::new(source, outbox.clone()), self.closed());
+        self.env.spawn("rpc connection", async move {
+            tokio::select! {
+                biased;
+                () = network_closed => {}
+                () = outbox.clone().closed() => {}
+                () = outbox.flush_deferred() => {}
+                () = driver => {}
+            }
+            outbox.close();
+        });
+        inbox
+    }
+
+    fn send_raft(self: &Arc<Self>, to: NodeId, envelope: RaftEnvelope) {
+        let lane = match envelope.lane {
+            Lane::Acknowledgement if self.send_on_return_path(to, &envelope) => return,
+            Lane::Control | Lane::Acknowledgement => Lane::Control,
+            Lane::Log | Lane::DeferredLog => Lane::Log,
+            Lane::Snapshot => Lane::Snapshot,
+        };
+        self.link(to, Class::Raft(lane)).send_raft(envelope);
+    }
+
+    fn send_on_return_path(&self, to: NodeId, envelope: &RaftEnvelope) -> bool {
+        let paths = self.return_paths.read();
+        paths.get(&to).is_some_and(|path| path.outbox.push(Kind::Raft, 0, envelope, path.version, Flush::Now).is_ok())
+    }
+
     fn identity(&self) -> Identity {
         let cluster = self.cluster.load(Ordering::Acquire);
         let requires_floor = self.requires_floor.load(Ordering::Acquire);
@@ -210,18 +258,7 @@ fn keeps_priority(request: &Request) -> bool {
     matches!(request, Request::Range(RangeRequest { body: RangeBody::Read(_) | RangeBody::FollowerRead(_), .. }))
 }
 
-/// The configuration of a connection to `address`.
-fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
-    Ok(Endpoint::from_shared(format!("http://{address}"))?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-        .keep_alive_while_idle(true))
-}
-
-impl Network for GrpcNetwork {
+impl Network for TcpNetwork {
     fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
         if to == self.0.node() {
             return match self.0.service() {
@@ -246,14 +283,12 @@ impl Network for GrpcNetwork {
             }
             return;
         }
-        for envelope in envelopes {
-            let lane = if envelope.lane == Lane::DeferredLog { Lane::Log } else { envelope.lane };
-            self.0.link(to, Class::Raft(lane)).send_raft(envelope);
-        }
+        // The cork also keeps the writes out of the locks of links.
+        env::cork::with_cork(|| envelopes.into_iter().for_each(|envelope| self.0.send_raft(to, envelope)));
     }
 }
 
-impl Transport for GrpcNetwork {
+impl Transport for TcpNetwork {
     fn serve(&self, service: Arc<dyn Service>) {
         *self.0.service.write() = Some(service);
     }
@@ -280,7 +315,7 @@ impl Transport for GrpcNetwork {
         let address = address.to_owned();
         let request = Request::Cluster(request);
         assert!(is_open_to_strangers(&request), "only discovery requests are sent to an address");
-        Box::pin(async move { ask(&self.0, address, request).await })
+        Box::pin(async move { grpc::ask(&self.0, address, request).await })
     }
 
     fn close(&self) {
@@ -288,51 +323,6 @@ impl Transport for GrpcNetwork {
         *self.0.service.write() = None;
         self.0.links.write().clear();
     }
-}
-
-async fn ask(shared: &Shared, address: String, request: Request) -> Result<ClusterResponse, AskError> {
-    let no_answer = |why: String| AskError::NoAnswer { address: address.clone(), why };
-    let refused = |why: String| AskError::Refused { address: address.clone(), why };
-    let older_node = || AskError::OlderNode { address: address.clone() };
-    let endpoint = endpoint(&address).map_err(|error| refused(reason(&error)))?;
-    let channel = socket::connect(&endpoint, &address, shared.security.clone()).await;
-    let channel = channel.map_err(|error| no_answer(reason(&error)))?;
-    let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let identity = shared.identity();
-    let greeting = Some(identity.greeting(NodeId(0)));
-    // A node rejects an unknown version before it executes the request, so retrying with an older one is safe.
-    let mut outcome = None;
-    for version in codec::versions_newest_first() {
-        let question = proto::Question { greeting, request: codec::encode(&request, version) };
-        let too_new = codec::DecodeError::UnknownVersion(version).to_string();
-        if !outcome.insert(client.ask(question).await).as_ref().is_err_and(|status| status.message() == too_new) {
-            break;
-        }
-    }
-    let answer = outcome.expect("this build speaks a version").map_err(|status| match status.code() {
-        tonic::Code::FailedPrecondition if greeting::is_from_older_peer(status.message()) => older_node(),
-        tonic::Code::FailedPrecondition => refused(status.message().to_owned()),
-        tonic::Code::Unavailable => no_answer(status.message().to_owned()),
-        _ => refused(format!("no Cairn node answers there ({})", status.message())),
-    })?;
-    let proto::Answer { greeting, response } = answer.into_inner();
-    if greeting.is_some_and(|greeting| identity.is_ahead_of(&greeting)) {
-        return Err(older_node());
-    }
-    match codec::decode_response(response) {
-        Ok(Response::Cluster(response)) => Ok(response),
-        Ok(Response::Range(_)) => Err(refused("the response has an unexpected type".into())),
-        Err(error) => Err(refused(error.to_string())),
-    }
-}
-
-/// The innermost cause of an error. The outer ones only say "transport error".
-fn reason(error: &dyn std::error::Error) -> String {
-    let mut innermost = error;
-    while let Some(source) = innermost.source() {
-        innermost = source;
-    }
-    innermost.to_string()
 }
 
 #[cfg(test)]

@@ -1,0 +1,494 @@
+//! The sending side of a connection.
+//!
+//! Senders append their messages to the connection's [`Outbox`], and a flush sends all of them as one batch. Nothing waits for a
+//! batch to fill, unless its sender allows that ([`Flush`]).
+//!
+//! The sender that flushes a plain stream writes to the socket itself, without blocking. The connection's task ([`Outbox::write`])
+//! takes over when the socket is full or the batch is large. A gRPC stream pulls its batches ([`Outbox::poll_batch`]).
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use env::sync::{Mutex, MutexGuard};
+use env::{Counter, Env, Mono, TaskPriority};
+use tokio::sync::Notify;
+
+use super::socket::Writer;
+use crate::batch::{self, Kind, MESSAGE_BYTES_MAX};
+use crate::codec::{self, Wire};
+
+/// A batch is closed when it reaches this size, which it can exceed by one message.
+const BATCH_BYTES: usize = 256 << 10;
+
+pub const BATCH_BYTES_MAX: usize = BATCH_BYTES + MESSAGE_BYTES_MAX + 1024;
+
+/// The capacity of an outbox. Beyond it requests wait, and raft messages are dropped.
+pub const OUTBOX_BYTES_MAX: usize = 64 << 20;
+
+/// A sender writes at most this much itself, because it may be a Raft thread.
+const DIRECT_BYTES_MAX: usize = 64 << 10;
+
+/// The most batches that one flush writes. The later ones have been flushed by other threads in the meantime.
+const DIRECT_BATCHES_MAX: usize = 3;
+
+/// From this many requests in progress on a connection, another ready task probably has a message for it too.
+pub const COALESCING_REQUESTS: usize = 4;
+
+/// How long [`Flush::Deferred`] holds a message. A commit is delayed by that much when the quickest follower stalls.
+const DEFERRAL: Duration = Duration::from_millis(8);
+
+/// A shorter rest of a deferral is not worth a timer.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
+
+/// When a message leaves. Messages keep their order, so each one takes all earlier ones with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flush {
+    /// At once, or when the thread's [cork](env::cork) is removed.
+    Now,
+    /// When the other ready tasks of this worker have run. That costs a task switch, and may save many writes.
+    Coalesced,
+    /// With the next other message, with a full batch, or after [`DEFERRAL`].
+    Deferred,
+}
+
+impl Flush {
+    /// The choice for a request or its response, on a connection with this many requests in progress.
+    pub fn among(requests: usize) -> Flush {
+        if requests < COALESCING_REQUESTS { Flush::Now } else { Flush::Coalesced }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotSent {
+    /// The connection is gone.
+    Closed,
+    /// The outbox is at its capacity.
+    Full,
+    TooLarge {
+        bytes: usize,
+    },
+}
+
+/// The counters that all outboxes of a node share.
+#[derive(Clone)]
+pub struct Counters {
+    pub messages: Counter,
+    pub writes: Counter,
+}
+
+impl Counters {
+    pub fn register(env: &Env) -> Counters {
+        let metrics = env.metrics();
+        Counters {
+            messages: metrics.counter("peer_messages_sent", "Messages sent to other nodes"),
+            writes: metrics.counter("peer_writes", "Batches of messages written to the connections to other nodes"),
+        }
+    }
+}
+
+/// The queued messages of one connection.
+pub struct Outbox {
+    env: Env,
+    counters: Counters,
+    queue: Mutex<Queue>,
+    /// Notified when a full outbox has free space again, and when it is closed.
+    changed: Notify,
+    starts_timer: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    closed_batches: VecDeque<Vec<u8>>,
+    open_batch: Vec<u8>,
+    /// Bytes of all batches.
+    bytes: usize,
+    /// The batches have been flushed, and wait only for the connection.
+    is_due: bool,
+    outlet: Outlet,
+    /// The connection's task, or the gRPC stream, while it waits for a batch.
+    task: Option<Waker>,
+    /// When the oldest deferred message was queued.
+    deferred_at: Option<Mono>,
+    timer: Timer,
+    /// A batch has left since the last call of [`Outbox::ping_if_idle`].
+    has_sent: bool,
+    is_closed: bool,
+}
+
+#[derive(Default)]
+enum Outlet {
+    #[default]
+    Grpc,
+    Socket(Writer),
+    /// A thread is writing, and looks for more work when it returns the socket. A closed outbox has no socket either.
+    Taken,
+}
+
+/// The timer of deferred messages. It runs for as long as some are queued in each period, so that their senders wake no task.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Timer {
+    #[default]
+    Stopped,
+    Unused,
+    Used,
+}
+
+impl Queue {
+    /// True if there is something to send, and no thread is sending.
+    fn needs_writing(&self) -> bool {
+        match &self.outlet {
+            Outlet::Grpc => self.is_due,
+            Outlet::Socket(writer) => self.is_due || !writer.is_idle(),
+            Outlet::Taken => false,
+        }
+    }
+}
+
+impl Outbox {
+    /// Without a `writer` it is the outbox of a gRPC stream.
+    pub fn new(env: Env, counters: Counters, writer: Option<Writer>) -> Arc<Outbox> {
+        let queue = Mutex::new(Queue { outlet: writer.map_or(Outlet::Grpc, Outlet::Socket), ..Queue::default() });
+        Arc::new(Outbox { env, counters, queue, changed: Notify::new(), starts_timer: Notify::new() })
+    }
+
+    pub fn push(
+        self: &Arc<Self>,
+        kind: Kind,
+        id: u64,
+        body: &impl Wire,
+        version: u8,
+        flush: Flush,
+    ) -> Result<(), NotSent> {
+        self.append(kind, id, flush, |bytes| codec::encode_into(body, version, bytes))
+    }
+
+    pub fn push_refusal(self: &Arc<Self>, id: u64, why: &str) -> Result<(), NotSent> {
+        self.append(Kind::Refusal, id, Flush::Now, |bytes| bytes.extend_from_slice(why.as_bytes()))
+    }
+
+    /// Like `push`, but waits while the outbox is full.
+    pub async fn push_when_room(
+        self: &Arc<Self>,
+        kind: Kind,
+        id: u64,
+        body: &impl Wire,
+        version: u8,
+        flush: Flush,
+    ) -> Result<(), NotSent> {
+        loop {
+            let changed = self.changed.notified();
+            match self.push(kind, id, body, version, flush) {
+                Err(NotSent::Full) => changed.await,
+                sent => return sent,
+            }
+        }
+    }
+
+    /// Sends a ping if nothing has been sent since the last call, and nothing is queued.
+    pub fn ping_if_idle(self: &Arc<Self>) {
+        let mut queue = self.queue.lock();
+        let is_idle = !std::mem::take(&mut queue.has_sent) && queue.bytes == 0;
+        drop(queue);
+        if is_idle {
+            let _peer_is_gone = self.append(Kind::Ping, 0, Flush::Now, |_| {});
+        }
+    }
+
+    /// Ends the connection. Queued messages may be lost.
+    pub fn close(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_closed = true;
+        if matches!(queue.outlet, Outlet::Socket(_)) {
+            queue.outlet = Outlet::Taken;
+        }
+        let task = queue.task.take();
+        drop(queue);
+        task.into_iter().for_each(Waker::wake);
+        self.changed.notify_waiters();
+    }
+
+    /// Ends when the outbox is closed.
+    pub async fn closed(self: Arc<Self>) {
+        loop {
+            let changed = self.changed.notified();
+            if self.queue.lock().is_closed {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    fn append(
+        self: &Arc<Self>,
+        kind: Kind,
+        id: u64,
+        flush: Flush,
+        body: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<(), NotSent> {
+        let mut queue = self.queue.lock();
+        if queue.is_closed {
+            return Err(NotSent::Closed);
+        }
+        if queue.bytes > OUTBOX_BYTES_MAX {
+            return Err(NotSent::Full);
+        }
+        let added = batch::put_message(&mut queue.open_batch, kind, id, body);
+        queue.bytes += added.map_err(|bytes| NotSent::TooLarge { bytes })?;
+        self.counters.messages.inc();
+        let is_batch_full = queue.open_batch.len() >= BATCH_BYTES;
+        if is_batch_full {
+            let batch = std::mem::take(&mut queue.open_batch);
+            queue.closed_batches.push_back(batch);
+        }
+        match flush {
+            Flush::Deferred if !is_batch_full => {
+                queue.deferred_at.get_or_insert_with(|| self.env.now());
+                if std::mem::replace(&mut queue.timer, Timer::Used) == Timer::Stopped {
+                    self.starts_timer.notify_one();
+                }
+            }
+            Flush::Coalesced | Flush::Deferred => {
+                queue.is_due = true;
+                wake_task(queue);
+            }
+            Flush::Now => {
+                drop(queue);
+                env::cork::flush(&Waker::from(self.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends all queued messages, on this thread if that is quick.
+    fn flush(&self) {
+        let mut queue = self.queue.lock();
+        queue.is_due = queue.bytes > 0;
+        // A thread of low priority may be suspended for long, and would keep the socket from all other senders.
+        let may_write = TaskPriority::current() == TaskPriority::Normal;
+        for _ in 0..DIRECT_BATCHES_MAX {
+            if !may_write || queue.bytes > DIRECT_BYTES_MAX {
+                break;
+            }
+            let Some(mut writer) = self.take_writer(&mut queue) else { break };
+            drop(queue);
+            let progress = writer.poll_write(&mut Context::from_waker(Waker::noop()));
+            if matches!(progress, Poll::Ready(Err(_))) {
+                return self.close();
+            }
+            queue = self.return_writer(writer);
+            if progress.is_pending() {
+                break;
+            }
+        }
+        wake_task(queue);
+    }
+
+    /// The socket with the batch to write, if there is one and no other thread has the socket.
+    fn take_writer(&self, queue: &mut Queue) -> Option<Writer> {
+        if !queue.needs_writing() {
+            return None;
+        }
+        match std::mem::replace(&mut queue.outlet, Outlet::Taken) {
+            Outlet::Socket(mut writer) => {
+                if writer.is_idle() {
+                    writer.begin(|spare| self.take_batch(queue, spare));
+                }
+                Some(writer)
+            }
+            other => {
+                queue.outlet = other;
+                None
+            }
+        }
+    }
+
+    fn return_writer(&self, writer: Writer) -> MutexGuard<'_, Queue> {
+        let mut queue = self.queue.lock();
+        debug_assert!(matches!(queue.outlet, Outlet::Taken), "one thread writes at a time");
+        if !queue.is_closed {
+            queue.outlet = Outlet::Socket(writer);
+        }
+        queue
+    }
+
+    /// Removes the oldest batch. Later messages are appended to the empty buffer `spare`.
+    fn take_batch(&self, queue: &mut Queue, spare: Vec<u8>) -> Vec<u8> {
+        let batch = queue.closed_batches.pop_front().unwrap_or_else(|| std::mem::replace(&mut queue.open_batch, spare));
+        debug_assert!(queue.is_due && !batch.is_empty(), "only a flushed message starts a write");
+        if queue.bytes > OUTBOX_BYTES_MAX {
+            self.changed.notify_waiters();
+        }
+        queue.bytes -= batch.len();
+        if queue.bytes == 0 {
+            (queue.is_due, queue.deferred_at) = (false, None);
+        }
+        queue.has_sent = true;
+        self.counters.writes.inc();
+        batch
+    }
+
+    /// The next batch of a gRPC stream. `None` when the outbox is closed.
+    pub fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        let mut queue = self.queue.lock();
+        if queue.is_due {
+            return Poll::Ready(Some(self.take_batch(&mut queue, Vec::new())));
+        }
+        if queue.is_closed {
+            return Poll::Ready(None);
+        }
+        queue.task = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Writes the batches of a plain stream that their senders have not written, until the socket fails.
+    pub async fn write(&self) -> io::Result<()> {
+        loop {
+            if poll_fn(|cx| self.poll_unwritten_bytes(cx)).await < DIRECT_BYTES_MAX {
+                tokio::task::yield_now().await;
+            }
+            let writer = self.take_writer(&mut self.queue.lock());
+            if let Some(mut writer) = writer {
+                poll_fn(|cx| writer.poll_write(cx)).await?;
+                drop(self.return_writer(writer));
+            }
+        }
+    }
+
+    fn poll_unwritten_bytes(&self, cx: &mut Context<'_>) -> Poll<usize> {
+        let mut queue = self.queue.lock();
+        if queue.needs_writing() {
+            return Poll::Ready(queue.bytes);
+        }
+        queue.task = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Flushes the deferred messages that no other message has taken with it. It never ends.
+    pub async fn flush_deferred(&self) {
+        loop {
+            self.starts_timer.notified().await;
+            let mut next = Some(DEFERRAL);
+            while let Some(pause) = next {
+                self.env.sleep(pause).await;
+                next = self.on_timer();
+            }
+        }
+    }
+
+    /// Returns the time until the next call, unless the timer stops.
+    fn on_timer(&self) -> Option<Duration> {
+        let mut queue = self.queue.lock();
+        let Some(deferred_at) = queue.deferred_at else {
+            queue.timer = if queue.timer == Timer::Used { Timer::Unused } else { Timer::Stopped };
+            return (queue.timer == Timer::Unused).then_some(DEFERRAL);
+        };
+        let rest = DEFERRAL.saturating_sub(self.env.now().since(deferred_at));
+        if rest > TIMER_RESOLUTION {
+            return Some(rest);
+        }
+        (queue.deferred_at, queue.timer) = (None, Timer::Unused);
+        drop(queue);
+        self.flush();
+        Some(DEFERRAL)
+    }
+}
+
+/// The cork flushes an outbox through its waker.
+impl Wake for Outbox {
+    fn wake(self: Arc<Self>) {
+        self.flush();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.flush();
+    }
+}
+
+fn wake_task(mut queue: MutexGuard<'_, Queue>) {
+    if queue.needs_writing()
+        && let Some(task) = queue.task.take()
+    {
+        drop(queue);
+        task.wake();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use bytes::Bytes;
+    use futures::FutureExt;
+    use tokio::io::{AsyncReadExt, duplex};
+
+    use super::*;
+
+    fn outbox(writer: Option<Writer>) -> Arc<Outbox> {
+        let env = Env::os();
+        Outbox::new(env.clone(), Counters::register(&env), writer)
+    }
+
+    fn push(outbox: &Arc<Outbox>, id: u64, bytes: usize, flush: Flush) -> Result<(), NotSent> {
+        outbox.push(Kind::Request, id, &Bytes::from(vec![0; bytes]), codec::VERSION, flush)
+    }
+
+    fn ids(batch: Vec<u8>) -> Vec<u64> {
+        let mut batch = Bytes::from(batch);
+        std::iter::from_fn(|| batch::take_message(&mut batch).unwrap()).map(|message| message.id).collect()
+    }
+
+    fn next_batch(outbox: &Outbox) -> Option<Vec<u64>> {
+        poll_fn(|cx| outbox.poll_batch(cx)).now_or_never().flatten().map(ids)
+    }
+
+    #[tokio::test]
+    async fn deferred_messages_leave_with_the_next_other_one() {
+        let outbox = outbox(None);
+        push(&outbox, 1, 10, Flush::Deferred).unwrap();
+        assert_eq!(next_batch(&outbox), None);
+        outbox.push_refusal(2, "no").unwrap();
+        assert_eq!(next_batch(&outbox), Some(vec![1, 2]));
+        push(&outbox, 3, BATCH_BYTES, Flush::Deferred).unwrap();
+        assert_eq!(next_batch(&outbox), Some(vec![3]));
+        outbox.close();
+        assert_eq!(outbox.push_refusal(4, ""), Err(NotSent::Closed));
+    }
+
+    #[tokio::test]
+    async fn a_full_outbox_takes_no_more_until_a_batch_has_left() {
+        let outbox = outbox(None);
+        (1..=2).for_each(|id| push(&outbox, id, 33 << 20, Flush::Now).unwrap());
+        assert_eq!(outbox.push_refusal(3, ""), Err(NotSent::Full));
+        assert_eq!(next_batch(&outbox), Some(vec![1]));
+        outbox.push_refusal(4, "").unwrap();
+        assert!(matches!(push(&outbox, 5, MESSAGE_BYTES_MAX, Flush::Now), Err(NotSent::TooLarge { .. })));
+        assert_eq!([next_batch(&outbox), next_batch(&outbox)], [Some(vec![2]), Some(vec![4])]);
+    }
+
+    #[tokio::test]
+    async fn the_sender_writes_until_the_socket_is_full_and_the_task_finishes() {
+        let (near, mut far) = duplex(100);
+        let outbox = outbox(Some(Writer::new(Box::new(near))));
+        let mut received = Vec::with_capacity(1 << 10);
+        std::thread::scope(|threads| drop(threads.spawn(|| push(&outbox, 1, 10, Flush::Now).unwrap())));
+        far.read_buf(&mut received).now_or_never().expect("no task is needed").unwrap();
+        assert_eq!(ids(received.clone()), [1]);
+
+        // All messages have the same size.
+        let expected_bytes = 20 * received.len();
+        (2..=20).for_each(|id| push(&outbox, id, 10, Flush::Now).unwrap());
+        let mut task = pin!(outbox.write());
+        while received.len() < expected_bytes {
+            tokio::select! {
+                biased;
+                read = far.read_buf(&mut received) => assert!(read.unwrap() > 0),
+                ended = &mut task => panic!("{ended:?}"),
+            }
+        }
+        assert_eq!(ids(received), Vec::from_iter(1..=20));
+    }
+}
