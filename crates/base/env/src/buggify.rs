@@ -29,6 +29,7 @@ pub const BUGGIFIED: &[&str] = &[
     "hesitated_before_registering",
     "hesitated_before_proposing",
     "hesitated_before_resolving",
+    "hesitated_before_deferring",
     "hesitated_before_subsuming",
     "hesitated_before_responding",
     "hesitated_before_the_decision",
