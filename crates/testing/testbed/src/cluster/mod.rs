@@ -11,6 +11,7 @@ mod inspect;
 mod network;
 mod nodes;
 mod postgres;
+mod raft_threads;
 mod session;
 mod shape;
 mod storage;
@@ -23,6 +24,7 @@ use rustix::process::Signal;
 pub use self::distance::Distance;
 pub use self::network::Partition;
 pub use self::postgres::Postgres;
+use self::raft_threads::RaftThreads;
 pub use self::session::Session;
 pub use self::shape::{Node, PORT_STEP, Port, Shape};
 pub use self::storage::SyncFault;
@@ -43,6 +45,8 @@ pub struct Cluster {
     pub shape: Shape,
     dir: PathBuf,
     lifetime: Lifetime,
+    /// `None` leaves the count to the nodes.
+    raft_threads: Option<RaftThreads>,
 }
 
 impl Cluster {
@@ -53,7 +57,7 @@ impl Cluster {
         std::fs::create_dir_all(&dir).context(dir.display())?;
         // The directory is removed with the cluster.
         ensure(dir.read_dir()?.next().is_none(), format_args!("{} is not empty", dir.display()))?;
-        let cluster = Cluster { shape, dir, lifetime };
+        let cluster = Cluster { shape, dir, lifetime, raft_threads: None };
         cluster.save()?;
         Ok(cluster)
     }
@@ -64,7 +68,12 @@ impl Cluster {
         let Ok(text) = std::fs::read_to_string(&path) else { return Ok(None) };
         let shape = serde_json::from_str(&text).ok().as_ref().and_then(Shape::from_json);
         let shape = shape.ok_or_else(|| Error::Failed(format!("{} is damaged", path.display())))?;
-        Ok(Some(Cluster { shape, dir: dir.to_owned(), lifetime: Lifetime::Detached }))
+        Ok(Some(Cluster { shape, dir: dir.to_owned(), lifetime: Lifetime::Detached, raft_threads: None }))
+    }
+
+    /// Gives each later start of a node another count of Raft threads, unless the environment sets one.
+    pub fn vary_raft_threads(&mut self, seed: u64) {
+        self.raft_threads = std::env::var_os("CAIRN_RAFT_THREADS").is_none().then(|| RaftThreads::new(seed));
     }
 
     fn save(&self) -> Result<()> {

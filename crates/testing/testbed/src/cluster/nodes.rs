@@ -64,6 +64,10 @@ impl Cluster {
             command.args(["--join", &self.shape.address(peer, Port::Rpc).to_string()]);
         }
         command.args(self.shape.subnet.map(|_| "--insecure")).args(&self.shape.flags);
+        if let Some(count) = self.raft_threads.as_ref().map(|threads| threads.choose(node)) {
+            println!("{:11}node {node} starts with --raft-threads {count}", "");
+            command.args(["--raft-threads", &count.to_string()]);
+        }
         command.stdout(File::create(self.path("out", node))?);
         command.stderr(File::options().create(true).append(true).open(self.log_path(node))?);
         adjust(&mut command);

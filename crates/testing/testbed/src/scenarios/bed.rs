@@ -106,6 +106,14 @@ impl Bed {
         Ok(cluster)
     }
 
+    /// Like [`Bed::start`]. The seed chooses the count of Raft threads for each start of a node.
+    pub fn start_varied(&self, shape: Shape) -> Result<Cluster> {
+        let mut cluster = self.create(shape)?;
+        cluster.vary_raft_threads(self.seed);
+        cluster.up()?;
+        Ok(cluster)
+    }
+
     /// Starts no node yet.
     pub fn create(&self, shape: Shape) -> Result<Cluster> {
         self.create_with(shape, Lifetime::Attached)

@@ -41,17 +41,22 @@ enum Mode {
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     match arguments.mode {
         Mode::Leaders => kill_leaders(bed, arguments),
-        Mode::All => crash_all(bed, arguments, &bed.start_nodes(3)?, Cluster::kill),
+        Mode::All => crash_all(bed, arguments, &bed.start_varied(bed.shape(3))?, Cluster::kill),
         Mode::Power => {
             capabilities::power_loss().or_unsupported("this machine cannot simulate a power loss")?;
-            crash_all(bed, arguments, &bed.start(Shape { disk_mib: Some(2048), ..bed.shape(3) })?, Cluster::lose_power)
+            crash_all(
+                bed,
+                arguments,
+                &bed.start_varied(Shape { disk_mib: Some(2048), ..bed.shape(3) })?,
+                Cluster::lose_power,
+            )
         }
         Mode::Shop => flash_sale(bed, arguments.rounds),
     }
 }
 
 fn kill_leaders(bed: &Bed, &Arguments { rounds, rate, .. }: &Arguments) -> Result<()> {
-    let cluster = bed.start_nodes(3)?;
+    let cluster = bed.start_varied(bed.shape(3))?;
     let trials = Trials { bed, cluster: &cluster, bank: Bank::create(&cluster, ACCOUNTS, 1)?, clients: 4, rate };
     let (mut worst, mut transfers) = (Duration::ZERO, 0);
     for round in 0..rounds {
@@ -94,7 +99,7 @@ fn crash_all(
 }
 
 fn flash_sale(bed: &Bed, rounds: u32) -> Result<()> {
-    let cluster = bed.start_nodes(3)?;
+    let cluster = bed.start_varied(bed.shape(3))?;
     let (servers, options) =
         (load::servers(&cluster, &cluster.nodes())?, shop::Options { clients: 64, seed: bed.seed });
     load::init(shop::init(&servers, shop::Size { items: 20, stock: 500, customers: 1000 }))?;

@@ -83,7 +83,7 @@ pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
     let mut nemesis = Nemesis {
         bed,
         arguments,
-        cluster: bed.start(Shape { disk_mib, ..shape })?,
+        cluster: bed.start_varied(Shape { disk_mib, ..shape })?,
         counts: faults.iter().map(|fault| (*fault, 0)).collect(),
         unsupported: BTreeMap::new(),
         bag: Vec::new(),
