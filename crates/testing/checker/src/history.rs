@@ -140,6 +140,14 @@ impl<O> History<O> {
         self.push(Event { process, time, kind: Kind::Invoke, op });
     }
 
+    /// Adds the invocation of a new process before all events from `time` on, for a read that may return the state of
+    /// that earlier time.
+    pub fn invoke_earlier(&mut self, time: u64, op: O) -> Process {
+        let (process, index) = (self.new_process(), self.events.partition_point(|event| event.time < time));
+        self.events.insert(index, Event { process, time, kind: Kind::Invoke, op });
+        process
+    }
+
     pub fn complete(&mut self, process: Process, time: u64, outcome: Outcome, op: O) {
         self.push(Event { process, time, kind: outcome.into(), op });
     }
@@ -256,6 +264,18 @@ mod tests {
         history.invoke(process, 2, add(2));
         assert_eq!(history.calls().unwrap_err(), Malformed::AfterInfo { index: 2, process });
         assert_eq!(history.new_process(), Process(1));
+    }
+
+    #[test]
+    fn an_earlier_read_may_miss_only_what_was_acknowledged_from_its_time_on() {
+        for (time, is_valid) in [(20, true), (21, false)] {
+            let mut history = History::default();
+            history.invoke(Process(0), 10, add(1));
+            history.complete(Process(0), 20, Outcome::Ok, add(1));
+            let reader = history.invoke_earlier(time, SetOp::Read { set: 0, seen: None });
+            history.complete(reader, 30, Outcome::Ok, SetOp::Read { set: 0, seen: Some(Vec::new()) });
+            assert_eq!(history.check().is_valid(), is_valid, "at {time}");
+        }
     }
 
     #[test]
