@@ -30,7 +30,7 @@
 //! | module | what clients do | what must hold |
 //! | --- | --- | --- |
 //! | [`append`] | transactions that read lists and append to them | strict serializability, and each weaker level |
-//! | [`register`] | reads, writes and compare-and-set of single keys | linearizability |
+//! | [`register`] | reads, writes, deletions and compare-and-set of single keys | linearizability |
 //! | [`bank`] | transfers, reads of all accounts | every read finds the initial total |
 //! | [`set`] | inserts, reads of whole sets | an element that was acknowledged or read is in all later reads |
 //! | [`long_fork`] | single writes, reads of several keys | all readers see the writes in one order |

@@ -53,9 +53,10 @@ impl Load for Registers {
         *used += 1;
         let key = *register;
         let (from, to) = (below(5) as u32, below(5) as u32);
-        match below(3) {
-            0 => RegisterOp::Read { key, value: None },
-            1 => RegisterOp::Write { key, value: to },
+        match below(12) {
+            0..4 => RegisterOp::Read { key, value: None },
+            4..7 => RegisterOp::Write { key, value: to },
+            7 => RegisterOp::Delete { key },
             _ => RegisterOp::Cas { key, from, to, swapped: None },
         }
     }

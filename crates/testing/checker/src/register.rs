@@ -29,6 +29,9 @@ pub enum RegisterOp {
         key: u32,
         value: u32,
     },
+    Delete {
+        key: u32,
+    },
     /// `swapped` is `None` until the result is known, and false if the register had another value.
     Cas {
         key: u32,
@@ -40,7 +43,10 @@ pub enum RegisterOp {
 
 impl RegisterOp {
     fn key(self) -> u32 {
-        let (RegisterOp::Read { key, .. } | RegisterOp::Write { key, .. } | RegisterOp::Cas { key, .. }) = self;
+        let (RegisterOp::Read { key, .. }
+        | RegisterOp::Write { key, .. }
+        | RegisterOp::Delete { key }
+        | RegisterOp::Cas { key, .. }) = self;
         key
     }
 }
@@ -53,6 +59,7 @@ impl Operation for RegisterOp {
             RegisterOp::Read { key, value: None } => format!("read {key}"),
             RegisterOp::Read { key, value: Some(value) } => format!("read {key} {}", maybe(*value)),
             RegisterOp::Write { key, value } => format!("write {key} {value}"),
+            RegisterOp::Delete { key } => format!("delete {key}"),
             RegisterOp::Cas { key, from, to, swapped } => format!("cas {key} {from} {to} {}", maybe(*swapped)),
         });
     }
@@ -64,6 +71,7 @@ impl Operation for RegisterOp {
             "read" if words.is_over() => RegisterOp::Read { key, value: None },
             "read" => RegisterOp::Read { key, value: Some(words.maybe_number()?) },
             "write" => RegisterOp::Write { key, value: words.number()? },
+            "delete" => RegisterOp::Delete { key },
             "cas" => {
                 RegisterOp::Cas { key, from: words.number()?, to: words.number()?, swapped: words.maybe_number()? }
             }
@@ -109,6 +117,7 @@ fn apply(call: &Call<'_, RegisterOp>, value: Value) -> Option<Value> {
     match *call.op {
         RegisterOp::Read { value: seen, .. } => seen.is_none_or(|seen| seen == value).then_some(value),
         RegisterOp::Write { value: new, .. } => Some(Some(new)),
+        RegisterOp::Delete { .. } => Some(None),
         RegisterOp::Cas { from, to, swapped, .. } => {
             let fits = value == Some(from);
             match swapped {
@@ -285,6 +294,13 @@ mod tests {
         let cas = ["0 invoke write 1 5", "1 invoke cas 1 5 6 -", "1 ok cas 1 5 6 true", "0 ok write 1 5"];
         assert!(check_calls(&[&cas[..], &["0 invoke read 1", "0 ok read 1 6"]].concat()).is_valid());
         assert!(!check_calls(&[&cas[..], &["0 invoke read 1", "0 ok read 1 5"]].concat()).is_valid());
+    }
+
+    #[test]
+    fn a_deleted_register_holds_nothing() {
+        let deleted = ["0 invoke write 1 5", "0 ok write 1 5", "0 invoke delete 1", "0 ok delete 1", "0 invoke read 1"];
+        assert!(check_calls(&[&deleted[..], &["0 ok read 1 -"]].concat()).is_valid());
+        assert!(!check_calls(&[&deleted[..], &["0 ok read 1 5"]].concat()).is_valid());
     }
 
     #[test]

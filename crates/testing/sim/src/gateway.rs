@@ -65,23 +65,39 @@ impl Gateway {
         T: Send + 'static,
         F: Future<Output = TxnResult<T>> + Send,
     {
-        let client = self.txn.clone();
-        let committed = self.run(async move {
-            // The transaction is unprotected, like those of a node that was declared dead, so that the GC threshold
-            // overtakes some.
-            let txn = Arc::new(client.begin(options).await?.without_protection());
-            let value = body(txn.clone()).await?;
-            let txn = Arc::into_inner(txn).expect("the body has ended and keeps nothing");
-            let id = txn.id();
-            let at = txn.commit().await?;
-            tracing::debug!(target: "sim", %id, %at, "committed");
-            Ok((value, at))
-        });
-        match committed.await {
+        match self.attempt(options, body, std::convert::identity).await {
             Some(Ok(value)) => Outcome::Committed(value),
             Some(Err(TxnError::OutcomeUnknown { .. })) | None => Outcome::Unknown,
             Some(Err(error)) => Outcome::Failed(error),
         }
+    }
+
+    /// Like [`Gateway::work`], for a body with errors of its own. `convert` takes those of the begin and the commit.
+    /// Returns `None` if the process crashes.
+    pub(crate) async fn attempt<T, E, F>(
+        &self,
+        options: TxnOptions,
+        body: impl FnOnce(Arc<Transaction>) -> F + Send + 'static,
+        convert: impl Fn(TxnError) -> E + Send + Sync + 'static,
+    ) -> Option<Result<(T, Timestamp), E>>
+    where
+        T: Send + 'static,
+        E: Send + 'static,
+        F: Future<Output = Result<T, E>> + Send,
+    {
+        let client = self.txn.clone();
+        let committed = self.run(async move {
+            // The transaction is unprotected, like those of a node that was declared dead, so that the GC threshold
+            // overtakes some.
+            let txn = Arc::new(client.begin(options).await.map_err(&convert)?.without_protection());
+            let value = body(txn.clone()).await?;
+            let txn = Arc::into_inner(txn).expect("the body has ended and keeps nothing");
+            let id = txn.id();
+            let at = txn.commit().await.map_err(&convert)?;
+            tracing::debug!(target: "sim", %id, %at, "committed");
+            Ok((value, at))
+        });
+        committed.await
     }
 }
 
@@ -139,6 +155,12 @@ impl Gateways {
     /// [`Gateways::get`], with the process's SQL server.
     pub(crate) fn get_sql(&self, node: usize) -> Option<(Gateway, Arc<Server>)> {
         Some((self.get(node)?, self.servers.lock().get(&node)?.upgrade()?))
+    }
+
+    /// The SQL server of this process, if it still accepts clients.
+    pub(crate) fn server_of(&self, gateway: &Gateway) -> Option<Arc<Server>> {
+        let mut processes = (0..self.len()).filter_map(|node| self.get_sql(node));
+        processes.find(|(other, _)| Arc::ptr_eq(&other.host, &gateway.host)).map(|(_, server)| server)
     }
 
     pub fn len(&self) -> usize {

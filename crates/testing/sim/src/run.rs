@@ -16,7 +16,7 @@ use crate::outage::Outage;
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
 use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
-use crate::workload::{Bank, Catalog, Dropped, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
+use crate::workload::{Bank, Catalog, Dropped, Interface, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
 use crate::{Fault, Gateway, Outcome, Random, SimReport, Violation, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,9 +70,12 @@ impl SimOptions {
     }
 
     /// The workloads of the run. One seed in seven adds [`Kind::Replicas`], except with a mutation, whose detection may
-    /// need the permanent losses that this workload rules out.
+    /// need the permanent losses that this workload rules out. One seed in three records its histories through SQL, again
+    /// except with a mutation, whose row in the table can name such workloads.
     fn choose_workloads(&self, random: &mut Random) -> Vec<Kind> {
-        let mut drawn = Kind::draw(random);
+        let uses_sql = self.seed % 3 == 1 && self.sabotage.is_none();
+        let interface = if uses_sql { Interface::Sql } else { Interface::KeyValue };
+        let mut drawn = Kind::draw(random, interface);
         if self.seed % 7 == 4 && self.nodes > 1 && self.sabotage.is_none() {
             drawn.push(Kind::Replicas);
         }
@@ -256,6 +259,12 @@ impl Run {
             let split = gateway.run(async move { client.split_at(at).await }).await;
             if split != Some(Ok(())) {
                 self.world.violation("formation", format!("a range could not be split: {split:?}"));
+                return false;
+            }
+        }
+        for recorded in &self.recorded {
+            if !recorded.set_up(self.cluster.gateways()).await {
+                self.world.violation("formation", format!("{} could not be set up", recorded.name()));
                 return false;
             }
         }

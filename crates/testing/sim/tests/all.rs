@@ -8,6 +8,7 @@ mod processor;
 #[cfg(feature = "sabotage")]
 mod sabotage;
 mod seeds;
+mod sql_histories;
 mod starvation;
 mod support;
 mod workloads;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use keyspace::NodeId;
-use sim::workload::{Bank, Kind, OnCall, OracleWatch, Shift};
+use sim::workload::{Bank, History, Interface, Kind, OnCall, OracleWatch, Shift};
 use sim::{ClockFaults, Gateway, Gateways, SimHost, World};
 use txn::fake::Fake;
 
@@ -48,8 +48,9 @@ async fn simulate(world: &World) -> (sim::TraceHash, u64) {
 
 #[test]
 fn histories_of_a_healthy_cluster_are_right() {
-    for kind in Kind::ALL.into_iter().chain([Kind::Queue, Kind::Sequence]) {
-        let run = || World::run(kind as u64, |world| async move { record(&world, kind).await });
+    let histories = History::ALL.map(|history| Kind::History(history, Interface::KeyValue));
+    for (seed, kind) in (0..).zip(histories.into_iter().chain([Kind::Queue, Kind::Sequence])) {
+        let run = || World::run(seed, |world| async move { record(&world, kind).await });
         assert_eq!(run(), run(), "{kind}");
     }
 }
@@ -75,7 +76,7 @@ async fn record(world: &World, kind: Kind) -> sim::TraceHash {
     assert_eq!(world.violations(), []);
     let (acknowledged, judged) = recorded.counts();
     assert!(acknowledged > 300, "{kind}: {acknowledged} of {judged}");
-    if Kind::ALL.contains(&kind) {
+    if matches!(kind, Kind::History(..)) {
         assert_eq!(checker::check_text(&recorded.history()).unwrap().judged(), judged, "as a file it is the same");
     }
     world.trace_hash()

@@ -1,30 +1,18 @@
 //! The list-append workload, over several ranges. Each transaction has up to four statements that read a list or append
 //! to it. A run uses one isolation level, and is checked against that level's guarantees.
 
-use bytes::Bytes;
-use checker::Level;
 use checker::append::{Generator, Sizes, Step, Txn};
-use keyspace::{Key, Span, TableId};
-use txn::{Isolation, Transaction, TxnOptions, TxnResult};
+use keyspace::TableId;
+use txn::Isolation;
 
+use super::client::{Client, Failure, Numbers, RowKey, Spread, Statement};
 use super::recorder::Workload;
-use super::rows::{Spread, decode, encode, exclusive, get, scan};
 use crate::Random;
-use crate::gateway::{Gateway, Outcome, statement};
 
 const LISTS: Spread = Spread { tables: [TableId(1010), TableId(1011)] };
 
 pub(super) struct Append {
     isolation: Isolation,
-}
-
-/// How a transaction executes its steps.
-#[derive(Clone, Copy)]
-struct ExecutionMode {
-    /// An append locks its list before it reads it.
-    locks: bool,
-    /// Reads go through scans.
-    scans: bool,
 }
 
 impl Append {
@@ -44,64 +32,42 @@ impl Workload for Append {
     type Op = Txn;
     type Load = Generator;
 
-    fn split_keys(&self) -> Vec<Key> {
+    const ERRORS: &'static [&'static str] = &[sqlstate::DEADLOCK_DETECTED];
+
+    fn split_keys(&self) -> Vec<RowKey> {
         LISTS.split_keys()
     }
 
-    fn more_split_keys(&self) -> Vec<Key> {
+    fn more_split_keys(&self) -> Vec<RowKey> {
         LISTS.more_split_keys()
     }
 
-    async fn perform(&self, nodes: &[Gateway], op: Txn, random: &mut Random) -> Outcome<Txn> {
+    fn only_reads(op: &Txn) -> bool {
+        op.0.iter().all(|step| matches!(step, Step::Read { .. }))
+    }
+
+    async fn perform(&self, client: &mut Client, op: Txn, random: &mut Random) -> Result<Txn, Failure> {
         // READ COMMITTED always locks, because it is allowed to lose an unlocked append.
         let locks = random.chance(0.3) || self.isolation == Isolation::ReadCommitted;
-        let execution_mode = ExecutionMode { locks, scans: random.chance(0.2) };
-        let only_reads = op.0.iter().all(|step| matches!(step, Step::Read { .. }));
-        let read_only = only_reads && random.chance(0.5);
-        let options = TxnOptions { isolation: self.isolation, read_only, ..TxnOptions::default() };
-        let body = move |txn: std::sync::Arc<Transaction>| async move {
-            let mut done = Vec::new();
-            for step in &op.0 {
-                done.push(statement(&txn, || carry_out(&txn, step, execution_mode)).await?);
-            }
-            Ok(Txn(done))
+        let scans = random.chance(0.2);
+        let statement_of = move |step: &Step| match *step {
+            Step::Read { key, .. } if scans => Statement::Scan(LISTS.key(key)),
+            Step::Read { key, .. } => Statement::Get { row: LISTS.key(key), locks: false },
+            Step::Append { key, value } => Statement::Append { row: LISTS.key(key), number: value, locks },
         };
-        nodes[0].work(options, body).await.map(|(done, _)| done)
+        let statements: Vec<Statement> = op.0.iter().map(statement_of).collect();
+        let results = client.execute_all(statements).await?;
+        Ok(Txn(op.0.into_iter().zip(results).map(|(step, found)| with_result(step, &found)).collect()))
     }
 
-    fn promise(&self) -> Level {
-        match self.isolation {
-            Isolation::ReadCommitted => Level::ReadCommitted,
-            Isolation::RepeatableRead => Level::SnapshotIsolation,
-            Isolation::Serializable => Level::StrictSerializable,
-        }
+    fn isolation(&self) -> Isolation {
+        self.isolation
     }
 }
 
-async fn carry_out(txn: &Transaction, step: &Step, execution_mode: ExecutionMode) -> TxnResult<Step> {
+fn with_result(step: Step, found: &[Numbers]) -> Step {
     match step {
-        Step::Read { key, .. } => Ok(Step::Read { key: *key, seen: Some(read(txn, *key, execution_mode).await?) }),
-        Step::Append { key, value } => {
-            let row = LISTS.key(*key);
-            let before = match execution_mode.locks {
-                true => list(get(txn, &row, Some(exclusive())).await?)?,
-                false => read(txn, *key, execution_mode).await?,
-            };
-            txn.put(row, Some(encode(&[&before[..], &[*value]].concat())), false)?;
-            Ok(step.clone())
-        }
+        Step::Read { key, .. } => Step::Read { key, seen: Some(found.concat()) },
+        Step::Append { .. } => step,
     }
-}
-
-async fn read(txn: &Transaction, key: u32, execution_mode: ExecutionMode) -> TxnResult<Vec<u32>> {
-    let row = LISTS.key(key);
-    if !execution_mode.scans {
-        return list(get(txn, &row, None).await?);
-    }
-    let rows = scan(txn, Span::point(row)).await?;
-    list(rows.into_iter().next().map(|row| row.value))
-}
-
-fn list(row: Option<Bytes>) -> TxnResult<Vec<u32>> {
-    row.map_or(Ok(Vec::new()), |row| decode(&row))
 }

@@ -17,10 +17,13 @@ use env::sync::Mutex;
 use keyspace::{IndexId, Key, TableId, Timestamp, encoding, index_span};
 use txn::{Isolation, KeyValue, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
-use super::rows::{check_failure, row_key, scan};
+use super::errors::PermittedErrors;
+use super::rows::{row_key, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("bank_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 const ACCOUNTS: TableId = TableId(1000);
 const JOURNAL: TableId = TableId(1001);
@@ -112,7 +115,7 @@ impl Bank {
             }
             Ok(())
         });
-        matches!(outcome.await, Outcome::Committed(()))
+        ERRORS.committed(&self.world, outcome.await).is_some()
     }
 
     /// One client, which makes transfers and sometimes reads all accounts. Each operation goes to a random node.
@@ -163,7 +166,7 @@ impl Bank {
             }
             Outcome::Failed(error) => {
                 self.world.note(format!("failed {receipt:?}: {error}"));
-                check_failure(&self.world, "bank_errors", &error);
+                ERRORS.check(&self.world, &error);
                 self.state.lock().failed.insert(receipt);
             }
             Outcome::Unknown => {
@@ -211,7 +214,7 @@ impl Bank {
             txn.begin_statement().await?;
             scan(&txn, index_span(ACCOUNTS, IndexId::PRIMARY)).await
         });
-        let Outcome::Committed((rows, at)) = outcome.await else { return None };
+        let (rows, at) = ERRORS.committed(&self.world, outcome.await)?;
         let accounts: Option<Vec<Account>> = rows.iter().map(|row| Account::decode(&row.value)).collect();
         if accounts.is_none() {
             self.world.violation("bank_total", "an account is not what was written");
@@ -237,7 +240,7 @@ impl Bank {
                 scan(&txn, index_span(JOURNAL, IndexId::PRIMARY)).await?,
             ))
         });
-        let Outcome::Committed((accounts, journal)) = outcome.await else { return false };
+        let Some((accounts, journal)) = ERRORS.committed(&self.world, outcome.await) else { return false };
         let accounts: Option<Vec<Account>> = accounts.iter().map(|row| Account::decode(&row.value)).collect();
         let journal: Option<Vec<Transfer>> = journal.iter().map(decode_journal).collect();
         let (Some(accounts), Some(journal)) = (accounts, journal) else {

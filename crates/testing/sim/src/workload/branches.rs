@@ -4,8 +4,29 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const BRANCHES: Script =
-    Script { name: "branches", schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
+pub(super) const BRANCHES: Script = Script {
+    name: "branches",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: FINAL_AUDIT,
+    checks_catalog: false,
+};
+
+/// Keys and databases are random, so the one to detach may not be a branch. Several clients create the schema. A copy may be
+/// of a time before the schema existed, or below the GC threshold.
+const ERRORS: &[&str] = &[
+    sqlstate::DEADLOCK_DETECTED,
+    sqlstate::UNIQUE_VIOLATION,
+    sqlstate::INVALID_CATALOG_NAME,
+    sqlstate::DUPLICATE_DATABASE,
+    sqlstate::DUPLICATE_OBJECT,
+    sqlstate::OBJECT_IN_USE,
+    sqlstate::WRONG_OBJECT_TYPE,
+    sqlstate::UNDEFINED_TABLE,
+    sqlstate::UNDEFINED_FUNCTION,
+    sqlstate::SNAPSHOT_TOO_OLD,
+];
 
 const SCHEMA: &str = r"CREATE DATABASE tree0
     \c tree0

@@ -6,10 +6,13 @@ use super::scripted::Script;
 use crate::Random;
 
 pub(super) const BULK: Script =
-    Script { name: "bulk", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
+    Script { name: "bulk", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
 
 /// Above the count of keys that a transaction locks when it inserts them. [`AUDIT`] has it too.
 const ROWS: u64 = 1100;
+
+/// A batch may be inserted while it exists.
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS loaded (id int PRIMARY KEY, batch int, amount int, padding text);

@@ -11,10 +11,13 @@ use bytes::Bytes;
 use keyspace::{TableId, Timestamp, catalog_version_key};
 use txn::{TxnError, TxnOptions};
 
-use super::rows::{check_failure, get, row_key};
+use super::errors::PermittedErrors;
+use super::rows::{get, row_key};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("catalog_errors", &[]);
 
 /// The location of this workload's descriptors, which are never read.
 const DESCRIPTORS: TableId = TableId(1003);
@@ -76,7 +79,7 @@ impl Catalog {
             }
             Outcome::Failed(error) => {
                 self.world.note(format!("a catalog change failed: {error:?}"));
-                check_failure(&self.world, "catalog_errors", &error);
+                ERRORS.check(&self.world, &error);
                 false
             }
             Outcome::Unknown => false,
@@ -89,7 +92,7 @@ impl Catalog {
             let timestamp = txn.timestamp();
             Ok((timestamp, version(get(&txn, &catalog_version_key(), None).await?)?))
         });
-        if let Outcome::Committed((timestamp, found)) = outcome.await
+        if let Some((timestamp, found)) = ERRORS.committed(&self.world, outcome.await)
             && !timestamp.unsettled
             && timestamp.catalog != found
         {

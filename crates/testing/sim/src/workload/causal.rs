@@ -1,17 +1,13 @@
 //! The causal workload: blind inserts of comments into several ranges, and reads of a whole group. No read may see a
 //! comment without those that were acknowledged before it began.
 
-use std::sync::Arc;
-
 use checker::causal::CausalOp;
 use checker::load::Comments;
-use keyspace::{Key, TableId};
-use txn::{Transaction, TxnOptions, TxnResult};
+use keyspace::TableId;
 
+use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
 use super::recorder::Workload;
-use super::rows::{decode_one, encode, row_key, rows_span, scan};
 use crate::Random;
-use crate::gateway::{Gateway, Outcome};
 
 const TABLES: [TableId; 4] = [TableId(1021), TableId(1022), TableId(1023), TableId(1024)];
 
@@ -21,36 +17,30 @@ impl Workload for Causal {
     type Op = CausalOp;
     type Load = Comments;
 
-    fn split_keys(&self) -> Vec<Key> {
-        TABLES[1..].iter().map(|table| row_key(*table, &[])).collect()
+    const ERRORS: &'static [&'static str] = &[];
+
+    fn split_keys(&self) -> Vec<RowKey> {
+        TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<Key> {
-        TABLES.into_iter().flat_map(|table| (1..6).map(move |group| row_key(table, &[10 * group]))).collect()
+    fn more_split_keys(&self) -> Vec<RowKey> {
+        TABLES.into_iter().flat_map(|table| (1..6).map(move |group| RowKey::new(table, &[10 * group]))).collect()
     }
 
-    async fn perform(&self, nodes: &[Gateway], op: CausalOp, random: &mut Random) -> Outcome<CausalOp> {
-        let read_only = matches!(op, CausalOp::Read { .. }) && random.chance(0.7);
-        let options = TxnOptions { read_only, ..TxnOptions::default() };
-        nodes[0].transact(options, move |txn| carry_out(txn, op.clone())).await
+    fn only_reads(op: &CausalOp) -> bool {
+        matches!(op, CausalOp::Read { .. })
     }
-}
 
-async fn carry_out(txn: Arc<Transaction>, op: CausalOp) -> TxnResult<CausalOp> {
-    match op {
-        CausalOp::Insert { group, id } => {
-            let table = TABLES[id as usize % TABLES.len()];
-            txn.put(row_key(table, &[i64::from(group), i64::from(id)]), Some(encode(&[id])), false)?;
-            Ok(op)
-        }
-        CausalOp::Read { group, .. } => {
-            let mut seen = Vec::new();
-            for table in TABLES {
-                for row in scan(&txn, rows_span(table, &[i64::from(group)])).await? {
-                    seen.push(decode_one(&row.value)?);
-                }
+    async fn perform(&self, client: &mut Client, op: CausalOp, _random: &mut Random) -> Result<CausalOp, Failure> {
+        match op {
+            CausalOp::Insert { group, id } => {
+                let row = RowKey::new(TABLES[id as usize % TABLES.len()], &[group, id]);
+                client.execute(Statement::Insert(row, vec![id], Uniqueness::Assumed)).await.map(|_| op)
             }
-            Ok(CausalOp::Read { group, seen: Some(seen) })
+            CausalOp::Read { group, .. } => {
+                let scans = TABLES.map(|table| Statement::Scan(RowKey::new(table, &[group])));
+                Ok(CausalOp::Read { group, seen: Some(client.execute_all(scans.into()).await?.concat().concat()) })
+            }
         }
     }
 }

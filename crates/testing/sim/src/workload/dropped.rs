@@ -13,10 +13,13 @@ use env::sync::Mutex;
 use keyspace::{TableId, table_span};
 use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
-use super::rows::{check_failure, row_key, scan};
+use super::errors::PermittedErrors;
+use super::rows::{row_key, scan};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("dropped_errors", &[]);
 
 /// Storage ids from here on are this workload's.
 const FIRST: u64 = 100_000;
@@ -63,14 +66,15 @@ impl Dropped {
         match gateway.run(async move { make_and_drop(&client, table, rows).await }).await {
             Some(Ok(())) => drop(self.tables.lock().insert(table)),
             Some(Err(TxnError::OutcomeUnknown { .. })) | None => {}
-            Some(Err(error)) => check_failure(&self.world, "dropped_errors", &error),
+            Some(Err(error)) => ERRORS.check(&self.world, &error),
         }
     }
 
     /// The count of tables still to be cleared, or `None` without a response. All others must be empty.
     pub async fn audit(&self, gateway: &Gateway) -> Option<usize> {
         let (client, tables) = (gateway.txn.clone(), self.tables.lock().clone());
-        let (left, remains) = gateway.run(async move { look(&client, tables).await }).await?.ok()?;
+        let looked = gateway.run(async move { look(&client, tables).await }).await?;
+        let (left, remains) = looked.inspect_err(|error| ERRORS.check(&self.world, error)).ok()?;
         for (table, rows) in remains {
             self.world.violation("dropped_is_gone", format!("{rows} rows are left of the dropped table {table}"));
         }

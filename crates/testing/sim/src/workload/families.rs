@@ -17,11 +17,14 @@ use futures::future::{BoxFuture, join_all};
 use keyspace::{Key, TableId, encoding};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions, TxnResult};
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::{check, check_failure, get, row_key, rows_span, scan};
+use super::rows::{check, get, row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("families_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 const CHILDREN: TableId = TableId(1042);
 const PARENTS: TableId = TableId(1043);
@@ -92,7 +95,7 @@ impl Families {
         });
         let outcome = outcome.await;
         if let Outcome::Failed(error) = &outcome {
-            check_failure(&self.world, "families_errors", error);
+            ERRORS.check(&self.world, error);
         }
         outcome
     }
@@ -121,7 +124,7 @@ impl Families {
         });
         match outcome.await {
             Outcome::Committed(()) => self.state.lock().acknowledged += 1,
-            Outcome::Failed(error) => check_failure(&self.world, "families_errors", &error),
+            Outcome::Failed(error) => ERRORS.check(&self.world, &error),
             Outcome::Unknown => {}
         }
     }
@@ -149,7 +152,7 @@ impl Families {
                     state.adopted.insert((parent, child));
                 }
             }
-            Outcome::Failed(error) => check_failure(&self.world, "families_errors", &error),
+            Outcome::Failed(error) => ERRORS.check(&self.world, &error),
             Outcome::Unknown => {}
         }
     }
@@ -166,7 +169,7 @@ impl Families {
                 Ok((children, get(&txn, &row_key(PARENTS, &[parent]), None).await?.is_some()))
             }
         });
-        if let Outcome::Committed((children, is_there)) = outcome.await {
+        if let Some((children, is_there)) = ERRORS.committed(&self.world, outcome.await) {
             self.state.lock().acknowledged += 1;
             if children > 0 && !is_there {
                 self.world.violation("families", format!("{children} children of {parent}, and no parent"));
@@ -179,7 +182,7 @@ impl Families {
         let outcome = gateway.transact(TxnOptions::default(), |txn| async move {
             Ok((scan(&txn, rows_span(CHILDREN, &[])).await?, scan(&txn, rows_span(PARENTS, &[])).await?))
         });
-        let Outcome::Committed((children, parents)) = outcome.await else { return false };
+        let Some((children, parents)) = ERRORS.committed(&self.world, outcome.await) else { return false };
         let parents: BTreeSet<Key> = parents.into_iter().map(|row| row.key).collect();
         let children: BTreeSet<(i64, i64)> = children.iter().filter_map(|row| numbers(&row.key)).collect();
         for orphan in children.iter().filter(|(parent, _)| !parents.contains(&row_key(PARENTS, &[*parent]))) {

@@ -12,14 +12,19 @@ use env::sync::Mutex;
 use external::Store;
 use futures::future::BoxFuture;
 use serde_json::Value;
-use sql::SqlResult;
 
 use super::Shift;
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::scripted::reserve_raw_table_ids;
-use super::sql_client::SqlClient;
+use super::sql_client::{reserve_raw_table_ids, run_once};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+/// Clients guess the job of the feed, and may alter it at the same time.
+const ERRORS: PermittedErrors = PermittedErrors::new(
+    "feed",
+    &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNDEFINED_OBJECT, sqlstate::WRONG_OBJECT_TYPE, sqlstate::OBJECT_IN_USE],
+);
 
 /// How long the feed may take to catch up after the faults, in seconds.
 const CATCH_UP_SECONDS: u32 = 60;
@@ -93,20 +98,14 @@ fn next_write(random: &mut Random) -> String {
     }
 }
 
-pub(super) async fn execute(gateways: &Gateways, node: usize, text: String) -> Option<SqlResult<()>> {
-    let (gateway, server) = gateways.get_sql(node)?;
-    let work = async move {
-        let mut client = SqlClient::connect(&server).await?;
-        let result = client.run(&text).await;
-        client.session.close().await;
-        result
-    };
-    gateway.run(work).await
-}
-
 impl Feed {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         Box::new(Feed { world: world.clone(), state: Arc::default() })
+    }
+
+    /// Returns `None` unless the statements have succeeded.
+    async fn execute(&self, gateways: &Gateways, node: usize, text: &str) -> Option<()> {
+        run_once(&self.world, ERRORS, gateways, node, "cairn", text).await?.ok()
     }
 
     async fn step(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
@@ -114,7 +113,7 @@ impl Feed {
         if !self.state.lock().has_table {
             reserve_raw_table_ids(gateways, node).await?;
             let create = "CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n int)";
-            execute(gateways, node, create.to_owned()).await?.ok()?;
+            self.execute(gateways, node, create).await?;
             self.state.lock().has_table = true;
         } else if self.state.lock().folder.is_none() && random.chance(0.3) {
             let folder = {
@@ -123,14 +122,14 @@ impl Feed {
                 format!("feed{}", state.attempts)
             };
             let create = format!("CREATE CHANGEFEED FOR TABLE counters INTO 'file:{folder}' WITH (resolved = '1s')");
-            execute(gateways, node, create).await?.ok()?;
+            self.execute(gateways, node, &create).await?;
             self.state.lock().folder.get_or_insert(folder);
         } else if self.state.lock().folder.is_some() && random.chance(0.02) {
             // The feed is among the first jobs. The statement fails for the others.
             let (job, seconds) = (1 + random.below(3), 1 + random.below(2));
-            execute(gateways, node, format!("ALTER CHANGEFEED {job} SET (resolved = '{seconds}s')")).await?.ok()?;
+            self.execute(gateways, node, &format!("ALTER CHANGEFEED {job} SET (resolved = '{seconds}s')")).await?;
         } else {
-            execute(gateways, node, next_write(random)).await?.ok()?;
+            self.execute(gateways, node, &next_write(random)).await?;
             self.state.lock().acknowledged += 1;
         }
         Some(())
@@ -175,11 +174,7 @@ impl Feed {
             END $$",
             rows.join(" ")
         );
-        match execute(gateways, node, check).await? {
-            Err(error) if error.state().starts_with("P0") => self.world.violation("feed", error.to_string()),
-            outcome => outcome.ok()?,
-        }
-        Some(())
+        self.execute(gateways, node, &check).await
     }
 }
 

@@ -1,17 +1,13 @@
 //! The G2 workload. For each key, two transactions look for rows in two tables. If there are none, each inserts one
 //! into a different table.
 
-use std::sync::Arc;
-
 use checker::g2::G2Op;
 use checker::load::Skews;
-use keyspace::{Key, TableId};
-use txn::{Transaction, TxnError, TxnOptions, TxnResult};
+use keyspace::TableId;
 
+use super::client::{Client, Failure, Numbers, RowKey, Statement, Uniqueness};
 use super::recorder::Workload;
-use super::rows::{decode_one, encode, row_key, rows_span, scan};
 use crate::Random;
-use crate::gateway::{Gateway, Outcome};
 
 const TABLES: [TableId; 2] = [TableId(1025), TableId(1026)];
 /// The predicate matches the multiples of this.
@@ -23,45 +19,50 @@ impl Workload for G2 {
     type Op = G2Op;
     type Load = Skews;
 
-    fn split_keys(&self) -> Vec<Key> {
-        vec![row_key(TABLES[0], &[200]), row_key(TABLES[1], &[])]
+    const ERRORS: &'static [&'static str] = &[];
+
+    fn split_keys(&self) -> Vec<RowKey> {
+        vec![RowKey::new(TABLES[0], &[200]), RowKey::new(TABLES[1], &[])]
     }
 
-    fn more_split_keys(&self) -> Vec<Key> {
-        TABLES.into_iter().flat_map(|table| (1..8).map(move |key| row_key(table, &[50 * key]))).collect()
+    fn more_split_keys(&self) -> Vec<RowKey> {
+        TABLES.into_iter().flat_map(|table| (1..8).map(move |key| RowKey::new(table, &[50 * key]))).collect()
     }
 
-    async fn perform(&self, nodes: &[Gateway], op: G2Op, _random: &mut Random) -> Outcome<G2Op> {
-        nodes[0].transact(TxnOptions::default(), move |txn| carry_out(txn, op.clone())).await
+    fn only_reads(op: &G2Op) -> bool {
+        matches!(op, G2Op::Read { .. })
     }
-}
 
-async fn carry_out(txn: Arc<Transaction>, op: G2Op) -> TxnResult<G2Op> {
-    match op {
-        G2Op::Insert { key, row } => {
-            if !find(&txn, key).await?.is_empty() {
-                // The transaction aborts itself.
-                return Err(TxnError::KeyExists { key: row_key(TABLES[0], &[i64::from(key)]) });
+    async fn perform(&self, client: &mut Client, op: G2Op, _random: &mut Random) -> Result<G2Op, Failure> {
+        match op {
+            G2Op::Insert { key, row } => {
+                let insert = client.transact(move |txn| async move {
+                    if !matching(&txn.execute_all(scans(key)).await?).is_empty() {
+                        return Err(Failure::RolledBack);
+                    }
+                    let new = RowKey::new(TABLES[row as usize % TABLES.len()], &[key, row]);
+                    txn.execute(Statement::Insert(new, vec![row * DIVISOR], Uniqueness::CheckedAtCommit)).await
+                });
+                insert.await.map(|_| op)
             }
-            let table = TABLES[row as usize % TABLES.len()];
-            let value = encode(&[row * DIVISOR]);
-            txn.put_new(row_key(table, &[i64::from(key), i64::from(row)]), value)?;
-            Ok(op)
-        }
-        G2Op::Read { key, .. } => Ok(G2Op::Read { key, rows: Some(find(&txn, key).await?) }),
-    }
-}
-
-/// The key's rows that match the predicate.
-async fn find(txn: &Transaction, key: u32) -> TxnResult<Vec<u32>> {
-    let mut rows = Vec::new();
-    for table in TABLES {
-        for row in scan(txn, rows_span(table, &[i64::from(key)])).await? {
-            let value = decode_one(&row.value)?;
-            if value % DIVISOR == 0 {
-                rows.push(value / DIVISOR);
+            G2Op::Read { key, .. } => {
+                Ok(G2Op::Read { key, rows: Some(matching(&client.execute_all(scans(key)).await?)) })
             }
         }
     }
-    Ok(rows)
+}
+
+fn scans(key: u32) -> Vec<Statement> {
+    TABLES.map(|table| Statement::Scan(RowKey::new(table, &[key]))).into()
+}
+
+/// The scanned rows that match the predicate.
+fn matching(scanned: &[Vec<Numbers>]) -> Vec<u32> {
+    scanned
+        .iter()
+        .flatten()
+        .flatten()
+        .filter(|value| value.is_multiple_of(DIVISOR))
+        .map(|value| value / DIVISOR)
+        .collect()
 }

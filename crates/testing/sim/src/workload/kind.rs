@@ -10,6 +10,7 @@ use super::backups::Backups;
 use super::branches;
 use super::bulk;
 use super::causal::Causal;
+use super::client::Interface;
 use super::families::Families;
 use super::feed::Feed;
 use super::g2::G2;
@@ -38,8 +39,9 @@ use super::vectors;
 use super::views;
 use crate::{Random, World};
 
+/// The workloads that record a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum History {
     Append,
     Register,
     Set,
@@ -49,6 +51,76 @@ pub enum Kind {
     Monotonic,
     Sequential,
     Upsert,
+}
+
+impl History {
+    pub const ALL: [History; 9] = [
+        History::Append,
+        History::Register,
+        History::Set,
+        History::LongFork,
+        History::Causal,
+        History::G2,
+        History::Monotonic,
+        History::Sequential,
+        History::Upsert,
+    ];
+
+    fn name(self, interface: Interface) -> &'static str {
+        let sql_name = match self {
+            History::Append => "sql-append",
+            History::Register => "sql-register",
+            History::Set => "sql-set",
+            History::LongFork => "sql-longfork",
+            History::Causal => "sql-causal",
+            History::G2 => "sql-g2",
+            History::Monotonic => "sql-monotonic",
+            History::Sequential => "sql-sequential",
+            History::Upsert => "sql-upsert",
+        };
+        match interface {
+            Interface::KeyValue => sql_name.trim_start_matches("sql-"),
+            Interface::Sql => sql_name,
+        }
+    }
+
+    /// Chooses one or two. Append finds the most anomalies, so half of all seeds have it.
+    fn draw(random: &mut Random) -> Vec<History> {
+        let others = &History::ALL[1..];
+        let other = *random.pick(others).expect("there are others");
+        match random.below(4) {
+            0 => vec![History::Append],
+            1 => vec![History::Append, other],
+            2 => vec![other],
+            _ => {
+                let more = *random.pick(others).expect("there are others");
+                if more == other { vec![other] } else { vec![other, more] }
+            }
+        }
+    }
+
+    fn prepare(self, interface: Interface, world: &World, random: &mut Random) -> Box<dyn Recorded> {
+        let name = self.name(interface);
+        match self {
+            History::Append => {
+                let (append, generator) = Append::draw(random);
+                Recorder::boxed(world, name, interface, append, generator)
+            }
+            History::Register => Recorder::boxed(world, name, interface, Register, Registers::default()),
+            History::Set => Recorder::boxed(world, name, interface, Set, Sets::default()),
+            History::LongFork => Recorder::boxed(world, name, interface, LongFork, Forks::default()),
+            History::Causal => Recorder::boxed(world, name, interface, Causal, Comments::default()),
+            History::G2 => Recorder::boxed(world, name, interface, G2, Skews::default()),
+            History::Monotonic => Recorder::boxed(world, name, interface, Monotonic, Numbers),
+            History::Sequential => Recorder::boxed(world, name, interface, Sequential, Parts::default()),
+            History::Upsert => Recorder::boxed(world, name, interface, Upsert, Upserts::default()),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    History(History, Interface),
     Families,
     Notices,
     Queue,
@@ -93,30 +165,9 @@ impl Kind {
         (Kind::Revocations, 0.15),
     ];
 
-    /// Workloads that record a history.
-    pub const ALL: [Kind; 9] = [
-        Kind::Append,
-        Kind::Register,
-        Kind::Set,
-        Kind::LongFork,
-        Kind::Causal,
-        Kind::G2,
-        Kind::Monotonic,
-        Kind::Sequential,
-        Kind::Upsert,
-    ];
-
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Append => "append",
-            Kind::Register => "register",
-            Kind::Set => "set",
-            Kind::LongFork => "longfork",
-            Kind::Causal => "causal",
-            Kind::G2 => "g2",
-            Kind::Monotonic => "monotonic",
-            Kind::Sequential => "sequential",
-            Kind::Upsert => "upsert",
+            Kind::History(history, interface) => history.name(interface),
             Kind::Families => "families",
             Kind::Notices => "notices",
             Kind::Queue => "queue",
@@ -140,44 +191,19 @@ impl Kind {
         }
     }
 
-    /// Chooses one or two workloads with a history, and one of each pair of the others. Append finds the most anomalies,
-    /// so half of all seeds have it.
-    pub(crate) fn draw(random: &mut Random) -> Vec<Kind> {
-        let mut drawn = Kind::draw_recorded(random);
+    /// Chooses one or two workloads with a history, and one of each pair of the others.
+    pub(crate) fn draw(random: &mut Random, interface: Interface) -> Vec<Kind> {
+        let mut drawn: Vec<Kind> =
+            History::draw(random).into_iter().map(|history| Kind::History(history, interface)).collect();
         drawn.extend(Kind::WATCHED.chunks(2).filter_map(|pair| random.pick(pair)));
         drawn.extend(Kind::OCCASIONAL.iter().filter(|(_, share)| random.chance(*share)).map(|(kind, _)| *kind));
         drawn
     }
 
-    fn draw_recorded(random: &mut Random) -> Vec<Kind> {
-        let others = &Kind::ALL[1..];
-        let other = *random.pick(others).expect("there are others");
-        match random.below(4) {
-            0 => vec![Kind::Append],
-            1 => vec![Kind::Append, other],
-            2 => vec![other],
-            _ => {
-                let more = *random.pick(others).expect("there are others");
-                if more == other { vec![other] } else { vec![other, more] }
-            }
-        }
-    }
-
-    /// Creates the workload. It needs no initial rows, so clients can start at once.
+    /// Creates the workload. Its clients can start after [`Recorded::set_up`].
     pub fn prepare(self, world: &World, random: &mut Random) -> Box<dyn Recorded> {
         match self {
-            Kind::Append => {
-                let (append, generator) = Append::draw(random);
-                Recorder::boxed(world, append, generator)
-            }
-            Kind::Register => Recorder::boxed(world, Register, Registers::default()),
-            Kind::Set => Recorder::boxed(world, Set, Sets::default()),
-            Kind::LongFork => Recorder::boxed(world, LongFork, Forks::default()),
-            Kind::Causal => Recorder::boxed(world, Causal, Comments::default()),
-            Kind::G2 => Recorder::boxed(world, G2, Skews::default()),
-            Kind::Monotonic => Recorder::boxed(world, Monotonic, Numbers),
-            Kind::Sequential => Recorder::boxed(world, Sequential, Parts::default()),
-            Kind::Upsert => Recorder::boxed(world, Upsert, Upserts::default()),
+            Kind::History(history, interface) => history.prepare(interface, world, random),
             Kind::Families => Families::boxed(world),
             Kind::Notices => Notices::boxed(world),
             Kind::Queue => Queue::boxed(world),
@@ -213,7 +239,9 @@ impl FromStr for Kind {
 
     fn from_str(name: &str) -> Result<Kind, String> {
         let occasional = || Kind::OCCASIONAL.iter().map(|(kind, _)| *kind);
-        let all = || Kind::ALL.into_iter().chain(Kind::WATCHED).chain(occasional()).chain([Kind::Replicas]);
+        let through = |interface| History::ALL.map(|history| Kind::History(history, interface));
+        let histories = || [Interface::KeyValue, Interface::Sql].into_iter().flat_map(through);
+        let all = || histories().chain(Kind::WATCHED).chain(occasional()).chain([Kind::Replicas]);
         all().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = all().map(Kind::name).collect();
             format!("there are {}", names.join(", "))

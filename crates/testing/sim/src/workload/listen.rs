@@ -12,13 +12,17 @@ use env::sync::Mutex;
 use futures::future::BoxFuture;
 use gateway::Server;
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
 use super::sql_client::SqlClient;
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
-
 use crate::world::spawn;
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("listen", &[]);
+/// A session that has lost notifications is terminated.
+const LISTENER_ERRORS: PermittedErrors = PermittedErrors::new("listen", &[sqlstate::ADMIN_SHUTDOWN]);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -57,7 +61,7 @@ impl Listen {
     }
 
     async fn notify(self, server: Arc<Server>, rolls_back: bool) {
-        let Ok(mut client) = SqlClient::connect(&server).await else { return };
+        let Ok(mut client) = SqlClient::connect(&self.world, ERRORS, &server).await else { return };
         let payload = {
             let sent = &mut self.state.lock().sent;
             sent.push(Sent::Unknown);
@@ -68,14 +72,14 @@ impl Listen {
         let sent = &mut self.state.lock().sent;
         sent[payload] = match result {
             Ok(()) if !rolls_back => Sent::Acknowledged { next: sent.len() },
-            Err(error) if error.state() == "40003" => Sent::Unknown,
+            Err(error) if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN => Sent::Unknown,
             Ok(()) | Err(_) => Sent::Failed,
         };
     }
 
     /// Until the shift ends, or the session is told that it has lost notifications.
     async fn listen(self, server: Arc<Server>, shift: Shift) {
-        let Ok(mut client) = SqlClient::connect(&server).await else { return };
+        let Ok(mut client) = SqlClient::connect(&self.world, ERRORS, &server).await else { return };
         if client.run("LISTEN events").await.is_err() {
             return;
         }
@@ -87,7 +91,9 @@ impl Listen {
         };
         while !shift.is_over() {
             self.world.sleep(RETRY).await;
-            let Ok(notifications) = client.session.take_notifications() else { return };
+            let taken = client.session.take_notifications();
+            let checked = taken.inspect_err(|error| LISTENER_ERRORS.check_sql(&self.world, error, "a listener"));
+            let Ok(notifications) = checked else { return };
             let payloads = notifications.iter().map(|it| it.payload.parse::<usize>().expect("payloads are numbers"));
             self.state.lock().listeners[index].heard.extend(payloads);
         }

@@ -6,7 +6,10 @@ use super::scripted::Script;
 use crate::Random;
 
 pub(super) const MIGRATIONS: Script =
-    Script { name: "migrations", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+    Script { name: "migrations", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+
+/// Two clients may apply one migration, and some amounts violate the constraint that it adds.
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION, sqlstate::CHECK_VIOLATION];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY);

@@ -1,7 +1,8 @@
 //! The clients that run while faults are injected, with their invariants.
 //!
 //! `bank`, `on_call`, `catalog`, `dropped` and `oracle` run in every seed. Each seed adds some of the others ([`Kind`]). Some of
-//! those check their invariants as they run, and the rest record a history that `checker` examines at the end.
+//! those check their invariants as they run, and the rest record a history that `checker` examines at the end. Each
+//! workload lists the errors that its clients may see.
 
 mod bank;
 mod catalog;
@@ -10,6 +11,8 @@ mod jobs;
 mod on_call;
 mod oracle;
 
+mod client;
+mod errors;
 mod kind;
 mod recorder;
 mod rows;
@@ -51,9 +54,10 @@ use std::time::Duration;
 
 pub use bank::Bank;
 pub use catalog::Catalog;
+pub use client::Interface;
 pub use dropped::Dropped;
 pub use jobs::audit_jobs;
-pub use kind::Kind;
+pub use kind::{History, Kind};
 pub use on_call::OnCall;
 pub use oracle::OracleWatch;
 pub use recorder::Recorded;

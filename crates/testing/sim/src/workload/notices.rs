@@ -15,11 +15,14 @@ use futures::future::BoxFuture;
 use keyspace::{Key, TableId, encoding};
 use txn::{TxnError, TxnOptions, TxnResult};
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::{check_failure, get, row_key, rows_span, scan};
+use super::rows::{get, row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("notices_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 /// The notes sort below the board, so that the anchor of every transaction is its note.
 const NOTES: TableId = TableId(1040);
@@ -65,7 +68,7 @@ impl Notices {
                 self.state.lock().written.insert(note);
             }
             Outcome::Failed(error) => {
-                check_failure(&self.world, "notices_errors", &error);
+                ERRORS.check(&self.world, &error);
                 self.state.lock().failed.insert(note);
             }
             Outcome::Unknown => {}
@@ -86,7 +89,7 @@ impl Notices {
             }
             Ok(seen)
         });
-        let Outcome::Committed(seen) = outcome.await else { return };
+        let Some(seen) = ERRORS.committed(&self.world, outcome.await) else { return };
         let mut state = self.state.lock();
         state.looks += 1;
         for (note, is_there) in seen {
@@ -103,7 +106,7 @@ impl Notices {
     async fn audit(&self, gateway: &Gateway) -> bool {
         let outcome =
             gateway.transact(TxnOptions::default(), |txn| async move { scan(&txn, rows_span(NOTES, &[])).await });
-        let Outcome::Committed(rows) = outcome.await else { return false };
+        let Some(rows) = ERRORS.committed(&self.world, outcome.await) else { return false };
         let found: BTreeSet<Note> = rows.iter().filter_map(|row| note_of(&row.key)).collect();
         let state = self.state.lock();
         for lost in state.written.difference(&found) {

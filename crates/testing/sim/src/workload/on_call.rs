@@ -16,10 +16,13 @@ use env::sync::Mutex;
 use keyspace::{Key, TableId};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
 
-use super::rows::{check_failure, get, row_key};
+use super::errors::PermittedErrors;
+use super::rows::{get, row_key};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("on_call_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 const DOCTORS: TableId = TableId(1002);
 
@@ -99,7 +102,7 @@ impl OnCall {
             }
             Ok(())
         });
-        matches!(outcome.await, Outcome::Committed(()))
+        ERRORS.committed(&self.world, outcome.await).is_some()
     }
 
     pub fn start_client(&self, gateways: &Gateways, shift: &Shift) {
@@ -149,7 +152,7 @@ impl OnCall {
                 }
             }
             Outcome::Failed(error) => {
-                check_failure(&self.world, "on_call_errors", &error);
+                ERRORS.check(&self.world, &error);
                 let mut state = self.state.lock();
                 state.failed.insert(number);
                 if state.seen.contains(&number) {
@@ -171,7 +174,7 @@ impl OnCall {
                 read(&txn, pair, None).await
             }
         });
-        if let Outcome::Committed(seen) = outcome.await {
+        if let Some(seen) = ERRORS.committed(&self.world, outcome.await) {
             self.check(pair, seen);
         }
     }
@@ -181,10 +184,8 @@ impl OnCall {
         for pair in 0..self.pairs {
             let options = TxnOptions { read_only: true, ..TxnOptions::default() };
             let outcome = gateway.transact(options, move |txn| async move { read(&txn, pair, None).await });
-            match outcome.await {
-                Outcome::Committed(seen) => self.check(pair, seen),
-                _ => return false,
-            }
+            let Some(seen) = ERRORS.committed(&self.world, outcome.await) else { return false };
+            self.check(pair, seen);
         }
         true
     }

@@ -8,10 +8,13 @@ use std::time::Duration;
 use env::sync::Mutex;
 use keyspace::Timestamp;
 
+use super::errors::PermittedErrors;
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways};
 use crate::host::EPOCH_MS;
+
+const ERRORS: PermittedErrors = PermittedErrors::new("oracle_errors", &[]);
 
 /// Far more than the steps of a majority of the clocks add up to.
 const AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -60,7 +63,8 @@ impl OracleWatch {
     /// Fetches and checks one timestamp. Returns false if there was none.
     pub async fn fetch(&self, node: usize, gateway: &Gateway) -> bool {
         let (before, client) = (self.highest(), gateway.txn.clone());
-        let Some(Ok(timestamp)) = gateway.run(async move { client.oracle().fresh().await }).await else { return false };
+        let Some(fetched) = gateway.run(async move { client.oracle().fresh().await }).await else { return false };
+        let Ok(timestamp) = fetched.inspect_err(|error| ERRORS.check(&self.world, error)) else { return false };
         self.check(node, before, timestamp.at);
         true
     }

@@ -16,10 +16,13 @@ use env::sync::Mutex;
 use keyspace::{Key, TableId, Timestamp};
 use txn::{NotPrepared, Preparation, PreparedTxn, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
-use super::rows::{check_failure, decode, decode_one, encode, row_key, rows_span, scan};
+use super::errors::PermittedErrors;
+use super::rows::{decode, decode_one, encode, row_key, rows_span, scan};
 use super::{RETRY, Recorded, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("prepared_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 const CELLS: TableId = TableId(1060);
 const LOG: TableId = TableId(1061);
@@ -67,9 +70,8 @@ impl Prepared {
             4..7 => self.decide_one(&client, &mut random).await.map(drop),
             _ => self.look(&client, row).await,
         };
-        match outcome {
-            Ok(()) | Err(TxnError::OutcomeUnknown { .. }) => {}
-            Err(error) => check_failure(&self.world, "prepared_errors", &error),
+        if let Err(error) = outcome {
+            ERRORS.check(&self.world, &error);
         }
     }
 
@@ -215,7 +217,12 @@ impl Recorded for Prepared {
 
     fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool> {
         let audit = self.clone().audit(gateway.txn.clone(), self.world.split_random());
-        Box::pin(async move { gateway.run(audit).await == Some(Ok(())) })
+        Box::pin(async move {
+            gateway
+                .run(audit)
+                .await
+                .is_some_and(|audit| audit.inspect_err(|error| ERRORS.check(&self.world, error)).is_ok())
+        })
     }
 
     fn acknowledged(&self) -> u64 {

@@ -13,11 +13,14 @@ use futures::future::BoxFuture;
 use keyspace::{Key, Span, TableId};
 use txn::{LockMode, ScanOp, Transaction, TxnOptions, TxnResult};
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::{check_failure, row_key, rows_span, scan};
+use super::rows::{row_key, rows_span, scan};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("queue_errors", &[sqlstate::DEADLOCK_DETECTED]);
 
 const JOBS: TableId = TableId(1044);
 /// Some transactions also write here, so that they commit over two ranges, with intents.
@@ -77,7 +80,7 @@ impl Queue {
         match outcome.await {
             Outcome::Committed(_) => self.state.lock().inserted.extend(jobs),
             Outcome::Failed(error) => {
-                check_failure(&self.world, "queue_errors", &error);
+                ERRORS.check(&self.world, &error);
                 self.state.lock().failed.extend(jobs);
             }
             Outcome::Unknown => {}
@@ -106,7 +109,7 @@ impl Queue {
                 }
             }
             Outcome::Failed(error) => {
-                check_failure(&self.world, "queue_errors", &error);
+                ERRORS.check(&self.world, &error);
                 for job in jobs {
                     let position = state.claimed.iter().rposition(|claimed| *claimed == job);
                     state.claimed.swap_remove(position.expect("the transaction has claimed it"));
@@ -124,7 +127,7 @@ impl Queue {
         };
         let options = TxnOptions { read_only: true, ..TxnOptions::default() };
         let outcome = gateway.transact(options, |txn| async move { scan(&txn, all_jobs()).await });
-        let Outcome::Committed(rows) = outcome.await else { return false };
+        let Some(rows) = ERRORS.committed(&self.world, outcome.await) else { return false };
         let queued: BTreeSet<Key> = rows.into_iter().map(|row| row.key).collect();
         let state = self.state.lock();
         let claimed: BTreeSet<&Key> = state.claimed.iter().collect();

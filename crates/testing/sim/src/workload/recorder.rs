@@ -2,49 +2,72 @@
 //!
 //! A load chooses the next operation, and a workload executes it. The recorder runs the clients, records their requests
 //! and results, reads everything again at the end, and calls the checker.
+//!
+//! A read of bounded staleness is recorded as if it had been invoked earlier by its bound. The checkers then require of it
+//! exactly what the bound promises.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use checker::{Checked, History, Level, Load, Operation, Process, Verdict};
+use checker::{Checked, History, Level, Load, Operation, Outcome, Process, Verdict};
 use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::Key;
+use txn::Isolation;
 
-use super::rows::check_failure;
+use super::client::{Access, Client, Failure, Interface, Profile, RowKey};
+use super::errors::PermittedErrors;
+use super::sql_client::reserve_raw_table_ids;
 use super::{RETRY, Shift};
-use crate::gateway::{Gateway, Gateways, Outcome};
+use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+/// The share of the reads through SQL that accept a stale result.
+const STALE_CHANCE: f64 = 0.15;
+/// The chance that a SQL client splits its table after an operation. The faults know only the key-value interface's keys.
+const SPLIT_CHANCE: f64 = 0.005;
 
 /// The operations of one kind of client.
 pub(super) trait Workload: Send + Sync + 'static {
     type Op: Checked + Send + Sync + 'static;
     type Load: Load<Op = Self::Op> + Send + 'static;
 
+    /// The SQLSTATEs that its operations may fail with, beside those of any faulty cluster.
+    const ERRORS: &'static [&'static str];
+    /// False if an operation has several transactions. Their reads then cannot be stale.
+    const IS_ONE_TRANSACTION: bool = true;
+
     /// Keys at which the tables are split before anything happens.
-    fn split_keys(&self) -> Vec<Key>;
+    fn split_keys(&self) -> Vec<RowKey>;
 
     /// More of them, for splits in the middle of everything.
-    fn more_split_keys(&self) -> Vec<Key>;
+    fn more_split_keys(&self) -> Vec<RowKey>;
 
-    /// Answers with the operation and what was read. `nodes` take clients just now; there is at least one.
+    fn only_reads(op: &Self::Op) -> bool;
+
+    /// Returns the operation with what it has read.
     fn perform(
         &self,
-        nodes: &[Gateway],
+        client: &mut Client,
         op: Self::Op,
         random: &mut Random,
-    ) -> impl Future<Output = Outcome<Self::Op>> + Send;
+    ) -> impl Future<Output = Result<Self::Op, Failure>> + Send;
 
     /// The isolation level of this run's transactions.
-    fn promise(&self) -> Level {
-        Level::StrictSerializable
+    fn isolation(&self) -> Isolation {
+        Isolation::Serializable
     }
 }
 
 /// A workload of any kind, as a run sees it. The defaults suit one that reports violations as it sees them, and keeps no history.
 pub trait Recorded: Send + Sync {
     fn name(&self) -> &'static str;
+
+    /// Creates what the clients need, before the faults begin. Returns false if that has failed.
+    fn set_up<'a>(&'a self, _gateways: &'a Gateways) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(true))
+    }
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift);
 
@@ -84,10 +107,16 @@ pub(super) struct Recorder<W: Workload> {
 }
 
 struct Inner<W: Workload> {
+    name: &'static str,
     world: World,
+    profile: Profile,
     workload: W,
     load: Mutex<W::Load>,
     history: Mutex<History<W::Op>>,
+    /// The gateways of the clients, for the final reads.
+    gateways: Mutex<Gateways>,
+    /// The time from which the SQL table exists.
+    created: Mutex<Option<Duration>>,
     /// Reads of the end that have not been answered; `None` before the end.
     open: Mutex<Option<Vec<W::Op>>>,
     verdict: Mutex<Option<Verdict>>,
@@ -95,45 +124,105 @@ struct Inner<W: Workload> {
 }
 
 impl<W: Workload> Recorder<W> {
-    pub fn boxed(world: &World, workload: W, load: W::Load) -> Box<dyn Recorded> {
+    pub fn boxed(
+        world: &World,
+        name: &'static str,
+        interface: Interface,
+        workload: W,
+        load: W::Load,
+    ) -> Box<dyn Recorded> {
         let (world, load) = (world.clone(), Mutex::new(load));
-        let (history, open, verdict, acknowledged) = Default::default();
-        let inner = Inner { world, workload, load, history, open, verdict, acknowledged };
+        let profile = Profile {
+            world: world.clone(),
+            interface,
+            isolation: workload.isolation(),
+            errors: PermittedErrors::new("workload_errors", W::ERRORS),
+            table: format!("history_{}", W::Op::WORKLOAD),
+        };
+        let (history, gateways, created, open, verdict, acknowledged) = Default::default();
+        let inner =
+            Inner { name, world, profile, workload, load, history, gateways, created, open, verdict, acknowledged };
         Box::new(Recorder { inner: Arc::new(inner) })
     }
 }
 
+fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).expect("a run ends within centuries")
+}
+
 impl<W: Workload> Inner<W> {
-    fn now(&self) -> u64 {
-        u64::try_from(self.world.elapsed().as_nanos()).expect("a run ends within centuries")
+    fn uses_sql(&self) -> bool {
+        self.profile.interface == Interface::Sql
     }
 
-    /// Runs one operation of `process`, which gets a new id if the outcome is unknown.
-    async fn run(&self, process: &mut Process, nodes: &[Gateway], op: W::Op, random: &mut Random) -> bool {
-        let name = W::Op::WORKLOAD;
-        self.history.lock().invoke(*process, self.now(), op.clone());
-        let outcome = self.workload.perform(nodes, op.clone(), random).await;
-        let (done, outcome) = match outcome {
-            Outcome::Committed(done) => (done, checker::Outcome::Ok),
-            Outcome::Failed(error) => {
-                check_failure(&self.world, "workload_errors", &error);
-                self.world.note(format!("{name} {process} failed: {error}"));
-                (op, checker::Outcome::Fail)
+    /// The keys at which the run splits ranges. Those of a SQL table are not known in advance, so its clients split it.
+    fn raw_keys(&self, keys: &[RowKey]) -> Vec<Key> {
+        if self.uses_sql() { Vec::new() } else { keys.iter().map(RowKey::encode).collect() }
+    }
+
+    async fn create_table(&self, gateways: &Gateways) -> bool {
+        let is_created = reserve_raw_table_ids(gateways, 0).await.is_some()
+            && self.profile.create_table(gateways, 0).await
+            && self.profile.split_table(gateways, 0, &self.workload.split_keys()).await;
+        *self.created.lock() = Some(self.world.elapsed());
+        is_created
+    }
+
+    /// The earliest time whose state a read with this bound may return. The node's clock may be slow.
+    fn horizon(&self, bound: Duration) -> Duration {
+        self.world.elapsed().saturating_sub(bound + bound / 100)
+    }
+
+    fn choose_access(&self, op: &W::Op, random: &mut Random) -> Access {
+        if !W::only_reads(op) {
+            return Access::ReadWrite;
+        }
+        if self.uses_sql() && W::IS_ONE_TRANSACTION && random.chance(STALE_CHANCE) {
+            let bound = Duration::from_secs(random.between(1, 3));
+            if self.created.lock().is_some_and(|created| created < self.horizon(bound)) {
+                return Access::Stale(bound);
             }
-            Outcome::Unknown => (op, checker::Outcome::Info),
+        }
+        if random.chance(0.6) { Access::ReadOnly } else { Access::ReadWrite }
+    }
+
+    /// Records the invocation of an operation, and returns its process.
+    fn invoke(&self, process: Process, op: W::Op, access: Access) -> Process {
+        let mut history = self.history.lock();
+        if let Access::Stale(bound) = access {
+            return history.invoke_earlier(nanoseconds(self.horizon(bound)), op);
+        }
+        history.invoke(process, nanoseconds(self.world.elapsed()), op);
+        process
+    }
+
+    /// Runs one operation of `own_process`, which gets a new id if the outcome is unknown.
+    async fn run(&self, own_process: &mut Process, client: &mut Client, op: W::Op, random: &mut Random) -> bool {
+        let (name, process) = (self.name, self.invoke(*own_process, op.clone(), client.access()));
+        let (done, outcome) = match self.workload.perform(client, op.clone(), random).await {
+            Ok(done) => (done, Outcome::Ok),
+            Err(Failure::Error(error)) => {
+                self.world.note(format!("{name} {process} failed: {error}"));
+                (op, Outcome::Fail)
+            }
+            Err(Failure::RolledBack) => (op, Outcome::Fail),
+            Err(Failure::Unknown) => (op, Outcome::Info),
         };
         self.world.note(format!("{name} {process} {outcome:?}: {}", done.text()));
         let mut history = self.history.lock();
-        history.complete(*process, self.now(), outcome, done);
-        if outcome == checker::Outcome::Info {
-            *process = history.new_process();
+        history.complete(process, nanoseconds(self.world.elapsed()), outcome, done);
+        if outcome == Outcome::Info {
+            *own_process = history.new_process();
         }
-        self.acknowledged.fetch_add(u64::from(outcome == checker::Outcome::Ok), Ordering::SeqCst);
-        outcome == checker::Outcome::Ok
+        self.acknowledged.fetch_add(u64::from(outcome == Outcome::Ok), Ordering::SeqCst);
+        outcome == Outcome::Ok
     }
 
     async fn work(&self, gateways: &Gateways, shift: &Shift, mut random: Random) {
         let mut process = self.history.lock().new_process();
+        let mut client = Client::new(self.profile.clone(), gateways.clone(), random.split());
+        // An operation through SQL takes longer to simulate, so there are fewer.
+        let pause_max_ms = if self.uses_sql() { 200 } else { 40 };
         while !shift.is_over() {
             let mut nodes: Vec<Gateway> = (0..gateways.len()).filter_map(|node| gateways.get(node)).collect();
             random.shuffle(&mut nodes);
@@ -142,9 +231,14 @@ impl<W: Workload> Inner<W> {
                 continue;
             }
             let op = self.load.lock().next_op(&mut |bound| random.below(bound));
-            self.run(&mut process, &nodes, op, &mut random).await;
+            client.begin_operation(nodes, self.choose_access(&op, &mut random));
+            self.run(&mut process, &mut client, op, &mut random).await;
+            if self.uses_sql() && random.chance(SPLIT_CHANCE) {
+                let at = random.pick(&self.workload.more_split_keys()).expect("there are split keys").clone();
+                self.profile.split_table(gateways, random.below(gateways.len() as u64) as usize, &[at]).await;
+            }
             shift.turn().await;
-            self.world.sleep(Duration::from_millis(random.below(40))).await;
+            self.world.sleep(Duration::from_millis(random.below(pause_max_ms))).await;
         }
     }
 
@@ -152,8 +246,10 @@ impl<W: Workload> Inner<W> {
         let mut open = self.open.lock().take().unwrap_or_else(|| self.load.lock().last_reads());
         let mut process = self.history.lock().new_process();
         let mut random = self.world.split_random();
+        let mut client = Client::new(self.profile.clone(), self.gateways.lock().clone(), random.split());
+        client.begin_operation(vec![gateway.clone()], Access::ReadOnly);
         while let Some(op) = open.pop() {
-            if !self.run(&mut process, std::slice::from_ref(gateway), op.clone(), &mut random).await {
+            if !self.run(&mut process, &mut client, op.clone(), &mut random).await {
                 open.push(op);
                 break;
             }
@@ -166,18 +262,23 @@ impl<W: Workload> Inner<W> {
 
 impl<W: Workload> Recorded for Recorder<W> {
     fn name(&self) -> &'static str {
-        W::Op::WORKLOAD
+        self.inner.name
+    }
+
+    fn set_up<'a>(&'a self, gateways: &'a Gateways) -> BoxFuture<'a, bool> {
+        Box::pin(async move { !self.inner.uses_sql() || self.inner.create_table(gateways).await })
     }
 
     fn split_keys(&self) -> Vec<Key> {
-        self.inner.workload.split_keys()
+        self.inner.raw_keys(&self.inner.workload.split_keys())
     }
 
     fn more_split_keys(&self) -> Vec<Key> {
-        self.inner.workload.more_split_keys()
+        self.inner.raw_keys(&self.inner.workload.more_split_keys())
     }
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
+        *self.inner.gateways.lock() = gateways.clone();
         let (inner, gateways, shift) = (self.inner.clone(), gateways.clone(), shift.clone());
         let random = inner.world.split_random();
         shift.clock_in().spawn(async move { inner.work(&gateways, &shift, random).await });
@@ -193,8 +294,13 @@ impl<W: Workload> Recorded for Recorder<W> {
 
     fn check(&self) {
         let verdict = self.inner.history.lock().check();
-        if !verdict.holds(self.inner.workload.promise()) {
-            self.inner.world.violation(W::Op::WORKLOAD, verdict.to_string());
+        let promise = match self.inner.profile.isolation {
+            Isolation::ReadCommitted => Level::ReadCommitted,
+            Isolation::RepeatableRead => Level::SnapshotIsolation,
+            Isolation::Serializable => Level::StrictSerializable,
+        };
+        if !verdict.holds(promise) {
+            self.inner.world.violation(self.inner.name, verdict.to_string());
         }
         *self.inner.verdict.lock() = Some(verdict);
     }

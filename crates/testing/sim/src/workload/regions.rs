@@ -13,12 +13,14 @@ use gateway::Server;
 use sql::SqlResult;
 use txn::{IdKind, TxnClient};
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::scripted::RAW_TABLE_IDS;
-use super::sql_client::SqlClient;
+use super::sql_client::{RAW_TABLE_IDS, SqlClient};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("regions", &[sqlstate::DEADLOCK_DETECTED]);
 
 const ROWS: u64 = 6;
 const STATEMENTS_PER_SESSION: usize = 8;
@@ -64,7 +66,7 @@ impl Regions {
     }
 
     async fn session(self, server: Arc<Server>, txn: TxnClient, mut random: Random) -> SqlResult<()> {
-        let mut client = SqlClient::connect(&server).await?;
+        let mut client = SqlClient::connect(&self.world, ERRORS, &server).await?;
         if !self.state.lock().has_schema {
             txn.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await?;
             for statement in SCHEMA {
@@ -109,7 +111,7 @@ impl Regions {
         let result = client.text(&text).await;
         self.state.lock().writes[token].1 = match &result {
             Ok(_) => Outcome::Acknowledged(self.world.elapsed()),
-            Err(error) if error.state() == "40003" => Outcome::Unknown,
+            Err(error) if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN => Outcome::Unknown,
             Err(_) => Outcome::Failed,
         };
         if let Ok(list) = &result

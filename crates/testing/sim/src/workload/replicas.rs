@@ -6,13 +6,21 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const REPLICAS: Script =
-    Script { name: "replicas", schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
+pub(super) const REPLICAS: Script = Script {
+    name: "replicas",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: FINAL_AUDIT,
+    checks_catalog: false,
+};
 
 const TABLES: [&str; 2] = ["resized_a", "resized_b"];
 const ROWS: u64 = 8;
 /// A sole voter is the most frequent, because it differs most from the default.
 const REPLICA_COUNTS: [u8; 5] = [1, 1, 3, 5, 7];
+
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS resized_a (id int PRIMARY KEY, amount int NOT NULL);

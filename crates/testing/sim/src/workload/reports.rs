@@ -12,13 +12,23 @@ impl Reports {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         Scripted::boxed(
             world,
-            &Script { name: "reports", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false },
+            &Script {
+                name: "reports",
+                errors: ERRORS,
+                schema: SCHEMA,
+                next_statement,
+                audit: AUDIT,
+                checks_catalog: false,
+            },
         )
     }
 }
 
 /// Enough for a scan to count as large even after an automatic ANALYZE.
 const ENTRIES: u64 = 520;
+
+/// A block of entries may be inserted while it exists.
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS ledger (id int PRIMARY KEY, account int, amount numeric(12, 2));

@@ -9,12 +9,10 @@ use std::time::Duration;
 use env::sync::Mutex;
 use futures::future::{BoxFuture, join, join_all};
 use gateway::Server;
-use sql::SqlResult;
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::is_injected_damage;
-use super::scripted::reserve_raw_table_ids;
-use super::sql_client::SqlClient;
+use super::sql_client::{SqlClient, reserve_raw_table_ids, run_once};
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -36,7 +34,14 @@ const HISTORIC: &str = "BEGIN AS OF SYSTEM TIME '-100ms'";
 /// It sends no request, so it also runs on a node that is cut off.
 const READ: &str = "SELECT n FROM secrets WHERE false";
 
-const DENIED: &str = "42501";
+const DENIED: &str = sqlstate::INSUFFICIENT_PRIVILEGE;
+
+/// A role whose revocation was cut short by the end of the run cannot be dropped.
+const ERRORS: PermittedErrors =
+    PermittedErrors::new(NAME, &[sqlstate::DEADLOCK_DETECTED, sqlstate::DEPENDENT_OBJECTS_STILL_EXIST]);
+/// A read of the past may precede the table, or be below the GC threshold.
+const READER_ERRORS: PermittedErrors =
+    PermittedErrors::new(NAME, &[DENIED, sqlstate::UNDEFINED_TABLE, sqlstate::SNAPSHOT_TOO_OLD]);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -77,34 +82,15 @@ impl Revocations {
         Box::new(Revocations { world: world.clone(), has_schema, roles, acknowledged })
     }
 
-    /// Conflicts and unavailability are expected; internal errors are not.
-    fn check_error(&self, result: &SqlResult<()>, text: &str) {
-        if let Err(error) = result
-            && error.state().starts_with("XX")
-            && !is_injected_damage(&self.world, &error.to_string())
-        {
-            self.world.violation(NAME, format!("{error} in: {text}"));
-        }
-    }
-
     /// Runs `text` as a superuser on any node. Returns true if it was acknowledged.
     async fn administer(&self, gateways: &Gateways, random: &mut Random, text: String) -> bool {
         let node = random.below(gateways.len() as u64) as usize;
-        let Some((gateway, server)) = gateways.get_sql(node) else { return false };
-        let workload = self.clone();
-        let statement = async move {
-            let Ok(mut client) = SqlClient::connect(&server).await else { return false };
-            let result = client.run(&text).await;
-            client.session.close().await;
-            workload.check_error(&result, &text);
-            result.is_ok()
-        };
-        gateway.run(statement).await == Some(true)
+        run_once(&self.world, ERRORS, gateways, node, "cairn", &text).await == Some(Ok(()))
     }
 
     /// Reads in one block until a statement fails or the round is over.
     async fn read_in_block(self, server: Arc<Server>, round: Arc<Round>, begin: &'static str, pause: Duration) {
-        let Ok(mut client) = SqlClient::connect(&server).await else { return };
+        let Ok(mut client) = SqlClient::connect(&self.world, READER_ERRORS, &server).await else { return };
         let mut result = client.run(&format!("SET ROLE {}", round.role)).await;
         if result.is_ok() {
             result = client.run(begin).await;
@@ -130,7 +116,6 @@ impl Revocations {
             }
         }
         client.session.close().await;
-        self.check_error(&result, READ);
     }
 
     async fn keep_reading(&self, gateways: &Gateways, node: usize, round: &Arc<Round>, mut random: Random) {

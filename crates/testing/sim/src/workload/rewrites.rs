@@ -5,7 +5,16 @@ use super::scripted::Script;
 use crate::Random;
 
 pub(super) const REWRITES: Script =
-    Script { name: "rewrites", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+    Script { name: "rewrites", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+
+/// Keys are random, one of the changes may fail, and a table has one rewrite at a time.
+const ERRORS: &[&str] = &[
+    sqlstate::DEADLOCK_DETECTED,
+    sqlstate::UNIQUE_VIOLATION,
+    sqlstate::FOREIGN_KEY_VIOLATION,
+    sqlstate::DIVISION_BY_ZERO,
+    sqlstate::OBJECT_IN_USE,
+];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS rewritten (id int PRIMARY KEY, amount int NOT NULL, code int NOT NULL UNIQUE);

@@ -4,8 +4,6 @@ use bytes::Bytes;
 use keyspace::{IndexId, Key, Span, TableId, encoding, index_span};
 use txn::{KeyValue, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnError, TxnResult};
 
-use crate::{Fault, World};
-
 pub(super) fn row_key(table: TableId, columns: &[i64]) -> Key {
     let mut key = index_span(table, IndexId::PRIMARY).start.to_vec();
     for column in columns {
@@ -17,36 +15,6 @@ pub(super) fn row_key(table: TableId, columns: &[i64]) -> Key {
 /// All rows of a table that begin with these columns.
 pub(super) fn rows_span(table: TableId, columns: &[i64]) -> Span {
     Span::prefix(row_key(table, columns))
-}
-
-/// Two tables that spread increasing ids over ranges.
-pub(super) struct Spread {
-    pub tables: [TableId; 2],
-}
-
-/// Parts of each table.
-const BUCKETS: u32 = 3;
-
-impl Spread {
-    pub fn key(&self, number: u32) -> Key {
-        let (table, bucket) = self.place(number);
-        row_key(table, &[bucket, i64::from(number)])
-    }
-
-    fn place(&self, number: u32) -> (TableId, i64) {
-        (self.tables[number as usize % 2], i64::from(number / 2 % BUCKETS))
-    }
-
-    /// The initial split keys, for three ranges.
-    pub fn split_keys(&self) -> Vec<Key> {
-        vec![row_key(self.tables[0], &[1]), row_key(self.tables[1], &[1])]
-    }
-
-    pub fn more_split_keys(&self) -> Vec<Key> {
-        let bucket = |bucket: u32| self.tables.map(|table| row_key(table, &[i64::from(bucket)]));
-        let numbers = (0..16).map(|number| self.key(3 * number));
-        (0..BUCKETS).flat_map(bucket).chain(numbers).collect()
-    }
 }
 
 pub(super) fn exclusive() -> LockSpec {
@@ -86,31 +54,4 @@ pub(super) fn decode_one(bytes: &[u8]) -> TxnResult<u32> {
         [number] => Ok(number),
         ref other => Err(TxnError::Corrupt { what: format!("a row holds {other:?}") }),
     }
-}
-
-/// Conflicts and unavailability are expected; other errors are not.
-pub(super) fn check_failure(world: &World, invariant: &'static str, error: &TxnError) {
-    let is_everyday = matches!(
-        error,
-        TxnError::Serialization { .. }
-            | TxnError::Deadlock { .. }
-            | TxnError::LockNotAvailable { .. }
-            | TxnError::Unavailable { .. }
-            | TxnError::StatementRestart { .. }
-            | TxnError::KeyExists { .. }
-            | TxnError::SnapshotTooOld { .. }
-    );
-    let has_its_cause = match error {
-        TxnError::DiskFull { .. } => world.had(Fault::LowDisk),
-        TxnError::Corrupt { what } => is_injected_damage(world, what),
-        _ => false,
-    };
-    if !is_everyday && !has_its_cause {
-        world.violation(invariant, error.to_string());
-    }
-}
-
-/// A bad block reaches a client if no other replica can take over.
-pub(super) fn is_injected_damage(world: &World, message: &str) -> bool {
-    world.had(Fault::BadBlock) && message.contains("simulated")
 }

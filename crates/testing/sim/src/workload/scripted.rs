@@ -6,27 +6,19 @@ use std::time::Duration;
 use env::sync::Mutex;
 use futures::future::BoxFuture;
 use gateway::Server;
-use txn::IdKind;
 
 use super::Shift;
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::is_injected_damage;
-use super::sql_client::SqlClient;
+use super::sql_client::{SqlClient, reserve_raw_table_ids};
 use crate::gateway::{Gateway, Gateways};
 use crate::invariant::check_catalog_cache;
 use crate::{Random, World};
 
-/// The key-value workloads use the first storage ids without allocating them.
-pub(super) const RAW_TABLE_IDS: u32 = 100;
-
-pub(super) async fn reserve_raw_table_ids(gateways: &Gateways, node: usize) -> Option<()> {
-    let (gateway, _) = gateways.get_sql(node)?;
-    let client = gateway.txn.clone();
-    gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await }).await?.ok().map(drop)
-}
-
 pub(super) struct Script {
     pub name: &'static str,
+    /// The SQLSTATEs that its statements may fail with, beside those of any faulty cluster.
+    pub errors: &'static [&'static str],
     /// It may run more than once.
     pub schema: &'static str,
     pub next_statement: fn(&mut Random) -> String,
@@ -67,10 +59,11 @@ impl Scripted {
         self.run_in(&server, database, rest).await
     }
 
-    /// Returns true if the statement succeeded. Conflicts and unavailability are expected; internal errors are not.
-    /// After a query that ends with `\gexec`, the text that it has selected is run too.
+    /// Returns true if the statement succeeded. After a query that ends with `\gexec`, the text that it has selected is
+    /// run too.
     async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
-        let Ok(mut client) = SqlClient::connect_to(server, database).await else { return false };
+        let errors = PermittedErrors::new(self.script.name, self.script.errors);
+        let Ok(mut client) = SqlClient::connect_to(&self.world, errors, server, database).await else { return false };
         let result = match text.trim_end().strip_suffix(r"\gexec") {
             Some(query) => match client.text(query).await {
                 Ok(Some(generated)) => client.run(&generated).await,
@@ -79,15 +72,7 @@ impl Scripted {
             None => client.run(text).await,
         };
         client.session.close().await;
-        match &result {
-            Ok(()) => self.state.lock().acknowledged += 1,
-            Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
-            Err(error) if error.state().starts_with("XX") || error.state().starts_with("P0") => {
-                let detail = error.0.detail.as_ref().map_or_else(String::new, |detail| format!(" ({detail})"));
-                self.world.violation(self.script.name, format!("{error}{detail} in: {text}"));
-            }
-            Err(_) => {}
-        }
+        self.state.lock().acknowledged += u64::from(result.is_ok());
         if self.script.checks_catalog {
             check_catalog_cache(&self.world, server.catalogs()).await;
         }

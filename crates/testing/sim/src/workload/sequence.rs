@@ -12,11 +12,14 @@ use futures::future::BoxFuture;
 use keyspace::{Key, TableId};
 use txn::{Allocation, SequenceOptions, SequenceRequest, SequenceState, TxnOptions};
 
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::rows::{check_failure, exclusive, get, row_key, rows_span};
+use super::rows::{exclusive, get, row_key, rows_span};
 use super::{RETRY, Shift};
-use crate::gateway::{Gateway, Gateways, Outcome};
+use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+const ERRORS: PermittedErrors = PermittedErrors::new("sequence_errors", &[]);
 
 const TABLE: TableId = TableId(1046);
 
@@ -45,7 +48,7 @@ impl Sequence {
         let client = gateway.txn.clone();
         let request = SequenceRequest { key: key(), options: OPTIONS, count };
         let result = gateway.run(async move { client.allocate(request).await }).await?;
-        result.inspect_err(|error| check_failure(&self.world, "sequence_errors", error)).ok()
+        result.inspect_err(|error| ERRORS.check(&self.world, error)).ok()
     }
 
     async fn allocate_in_transaction(&self, gateway: &Gateway) -> Option<Allocation> {
@@ -55,10 +58,7 @@ impl Sequence {
             txn.put(key(), Some(allocation.state.encode()), false)?;
             Ok(allocation)
         });
-        match outcome.await {
-            Outcome::Committed(allocation) => Some(allocation),
-            Outcome::Failed(_) | Outcome::Unknown => None,
-        }
+        ERRORS.committed(&self.world, outcome.await)
     }
 
     /// Runs one allocation and checks its values. Returns false if it failed.

@@ -15,12 +15,14 @@ use sql::SqlResult;
 use sql::session::replication::{Decoder, Lsn, Message};
 
 use super::Shift;
-use super::feed::execute;
+use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::scripted::reserve_raw_table_ids;
-use super::sql_client::SqlClient;
+use super::sql_client::{SqlClient, reserve_raw_table_ids, run_once};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
+
+/// The slot may still be held for a consumer whose node has crashed.
+const ERRORS: PermittedErrors = PermittedErrors::new("slot", &[sqlstate::DEADLOCK_DETECTED, sqlstate::OBJECT_IN_USE]);
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS seats (id int PRIMARY KEY, place int UNIQUE, n int);
     ALTER TABLE seats REPLICA IDENTITY FULL; DROP PUBLICATION IF EXISTS seats; CREATE PUBLICATION seats FOR TABLE seats";
@@ -125,6 +127,11 @@ impl Slot {
         Box::new(Slot { world: world.clone(), progress: Arc::default() })
     }
 
+    /// Returns `None` unless the statements have succeeded.
+    async fn execute(&self, gateways: &Gateways, node: usize, text: &str) -> Option<()> {
+        run_once(&self.world, ERRORS, gateways, node, "cairn", text).await?.ok()
+    }
+
     async fn write(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
         let node = random.below(gateways.len() as u64) as usize;
         let (has_table, has_slot, number) = {
@@ -134,18 +141,18 @@ impl Slot {
         };
         if !has_table {
             reserve_raw_table_ids(gateways, node).await?;
-            execute(gateways, node, CREATE.to_owned()).await?.ok()?;
+            self.execute(gateways, node, CREATE).await?;
             self.progress.lock().has_table = true;
         } else if !has_slot {
             let create = format!("SELECT pg_create_logical_replication_slot('slot{number}', 'wal2json')");
-            execute(gateways, node, create).await?.ok()?;
+            self.execute(gateways, node, &create).await?;
             self.progress.lock().slot.get_or_insert(format!("slot{number}"));
         } else {
             let mut statements: Vec<String> = (0..random.between(1, 4)).map(|_| next_write(random)).collect();
             let event = random.chance(0.3).then(|| number.to_string());
             statements
                 .extend(event.iter().map(|event| format!("SELECT pg_logical_emit_message(true, 'seats', '{event}')")));
-            execute(gateways, node, statements.join("; ")).await?.ok()?;
+            self.execute(gateways, node, &statements.join("; ")).await?;
             let progress = &mut *self.progress.lock();
             progress.committed_events.extend(event);
             progress.writes += 1;
@@ -158,13 +165,7 @@ impl Slot {
         let (name, (gateway, server)) = (self.progress.lock().slot.clone()?, gateways.get_sql(node)?);
         let (slot, client) = (self.clone(), gateway.txn.clone());
         let end = Lsn::after(gateway.run(async move { client.timestamp().await }).await?.ok()?.at);
-        match gateway.run(async move { slot.stream(&server, &name, end, stop).await }).await? {
-            Err(error) if error.to_string().contains("cannot read from") || error.state().starts_with("XX") => {
-                self.world.violation("slot", error.to_string());
-                Some(())
-            }
-            outcome => outcome.ok(),
-        }
+        gateway.run(async move { slot.stream(&server, &name, end, stop).await }).await?.ok()
     }
 
     async fn stream(&self, server: &Arc<Server>, name: &str, end: Lsn, stop: f64) -> SqlResult<()> {
@@ -173,7 +174,7 @@ impl Slot {
         let command = format!(
             r#"START_REPLICATION SLOT {name} LOGICAL {start} ("format-version" '2', "add-tables" 'public.seats')"#
         );
-        let mut client = SqlClient::connect(server).await?;
+        let mut client = SqlClient::connect(&self.world, ERRORS, server).await?;
         let outcome = match client.start_replication(&command).await {
             Ok(mut decoder) => {
                 let outcome = self.read(&mut decoder, &mut random, end, stop).await;
@@ -182,7 +183,7 @@ impl Slot {
             Err(error) => Err(error),
         };
         client.session.close().await;
-        outcome
+        outcome.inspect_err(|error| ERRORS.check_sql(&self.world, error, &command))
     }
 
     async fn read(&self, decoder: &mut Decoder, random: &mut Random, end: Lsn, stop: f64) -> SqlResult<()> {
@@ -219,7 +220,7 @@ impl Slot {
             self.progress.lock().slot = None;
         }
         let drop_all = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots";
-        execute(gateways, node, drop_all.to_owned()).await?.ok()
+        self.execute(gateways, node, drop_all).await
     }
 
     /// `None` if it has to be tried again.
@@ -237,11 +238,7 @@ impl Slot {
              BEGIN ASSERT stored = '{0}', 'the slot gives {0}, but the table has ' || stored; END $$",
             rows.join(" ")
         );
-        match execute(gateways, node, check).await? {
-            Err(error) if error.state().starts_with("P0") => self.world.violation("slot", error.to_string()),
-            outcome => outcome.ok()?,
-        }
-        Some(())
+        self.execute(gateways, node, &check).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! A SQL session for workloads that need the outcome of a statement, and at most one value.
+//! A SQL session of a workload. It reports each error that the workload does not permit.
 
 use std::sync::Arc;
 
@@ -9,61 +9,184 @@ use planner::plan::Field;
 use sql::SqlResult;
 use sql::session::replication::Decoder;
 use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup};
+use txn::IdKind;
 use types::{Datum, EvalContext, Row};
+
+use super::errors::PermittedErrors;
+use crate::World;
+use crate::gateway::Gateways;
+
+/// The key-value workloads use the first storage ids without allocating them.
+pub(super) const RAW_TABLE_IDS: u32 = 100;
+
+pub(super) async fn reserve_raw_table_ids(gateways: &Gateways, node: usize) -> Option<()> {
+    let (gateway, _) = gateways.get_sql(node)?;
+    let client = gateway.txn.clone();
+    gateway.run(async move { client.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await }).await?.ok().map(drop)
+}
+
+/// Runs one simple query in a new session. Returns `None` if the node is down, or crashes.
+pub(super) async fn run_once(
+    world: &World,
+    errors: PermittedErrors,
+    gateways: &Gateways,
+    node: usize,
+    database: &str,
+    text: &str,
+) -> Option<SqlResult<()>> {
+    let (gateway, server) = gateways.get_sql(node)?;
+    let (world, database, text) = (world.clone(), database.to_owned(), text.to_owned());
+    let work = async move {
+        let mut client = SqlClient::connect_to(&world, errors, &server, &database).await?;
+        let result = client.run(&text).await;
+        client.session.close().await;
+        result
+    };
+    gateway.run(work).await
+}
 
 pub(super) struct SqlClient {
     pub session: Session,
+    world: World,
+    errors: PermittedErrors,
+    /// The texts of the prepared statements. The name of each is its index.
+    prepared: Vec<String>,
 }
 
 impl SqlClient {
-    pub async fn connect(server: &Arc<Server>) -> SqlResult<SqlClient> {
-        SqlClient::connect_to(server, "cairn").await
+    pub async fn connect(world: &World, errors: PermittedErrors, server: &Arc<Server>) -> SqlResult<SqlClient> {
+        SqlClient::connect_to(world, errors, server, "cairn").await
     }
 
-    pub async fn connect_to(server: &Arc<Server>, database: &str) -> SqlResult<SqlClient> {
+    pub async fn connect_to(
+        world: &World,
+        errors: PermittedErrors,
+        server: &Arc<Server>,
+        database: &str,
+    ) -> SqlResult<SqlClient> {
         let startup = Startup { user: "root".into(), database: database.into(), ..Startup::default() };
-        Ok(SqlClient { session: Session::connect(server, startup).await? })
+        SqlClient::start(world, errors, server, startup).await
     }
 
+    pub async fn start(
+        world: &World,
+        errors: PermittedErrors,
+        server: &Arc<Server>,
+        startup: Startup,
+    ) -> SqlResult<SqlClient> {
+        let session =
+            Session::connect(server, startup).await.inspect_err(|error| errors.check_sql(world, error, "a login"))?;
+        Ok(SqlClient { session, world: world.clone(), errors, prepared: Vec::new() })
+    }
+
+    /// The caller checks the errors of the stream, and those of its start.
     pub async fn start_replication(&mut self, command: &str) -> SqlResult<Decoder> {
         let mut replication = self.session.begin_replication().await?;
-        let streaming = self.session.replication_query(&mut replication, command, &mut LastText(None)).await?;
+        let streaming = self.session.replication_query(&mut replication, command, &mut Response::default()).await?;
         Ok(streaming.expect("the command is START_REPLICATION").decoder)
     }
 
-    /// Like [`SqlClient::run`], and returns the last text that the message has selected.
-    pub async fn text(&mut self, text: &str) -> SqlResult<Option<String>> {
-        let mut output = LastText(None);
-        self.session.simple(text, &mut output).await?;
-        Ok(output.0)
+    /// Runs one simple query message.
+    pub async fn query(&mut self, text: &str) -> SqlResult<Response> {
+        let mut response = Response::default();
+        let result = self.session.simple(text, &mut response).await;
+        self.checked(text, result).map(|()| response)
     }
 
-    /// Runs one simple query message.
+    /// Like [`SqlClient::query`], and returns the first value of the last row, if that is a text.
+    pub async fn text(&mut self, text: &str) -> SqlResult<Option<String>> {
+        Ok(match self.query(text).await?.rows.last().and_then(|row| row.first()) {
+            Some(Datum::Text(text)) => Some(str::to_owned(text)),
+            _ => None,
+        })
+    }
+
     pub async fn run(&mut self, text: &str) -> SqlResult<()> {
-        self.session.simple(text, &mut LastText(None)).await
+        self.query(text).await.map(drop)
+    }
+
+    /// Runs a statement as a driver does, with Bind, Execute and Sync. It is prepared at its first use.
+    pub async fn execute_prepared(&mut self, text: &str, parameters: &[Parameter]) -> SqlResult<Response> {
+        let mut response = Response::default();
+        let executed = self.bind_and_execute(text, parameters, &mut response).await;
+        if executed.is_err() {
+            self.session.fail().await;
+        }
+        let synced = self.session.sync(&mut response).await;
+        self.checked(text, executed.and(synced)).map(|()| response)
+    }
+
+    async fn bind_and_execute(&mut self, text: &str, parameters: &[Parameter], out: &mut Response) -> SqlResult<()> {
+        let index = self.prepared.iter().position(|prepared| prepared == text);
+        let name = index.unwrap_or(self.prepared.len()).to_string();
+        if index.is_none() {
+            self.session.parse(&name, text, &[]).await?;
+            self.prepared.push(text.to_owned());
+        }
+        let values = parameters.iter().map(|parameter| Some(Bytes::from(parameter.text()))).collect();
+        self.session.bind("", &name, values, &[]).await?;
+        self.session.sync_follows();
+        self.session.execute("", 0, out).await
+    }
+
+    fn checked(&self, text: &str, result: SqlResult<()>) -> SqlResult<()> {
+        result.inspect_err(|error| self.errors.check_sql(&self.world, error, text))
     }
 }
 
-/// Keeps the first value of the last row, if that is a text.
-struct LastText(Option<String>);
+pub(super) enum Parameter {
+    Integer(i64),
+    /// It has no quote.
+    Text(String),
+}
+
+impl Parameter {
+    /// The statement with literals in place of its parameters.
+    pub fn substitute(statement: &str, parameters: &[Parameter]) -> String {
+        parameters.iter().enumerate().rev().fold(statement.to_owned(), |statement, (index, parameter)| {
+            let quote = if matches!(parameter, Parameter::Text(_)) { "'" } else { "" };
+            statement.replace(&format!("${}", index + 1), &format!("{quote}{}{quote}", parameter.text()))
+        })
+    }
+
+    fn text(&self) -> String {
+        match self {
+            Parameter::Integer(integer) => integer.to_string(),
+            Parameter::Text(text) => text.clone(),
+        }
+    }
+}
+
+/// The rows of all statements of a message, and the command tag of the last.
+#[derive(Default)]
+pub(super) struct Response {
+    pub rows: Vec<Row>,
+    tag: String,
+}
+
+impl Response {
+    /// For a write of at most one row.
+    pub fn has_changed_a_row(&self) -> bool {
+        self.tag.ends_with(" 1")
+    }
+}
 
 fn done<'a, T: Send + 'a>(value: T) -> BoxFuture<'a, SqlResult<T>> {
     Box::pin(std::future::ready(Ok(value)))
 }
 
-impl Output for LastText {
+impl Output for Response {
     fn fields(&mut self, _: &[Field]) -> SqlResult<()> {
         Ok(())
     }
 
     fn rows<'a>(&'a mut self, _: &'a [Field], rows: &'a [Row], _: &'a EvalContext<'a>) -> BoxFuture<'a, SqlResult<()>> {
-        if let Some(Datum::Text(text)) = rows.last().and_then(|row| row.first()) {
-            self.0 = Some(str::to_owned(text));
-        }
+        self.rows.extend_from_slice(rows);
         done(())
     }
 
-    fn complete(&mut self, _: &str) -> SqlResult<()> {
+    fn complete(&mut self, tag: &str) -> SqlResult<()> {
+        tag.clone_into(&mut self.tag);
         Ok(())
     }
 
@@ -108,10 +231,11 @@ impl Output for LastText {
     }
 
     fn mark(&self) -> Mark {
-        Mark { sent: 0, waiting: 0 }
+        Mark { sent: 0, waiting: self.rows.len() }
     }
 
-    fn rewind(&mut self, _: Mark) -> bool {
+    fn rewind(&mut self, mark: Mark) -> bool {
+        self.rows.truncate(mark.waiting);
         true
     }
 }

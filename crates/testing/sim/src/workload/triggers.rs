@@ -12,10 +12,20 @@ impl Triggers {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         Scripted::boxed(
             world,
-            &Script { name: "triggers", schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false },
+            &Script {
+                name: "triggers",
+                errors: ERRORS,
+                schema: SCHEMA,
+                next_statement,
+                audit: AUDIT,
+                checks_catalog: false,
+            },
         )
     }
 }
+
+/// An index may be dropped while it is being built.
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNDEFINED_OBJECT];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS items (id int PRIMARY KEY, amount int, tags int[], class int GENERATED ALWAYS AS (amount % 3) STORED);

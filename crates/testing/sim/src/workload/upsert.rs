@@ -1,21 +1,17 @@
 //! Rows with a unique key that is in another range than the row. A client inserts a row if it finds none, and otherwise
 //! increments it.
 
-use std::sync::Arc;
-
 use checker::load::Upserts;
 use checker::upsert::{Row, UpsertOp};
-use keyspace::{Key, TableId};
-use txn::{Transaction, TxnOptions, TxnResult};
+use keyspace::TableId;
 
+use super::client::{Client, Failure, RowKey, Statement, Transaction, Uniqueness};
 use super::recorder::Workload;
-use super::rows::{decode_one, encode, exclusive, get, row_key, rows_span, scan};
 use crate::Random;
-use crate::gateway::{Gateway, Outcome};
 
 /// Key to the row's id, without duplicates.
 const UNIQUE: TableId = TableId(1033);
-/// Key and id to the count.
+/// Key and id to the id and the count.
 const ROWS: TableId = TableId(1034);
 
 pub(super) struct Upsert;
@@ -24,51 +20,50 @@ impl Workload for Upsert {
     type Op = UpsertOp;
     type Load = Upserts;
 
-    fn split_keys(&self) -> Vec<Key> {
-        vec![row_key(UNIQUE, &[30]), row_key(ROWS, &[])]
+    const ERRORS: &'static [&'static str] = &[sqlstate::UNIQUE_VIOLATION, sqlstate::DEADLOCK_DETECTED];
+
+    fn split_keys(&self) -> Vec<RowKey> {
+        vec![RowKey::new(UNIQUE, &[30]), RowKey::new(ROWS, &[])]
     }
 
-    fn more_split_keys(&self) -> Vec<Key> {
-        [UNIQUE, ROWS].into_iter().flat_map(|table| (1..10).map(move |key| row_key(table, &[10 * key]))).collect()
+    fn more_split_keys(&self) -> Vec<RowKey> {
+        [UNIQUE, ROWS].into_iter().flat_map(|table| (1..10).map(move |key| RowKey::new(table, &[10 * key]))).collect()
     }
 
-    async fn perform(&self, nodes: &[Gateway], op: UpsertOp, random: &mut Random) -> Outcome<UpsertOp> {
-        let locks = random.chance(0.5);
-        nodes[0].transact(TxnOptions::default(), move |txn| carry_out(txn, op.clone(), locks)).await
+    fn only_reads(op: &UpsertOp) -> bool {
+        matches!(op, UpsertOp::Read { .. })
+    }
+
+    async fn perform(&self, client: &mut Client, op: UpsertOp, random: &mut Random) -> Result<UpsertOp, Failure> {
+        match op {
+            UpsertOp::Upsert { key, id, .. } => {
+                let locks = random.chance(0.5);
+                let created = client.transact(move |txn| upsert(txn, key, id, locks)).await?;
+                Ok(UpsertOp::Upsert { key, id, created: Some(created) })
+            }
+            UpsertOp::Read { key, .. } => {
+                let found = client.execute(Statement::Scan(RowKey::new(ROWS, &[key]))).await?;
+                Ok(UpsertOp::Read {
+                    key,
+                    rows: Some(found.iter().map(|row| Row { id: row[0], count: row[1] }).collect()),
+                })
+            }
+        }
     }
 }
 
-async fn carry_out(txn: Arc<Transaction>, op: UpsertOp, locks: bool) -> TxnResult<UpsertOp> {
-    match op {
-        UpsertOp::Upsert { key, id, .. } => {
-            let unique = row_key(UNIQUE, &[i64::from(key)]);
-            let count_of = |id: u32| row_key(ROWS, &[i64::from(key), i64::from(id)]);
-            let found = get(&txn, &unique, locks.then(exclusive)).await?.map(|row| decode_one(&row)).transpose()?;
-            match found {
-                Some(found) => {
-                    let count = get(&txn, &count_of(found), None).await?.map_or(Ok(0), |row| decode_one(&row))?;
-                    txn.put(count_of(found), Some(encode(&[count + 1])), false)?;
-                }
-                None => {
-                    // Half of the inserts without an explicit lock take an implicit one, as a large transaction does.
-                    if !locks && id.is_multiple_of(2) && !txn.lock_implicitly(&[&unique[..]]).await? {
-                        get(&txn, &unique, Some(exclusive())).await?;
-                    }
-                    txn.put_new(unique, encode(&[id]))?;
-                    txn.put_new(count_of(id), encode(&[1]))?;
-                }
-            }
-            Ok(UpsertOp::Upsert { key, id, created: Some(found.is_none()) })
-        }
-        UpsertOp::Read { key, .. } => {
-            let mut rows = Vec::new();
-            let span = rows_span(ROWS, &[i64::from(key)]);
-            let prefix = span.start.len();
-            for row in scan(&txn, span).await? {
-                let id = keyspace::encoding::take_int(&mut &row.key[prefix..]).and_then(|id| u32::try_from(id).ok());
-                rows.push(Row { id: id.unwrap_or(u32::MAX), count: decode_one(&row.value)? });
-            }
-            Ok(UpsertOp::Read { key, rows: Some(rows) })
-        }
+/// Returns true if it has created the row.
+async fn upsert(txn: Transaction, key: u32, id: u32, locks: bool) -> Result<bool, Failure> {
+    let unique = RowKey::new(UNIQUE, &[key]);
+    if let Some(found) = txn.execute(Statement::Get { row: unique.clone(), locks }).await?.concat().pop() {
+        let row = RowKey::new(ROWS, &[key, found]);
+        let count = txn.execute(Statement::Get { row: row.clone(), locks: false }).await?.concat().pop().unwrap_or(0);
+        txn.execute(Statement::Put(row, vec![found, count + 1])).await?;
+        return Ok(false);
     }
+    // Half of the inserts without an explicit lock take an implicit one.
+    let uniqueness = if !locks && id.is_multiple_of(2) { Uniqueness::Locked } else { Uniqueness::CheckedAtCommit };
+    txn.execute(Statement::Insert(unique, vec![id], uniqueness)).await?;
+    txn.execute(Statement::Insert(RowKey::new(ROWS, &[key, id]), vec![id, 1], Uniqueness::CheckedAtCommit)).await?;
+    Ok(true)
 }

@@ -5,10 +5,12 @@ use super::scripted::Script;
 use crate::Random;
 
 pub(super) const VIEWS: Script =
-    Script { name: "views", schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
+    Script { name: "views", errors: ERRORS, schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
 
 /// [`SCHEMA`] and the audits have it too.
 const WALLETS: u64 = 24;
+
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS wallet (id int PRIMARY KEY, holder int, balance int, spare int);

@@ -37,6 +37,10 @@ impl Workload for Register {
                 session.single(&write(key, value)).await?;
                 Ok(op)
             }
+            RegisterOp::Delete { key } => {
+                session.single(&format!("DELETE FROM registers WHERE id = {}", id(key))).await?;
+                Ok(op)
+            }
             RegisterOp::Cas { key, from, to, .. } => {
                 let lock = if rng.random() { " FOR UPDATE" } else { "" };
                 let body = async |session: &Session| {

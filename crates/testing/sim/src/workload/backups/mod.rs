@@ -14,15 +14,13 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use futures::future::BoxFuture;
-use gateway::Server;
 use keyspace::Timestamp;
 use sql::SqlResult;
 
 use super::Shift;
+use super::errors::{PermittedErrors, is_injected_damage};
 use super::recorder::Recorded;
-use super::rows::is_injected_damage;
-use super::scripted::reserve_raw_table_ids;
-use super::sql_client::SqlClient;
+use super::sql_client::{reserve_raw_table_ids, run_once};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
@@ -40,8 +38,17 @@ const AUDIT: &str = "
 /// The hold is short, because the run ends by waiting for dropped tables to be cleared.
 const BACKUP: &str = "BACKUP TO 'file:sim' WITH (hold = '20s', full_every = '30s')";
 
-/// The SQLSTATEs of internal errors, failed assertions, damaged or missing files, and lost history.
-const VIOLATIONS: [&str; 5] = ["XX", "P0", "58", "72", "55"];
+/// Several clients create the schema, and a restore may ask for a time that no backup covers.
+const ERRORS: PermittedErrors = PermittedErrors::new(
+    "backups",
+    &[
+        sqlstate::DEADLOCK_DETECTED,
+        sqlstate::DUPLICATE_DATABASE,
+        sqlstate::DUPLICATE_OBJECT,
+        sqlstate::INVALID_CATALOG_NAME,
+        sqlstate::INVALID_PARAMETER_VALUE,
+    ],
+);
 
 #[derive(Clone)]
 pub(super) struct Backups {
@@ -78,13 +85,6 @@ fn next_write(random: &mut Random) -> String {
     format!("{write}; UPDATE expected SET rows = (TABLE digest)")
 }
 
-async fn execute(server: Arc<Server>, database: String, text: String) -> SqlResult<()> {
-    let mut client = SqlClient::connect_to(&server, &database).await?;
-    let result = client.run(&text).await;
-    client.session.close().await;
-    result
-}
-
 impl Backups {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         let state = State { unscheduled: schedules::OPTIONS.into(), ..State::default() };
@@ -93,16 +93,8 @@ impl Backups {
 
     /// `None` if the node is down, or crashes.
     async fn run(&self, gateways: &Gateways, node: usize, database: &str, text: &str) -> Option<SqlResult<()>> {
-        let (gateway, server) = gateways.get_sql(node)?;
-        let result = gateway.run(execute(server, database.to_owned(), text.to_owned())).await?;
-        match &result {
-            Ok(()) => self.state.lock().acknowledged += 1,
-            Err(error) if is_injected_damage(&self.world, &error.to_string()) => {}
-            Err(error) if VIOLATIONS.iter().any(|class| error.state().starts_with(class)) => {
-                self.world.violation("backups", format!("{error} in: {text}"));
-            }
-            Err(_) => {}
-        }
+        let result = run_once(&self.world, ERRORS, gateways, node, database, text).await?;
+        self.state.lock().acknowledged += u64::from(result.is_ok());
         Some(result)
     }
 
@@ -115,7 +107,7 @@ impl Backups {
         self.run(gateways, node, "cairn", "CREATE DATABASE books").await;
         let created = self.run(gateways, node, "books", SCHEMA).await?;
         // An earlier attempt with an unknown outcome may have created it.
-        self.state.lock().has_schema |= created.err().is_none_or(|error| error.state() == "42710");
+        self.state.lock().has_schema |= created.err().is_none_or(|error| error.state() == sqlstate::DUPLICATE_OBJECT);
         Some(())
     }
 

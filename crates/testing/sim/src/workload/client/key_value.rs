@@ -1,0 +1,56 @@
+//! Runs statements through the key-value interface of `txn`.
+
+use keyspace::{Key, Span};
+use txn::{KeyValue, ScanSpec, Transaction, TxnResult};
+
+use super::statement::{Numbers, RowKey, Statement, Uniqueness};
+use crate::workload::rows::{decode, encode, exclusive, get, rows_span, scan};
+
+pub(super) async fn execute(txn: &Transaction, statement: &Statement) -> TxnResult<Vec<Numbers>> {
+    match statement {
+        Statement::Get { row, locks } => return Ok(read(txn, &row.encode(), *locks).await?.into_iter().collect()),
+        Statement::GetAll(rows) => {
+            let keys: Vec<Key> = rows.iter().map(RowKey::encode).collect();
+            return txn.get(txn.snapshot(), &keys, None).await?.iter().flatten().map(|value| decode(value)).collect();
+        }
+        Statement::Scan(prefix) => return values(&scan(txn, Span::prefix(prefix.encode())).await?),
+        Statement::Last(table) => {
+            let spec = ScanSpec { reverse: true, rows_max: 1, ..ScanSpec::new(txn.snapshot(), rows_span(*table, &[])) };
+            let mut last = txn.scan(spec);
+            return values(&last.next_page().await?);
+        }
+        Statement::Insert(row, numbers, Uniqueness::Assumed) | Statement::Put(row, numbers) => {
+            txn.put(row.encode(), Some(encode(numbers)), false)?;
+        }
+        Statement::Insert(row, numbers, uniqueness) => {
+            let key = row.encode();
+            if *uniqueness == Uniqueness::Locked && !txn.lock_implicitly(&[&key[..]]).await? {
+                read(txn, &key, true).await?;
+            }
+            txn.put_new(key, encode(numbers))?;
+        }
+        Statement::Delete(row) => txn.put(row.encode(), None, false)?,
+        Statement::Append { row, number, locks } => {
+            let key = row.encode();
+            let mut numbers = read(txn, &key, *locks).await?.unwrap_or_default();
+            numbers.push(*number);
+            txn.put(key, Some(encode(&numbers)), false)?;
+        }
+        Statement::Swap { row, from, to, locks } => {
+            let key = row.encode();
+            if read(txn, &key, *locks).await? == Some(vec![*from]) {
+                txn.put(key, Some(encode(&[*to])), false)?;
+                return Ok(vec![vec![*to]]);
+            }
+        }
+    }
+    Ok(Vec::new())
+}
+
+async fn read(txn: &Transaction, key: &Key, locks: bool) -> TxnResult<Option<Numbers>> {
+    get(txn, key, locks.then(exclusive)).await?.map(|value| decode(&value)).transpose()
+}
+
+fn values(rows: &[KeyValue]) -> TxnResult<Vec<Numbers>> {
+    rows.iter().map(|row| decode(&row.value)).collect()
+}

@@ -1,0 +1,244 @@
+//! The client of a history workload. It runs the same [`Statement`]s through the key-value interface or through SQL sessions.
+//!
+//! Only sessions reach forwarded writes, point reads without a transaction, a block's first lock with its timestamp, and
+//! stale reads. Each session is a superuser or an ordinary role, and either prepares its statements or sends simple queries.
+
+mod connection;
+mod key_value;
+mod sql_table;
+mod statement;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use keyspace::Timestamp;
+use sql::session::Startup;
+use sqlstate::SqlError;
+use txn::{Isolation, TxnError, TxnOptions};
+
+pub(super) use self::connection::Failure;
+use self::connection::{Connection, Request};
+use self::sql_table::SqlTable;
+pub(super) use self::statement::{Access, Numbers, RowKey, Spread, Statement, Uniqueness};
+use super::errors::PermittedErrors;
+use super::sql_client::{SqlClient, run_once};
+use crate::gateway::{Gateway, Gateways};
+use crate::{Random, World};
+
+/// The chance that a session is replaced before a transaction.
+const RECONNECT_CHANCE: f64 = 0.02;
+/// The chance that a transaction of one statement is sent without BEGIN and COMMIT.
+const AUTOCOMMIT_CHANCE: f64 = 0.85;
+
+/// How the clients of a history workload reach their rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Interface {
+    KeyValue,
+    Sql,
+}
+
+/// What all clients of a workload have in common.
+#[derive(Clone)]
+pub(super) struct Profile {
+    pub world: World,
+    pub interface: Interface,
+    pub isolation: Isolation,
+    pub errors: PermittedErrors,
+    /// The name of the SQL table, and of its ordinary role.
+    pub table: String,
+}
+
+impl Profile {
+    /// Returns false if the SQL table could not be created.
+    pub async fn create_table(&self, gateways: &Gateways, node: usize) -> bool {
+        self.administer(gateways, node, sql_table::schema(&self.table)).await
+    }
+
+    /// Returns false if the SQL table could not be split.
+    pub async fn split_table(&self, gateways: &Gateways, node: usize, keys: &[RowKey]) -> bool {
+        self.administer(gateways, node, sql_table::split_at(&self.table, keys)).await
+    }
+
+    async fn administer(&self, gateways: &Gateways, node: usize, text: String) -> bool {
+        run_once(&self.world, self.errors, gateways, node, "cairn", &text).await == Some(Ok(()))
+    }
+}
+
+pub(super) struct Client {
+    profile: Profile,
+    gateways: Gateways,
+    random: Random,
+    /// At most one for each node.
+    connections: Vec<Connection>,
+    /// The gateways of the current operation. Its transactions take them in turn.
+    nodes: Vec<Gateway>,
+    access: Access,
+}
+
+impl Client {
+    pub fn new(profile: Profile, gateways: Gateways, random: Random) -> Client {
+        Client { profile, gateways, random, connections: Vec::new(), nodes: Vec::new(), access: Access::ReadWrite }
+    }
+
+    pub fn begin_operation(&mut self, nodes: Vec<Gateway>, access: Access) {
+        assert!(!nodes.is_empty(), "an operation has a gateway");
+        assert!(self.profile.interface == Interface::Sql || !matches!(access, Access::Stale(_)), "only SQL is stale");
+        (self.nodes, self.access) = (nodes, access);
+    }
+
+    pub fn access(&self) -> Access {
+        self.access
+    }
+
+    /// Runs a transaction of one statement.
+    pub async fn execute(&mut self, statement: Statement) -> Result<Vec<Numbers>, Failure> {
+        if self.profile.interface == Interface::Sql && self.random.chance(AUTOCOMMIT_CHANCE) {
+            let staleness = if let Access::Stale(staleness) = self.access { Some(staleness) } else { None };
+            return self.connection().await?.send(Request::Execute(statement, staleness)).await;
+        }
+        self.transact(move |txn| async move { txn.execute(statement).await }).await
+    }
+
+    /// Runs the statements in one transaction, and returns the result of each.
+    pub async fn execute_all(&mut self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Failure> {
+        if let [statement] = &statements[..] {
+            return Ok(vec![self.execute(statement.clone()).await?]);
+        }
+        self.transact(move |txn| async move { txn.execute_all(statements).await }).await
+    }
+
+    /// Runs one transaction from begin to commit.
+    pub async fn transact<T, F>(&mut self, body: impl FnOnce(Transaction) -> F + Send + 'static) -> Result<T, Failure>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        self.transact_with_timestamp(body).await.map(|(value, _)| value)
+    }
+
+    /// Like [`Client::transact`], and also returns the commit timestamp, which SQL does not show.
+    pub async fn transact_with_timestamp<T, F>(
+        &mut self,
+        body: impl FnOnce(Transaction) -> F + Send + 'static,
+    ) -> Result<(T, Option<Timestamp>), Failure>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        if self.profile.interface == Interface::Sql {
+            return Ok((self.run_block(body).await?, None));
+        }
+        let Profile { world, isolation, errors, .. } = self.profile.clone();
+        let options = TxnOptions { isolation, read_only: self.access == Access::ReadOnly, ..TxnOptions::default() };
+        let checker = ErrorChecker { world, errors };
+        let of_statements = checker.clone();
+        let work = move |txn| body(Transaction(Backend::KeyValue(txn, of_statements)));
+        let gateway = self.next_gateway();
+        let (value, at) =
+            gateway.attempt(options, work, move |error| checker.failure(error)).await.ok_or(Failure::Unknown)??;
+        Ok((value, Some(at)))
+    }
+
+    async fn run_block<T, F>(&mut self, body: impl FnOnce(Transaction) -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Failure>>,
+    {
+        let begin = match self.access {
+            Access::ReadWrite => "BEGIN".to_owned(),
+            Access::ReadOnly => "BEGIN READ ONLY".to_owned(),
+            Access::Stale(staleness) => format!("BEGIN{}", sql_table::as_of(staleness)),
+        };
+        let connection = self.connection().await?;
+        let block = async {
+            connection.command(&begin).await?;
+            let value = body(Transaction(Backend::Sql(connection.clone()))).await?;
+            connection.command("COMMIT").await.map(|()| value)
+        };
+        let result = block.await;
+        if result.is_err() {
+            let _connection_may_be_lost = connection.command("ROLLBACK").await;
+        }
+        result
+    }
+
+    fn next_gateway(&mut self) -> Gateway {
+        let gateway = self.nodes[0].clone();
+        self.nodes.rotate_left(1);
+        gateway
+    }
+
+    /// The connection to the next gateway.
+    async fn connection(&mut self) -> Result<Connection, Failure> {
+        let (gateway, reconnects) = (self.next_gateway(), self.random.chance(RECONNECT_CHANCE));
+        self.connections.retain(|connection| connection.is_open() && !(reconnects && connection.leads_to(&gateway)));
+        if let Some(connection) = self.connections.iter().find(|connection| connection.leads_to(&gateway)) {
+            return Ok(connection.clone());
+        }
+        let server = self.gateways.server_of(&gateway).ok_or(Failure::Unknown)?;
+        let Profile { world, isolation, errors, table, .. } = self.profile.clone();
+        let level = match isolation {
+            Isolation::ReadCommitted => "read committed",
+            Isolation::RepeatableRead => "repeatable read",
+            Isolation::Serializable => "serializable",
+        };
+        let startup = Startup {
+            user: if self.random.chance(0.5) { table.clone() } else { "root".to_owned() },
+            database: "cairn".to_owned(),
+            settings: vec![("default_transaction_isolation".to_owned(), level.to_owned())],
+            ..Startup::default()
+        };
+        let prepares = self.random.chance(0.5);
+        let connect = async move {
+            let client = SqlClient::start(&world, errors, &server, startup).await;
+            client.map(|client| SqlTable { client, name: table, prepares })
+        };
+        let connection = Connection::open(&gateway, connect).await?;
+        self.connections.push(connection.clone());
+        Ok(connection)
+    }
+}
+
+/// An open transaction of a [`Client`].
+pub(super) struct Transaction(Backend);
+
+enum Backend {
+    KeyValue(Arc<txn::Transaction>, ErrorChecker),
+    Sql(Connection),
+}
+
+impl Transaction {
+    pub fn execute(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Numbers>, Failure>> {
+        Box::pin(async move {
+            match &self.0 {
+                Backend::KeyValue(txn, checker) => {
+                    let result = crate::gateway::statement(txn, || key_value::execute(txn, &statement)).await;
+                    result.map_err(|error| checker.failure(error))
+                }
+                Backend::Sql(connection) => connection.send(Request::Execute(statement, None)).await,
+            }
+        })
+    }
+
+    /// Returns the result of each statement.
+    pub async fn execute_all(&self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Failure> {
+        let mut results = Vec::new();
+        for statement in statements {
+            results.push(self.execute(statement).await?);
+        }
+        Ok(results)
+    }
+}
+
+/// Checks the errors of the key-value interface, as a [`SqlClient`] checks those of its session.
+#[derive(Clone)]
+struct ErrorChecker {
+    world: World,
+    errors: PermittedErrors,
+}
+
+impl ErrorChecker {
+    fn failure(&self, error: TxnError) -> Failure {
+        self.errors.check(&self.world, &error);
+        SqlError::from(error).into()
+    }
+}
