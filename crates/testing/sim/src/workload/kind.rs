@@ -31,6 +31,7 @@ use super::rewrites;
 use super::scripted::Scripted;
 use super::sequence::Sequence;
 use super::sequential::Sequential;
+use super::serials::Serials;
 use super::set::Set;
 use super::slot::Slot;
 use super::triggers::Triggers;
@@ -141,6 +142,7 @@ pub enum Kind {
     Branches,
     Replicas,
     Revocations,
+    Serials,
 }
 
 impl Kind {
@@ -163,6 +165,7 @@ impl Kind {
         (Kind::Views, 0.15),
         (Kind::Rewrites, 0.15),
         (Kind::Revocations, 0.15),
+        (Kind::Serials, 0.25),
     ];
 
     pub fn name(self) -> &'static str {
@@ -188,6 +191,7 @@ impl Kind {
             Kind::Prepared => "prepared",
             Kind::Replicas => "replicas",
             Kind::Revocations => "revocations",
+            Kind::Serials => "serials",
         }
     }
 
@@ -224,6 +228,7 @@ impl Kind {
             Kind::Prepared => Prepared::boxed(world),
             Kind::Replicas => Scripted::boxed(world, &replicas::REPLICAS),
             Kind::Revocations => Revocations::boxed(world),
+            Kind::Serials => Serials::boxed(world),
         }
     }
 }

@@ -44,6 +44,7 @@ mod rewrites;
 mod scripted;
 mod sequence;
 mod sequential;
+mod serials;
 mod set;
 mod triggers;
 mod upsert;
