@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use env::{moment, probe};
+use env::{cork, moment, probe};
 use keyspace::RangeId;
 use storage::{Batch, Durability};
 
@@ -110,21 +110,24 @@ pub fn run_jobs(shared: &Shared, mut jobs: Vec<ApplyJob>) -> storage::Result<()>
     let mut batch = Batch::new();
     jobs.iter_mut().for_each(|job| batch.append(std::mem::take(&mut job.batch)));
     shared.engine.write(&batch, Durability::Unlogged)?;
-    for ApplyJob { replica, applied, effects, completions, .. } in jobs {
-        replica.set_applied(&applied);
-        for effect in effects {
-            match effect {
-                Effect::Intent { key, head, .. } => note_intent(&replica, &key, head),
-                Effect::Record { txn, is_decided, .. } => replica.records.changed(txn, is_decided),
-                _ => unreachable!("plain writes have no other effects"),
-            }
-        }
-        for (completion, response) in completions {
-            conclude(completion, response);
-            moment!(&shared.env, "acknowledged");
+    cork::with_cork(|| jobs.into_iter().for_each(|job| publish(shared, job)));
+    Ok(())
+}
+
+/// Updates the replica's state in memory, and notifies the proposers.
+fn publish(shared: &Shared, ApplyJob { replica, applied, effects, completions, .. }: ApplyJob) {
+    replica.set_applied(&applied);
+    for effect in effects {
+        match effect {
+            Effect::Intent { key, head, .. } => note_intent(&replica, &key, head),
+            Effect::Record { txn, is_decided, .. } => replica.records.changed(txn, is_decided),
+            _ => unreachable!("plain writes have no other effects"),
         }
     }
-    Ok(())
+    for (completion, response) in completions {
+        conclude(completion, response);
+        moment!(&shared.env, "acknowledged");
+    }
 }
 
 pub fn finish_job(replicas: &mut Replicas, range: RangeId) {

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::{buggify, moment, probe};
+use env::{buggify, cork, moment, probe};
 use keyspace::{Epoch, Key, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
@@ -250,14 +250,17 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
             Err(defect) => replicas.quarantine(range, &defect),
         }
     }
-    let mut created = Vec::new();
-    for effect in effects {
-        if let Effect::Split { right, .. } = &effect {
-            created.push(right.id);
+    // The cork lets the responses of this turn leave in one write for each connection.
+    cork::with_cork(|| {
+        let mut created = Vec::new();
+        for effect in effects {
+            if let Effect::Split { right, .. } = &effect {
+                created.push(right.id);
+            }
+            take_effect(replicas, lifecycle.as_deref_mut(), effect)?;
         }
-        take_effect(replicas, lifecycle.as_deref_mut(), effect)?;
-    }
-    Ok(created)
+        Ok(created)
+    })
 }
 
 fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effect: Effect) -> storage::Result<()> {
