@@ -123,19 +123,14 @@ impl Announcer {
     /// take real weak locks until it has queried the others.
     async fn send(&self, node: NodeId, mut is_live: bool, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = &self.locks.node.cluster() else { return Ok(()) };
-        loop {
-            if self.locks.node.ask(node, request).await.is_ok() {
-                return Ok(());
-            }
+        while is_live && self.locks.node.ask(node, request).await.is_err() {
             // The leader must confirm the death, because the node may have returned before this announcement began.
-            if is_live && cluster.is_session_over(node, self.owner.start()) {
+            if cluster.is_session_over(node, self.owner.start()) {
                 is_live = cluster.liveness().await?.get(&node) == Some(&true);
-            }
-            if !is_live {
-                return Ok(());
             }
             self.locks.node.env.sleep(RETRY_INTERVAL).await;
         }
+        Ok(())
     }
 }
 
