@@ -65,11 +65,13 @@ struct Versions {
     latest: Option<Arc<Catalog>>,
     /// [`SchemaAnnouncements::ended`] before `latest` or the snapshot was fetched, if that is known.
     known_through: Option<u64>,
+    /// The last timestamp of this transaction whose version had to be read, with that version.
+    settled: Option<CatalogTimestamp>,
 }
 
 impl TransactionCatalog {
     pub fn new(cache: Arc<CatalogCache>, catalog: Arc<Catalog>) -> TransactionCatalog {
-        let versions = Versions { current: catalog, before: None, latest: None, known_through: None };
+        let versions = Versions { current: catalog, before: None, latest: None, known_through: None, settled: None };
         versions.check_invariants();
         TransactionCatalog { cache, versions: Mutex::new(versions) }
     }
@@ -93,7 +95,7 @@ impl TransactionCatalog {
     // ---- the course of a transaction ----
 
     pub fn begin(&self) {
-        self.update(|versions| versions.before = Some(versions.current.clone()));
+        self.update(|versions| (versions.before, versions.settled) = (Some(versions.current.clone()), None));
     }
 
     /// Records that the transaction has a new snapshot, which follows the first `ended` announcements. That count is unknown for
@@ -145,8 +147,16 @@ impl TransactionCatalog {
 
     /// Moves to the version that holds at `timestamp`.
     pub async fn move_to(&self, timestamp: CatalogTimestamp) -> TxnResult<Arc<Catalog>> {
-        let held = self.current();
+        let (held, timestamp) = {
+            let versions = self.versions.lock();
+            let settled = versions.settled.filter(|settled| settled.at == timestamp.at && versions.before.is_some());
+            (versions.current.clone(), settled.unwrap_or(timestamp))
+        };
         let catalog = self.cache.at(timestamp, Some(&held)).await?;
+        if timestamp.unsettled {
+            let settled = CatalogTimestamp { at: timestamp.at, catalog: catalog.base(), unsettled: false };
+            self.update(|versions| versions.settled = Some(settled));
+        }
         Ok(if Arc::ptr_eq(&held, &catalog) { catalog } else { self.replace(catalog) })
     }
 
