@@ -191,8 +191,8 @@ async fn commit_under_readers() -> usize {
     let env = fake::env();
     let fake = Fake::new(env.clone(), 1, (1..PUSHED_KEYS).map(|range| key(range * 10)));
     let client = fake.client(NodeId(1));
-    let writer = client.begin(TxnOptions::default()).await.unwrap();
-    // A lock outside the anchor's range: the commit is not staged.
+    let not_staged = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
+    let writer = client.begin(not_staged).await.unwrap();
     let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
     writer.get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
     for range in 0..PUSHED_KEYS {

@@ -10,7 +10,7 @@
 //! sleep MS                                                     lets time pass
 //! show · traffic · metrics NAME…                               the stored state; the messages so far; counters
 //!
-//! t1: begin [rc|rr|ser] [read-only] [as-of=N] [node=N]         t1 is the transaction's name from here on
+//! t1: begin [rc|rr|ser] [read-only] [as-of=N] [node=N] [no-fast-paths]   t1 is the transaction's name from here on
 //! t1: statement · restart · command                            begin_statement, restart_statement, next_command
 //! t1: get KEY… [LOCK] [nowait|skip|timeout=MS] [everything] [check] [absent]      LOCK: update no-key share key-share
 //! t1: scan FROM TO [limit=N] [reverse] [LOCK…] [everything] [check]
@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, Env, Knobs};
+use env::{BoxFuture, Env, FastPathMode, FastPaths, Knobs};
 use goldenscript::{Argument, Command, Context};
 use keyspace::{Key, NodeId, Span, Timestamp};
 use tokio::runtime::Runtime;
@@ -300,13 +300,14 @@ impl Runner {
             (_, true, _) => Isolation::RepeatableRead,
             _ => Isolation::Serializable,
         };
+        let mode = if words.has("no-fast-paths") { FastPathMode::Off } else { FastPathMode::On };
         let options = TxnOptions {
             isolation,
             read_only: words.has("read-only"),
             reads_for: None,
             as_of: words.option("as-of").map(|at| at.parse().map(Timestamp)).transpose()?,
             lock_timeout: None,
-            fast_paths: env::FastPaths::ALWAYS_ON,
+            fast_paths: FastPaths::new(mode),
         };
         let node = words.option("node").map_or(Ok(1), |node| node.parse())?;
         words.end()?;

@@ -28,7 +28,7 @@ impl Commit<'_> {
 
     /// The short key whose range saves the most, as far as the routes are cached. In this order:
     ///
-    /// 1. The range has all locks to validate, so the commit takes one round (rule 5).
+    /// 1. The range has all locks to validate, which then need no request of their own (rule 5).
     /// 2. It has the contended row, whose waiters then need only the entry that commits the record.
     /// 3. This node leads it, so the operations on the record take no message.
     pub(super) fn best_anchor(&self, mutations: &[Mutation]) -> Option<Key> {

@@ -4,7 +4,7 @@
 //! written keys, becomes Committed, which is the commit point. The client is acknowledged. In the background the intents
 //! are resolved and the record is released for garbage collection.
 //!
-//! **One round** (parallel commit) is for few keys, with no locks to validate outside the anchor's range. The anchor's
+//! **One round** (parallel commit) is for few keys. Locks outside the anchor's range are validated first, which takes no log entry. The anchor's
 //! prewrite also writes the record as `Staging { at, keys }`. The transaction is implicitly committed once the record
 //! and every listed intent exist at that timestamp. The client is acknowledged, then the record becomes Committed, and
 //! only then are the intents resolved (rule 2). A reader that finds an expired Staging record checks the listed
@@ -88,6 +88,8 @@ type Routed = (Arc<Route>, Share, Backoff);
 #[derive(Default)]
 struct Work {
     shares: Vec<Routed>,
+    /// The shares that are sent only after all others have succeeded.
+    after_validation: Vec<Routed>,
     /// The key in the write buffer at which the next batch begins.
     rest: Option<Key>,
     /// The key at which the next page of locks begins.
@@ -199,7 +201,7 @@ impl Commit<'_> {
     async fn round(&self, anchor: &Key, work: &mut Work, heartbeat_due: &mut Mono) -> Round {
         let env = &self.core.client.env;
         let mut heartbeats = Heartbeats::new(self.core, anchor, heartbeat_due);
-        if !work.shares.is_empty() {
+        if !work.shares.is_empty() || !work.after_validation.is_empty() {
             self.core.client.metrics.commit_rounds.inc();
         }
         let mut open = FuturesUnordered::new();
@@ -221,7 +223,12 @@ impl Commit<'_> {
                 }
             }
             if open.is_empty() {
-                return refused.map_or(Round::Done, Round::Refused);
+                work.shares.append(&mut work.after_validation);
+                match refused {
+                    Some(refused) => return Round::Refused(refused),
+                    None if work.shares.is_empty() => return Round::Done,
+                    None => continue,
+                }
             }
             let (share, response) = tokio::select! {
                 biased;
@@ -285,7 +292,12 @@ impl Commit<'_> {
             && self.core.fast_paths.take(FastPath::ParallelCommit)
         {
             let record = StageRecord { keys: written().map(|mutation| mutation.key.clone()).collect() };
+            let validations = take_validations(&mut work.shares, anchor);
             work.is_staged = stage(&mut work.shares, anchor, record);
+            work.after_validation = std::mem::replace(&mut work.shares, validations);
+            if env::sabotage("stage_before_validating") {
+                work.shares.append(&mut work.after_validation);
+            }
             self.undecided.lock().as_mut().expect(IN_DOUBT).may_be_committed |= work.is_staged;
         }
         Ok(work)
@@ -546,8 +558,21 @@ impl Commit<'_> {
     }
 }
 
+/// Moves the locks outside the anchor's range into shares of their own.
+fn take_validations(shares: &mut Vec<Routed>, anchor: &Key) -> Vec<Routed> {
+    let mut validations = Vec::new();
+    shares.retain_mut(|(route, share, backoff)| {
+        if !share.locked.is_empty() && !route.contains(anchor) {
+            let locked = std::mem::take(&mut share.locked);
+            validations.push((route.clone(), Share { locked, ..Share::default() }, backoff.clone()));
+        }
+        !share.mutations.is_empty()
+    });
+    validations
+}
+
 /// Adds the Staging record to the anchor's share, unless locks must be validated in other ranges. Recovery cannot see
-/// validations, so they must be part of the staging command (rule 5).
+/// validations, so they must precede the staging command or be part of it (rule 5).
 fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
     if shares.iter().any(|(route, share, _)| !share.locked.is_empty() && !route.contains(anchor)) {
         return false;
