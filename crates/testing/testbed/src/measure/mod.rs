@@ -142,12 +142,9 @@ mod tests {
         }
     }
 
-    /// A table names those of its groups that have no results.
     #[test]
-    fn every_group_has_results_or_a_table_and_no_other_does() {
+    fn the_results_have_every_group_and_no_other() {
         let groups: BTreeSet<String> = GROUPS.iter().map(|group| group.name.to_owned()).collect();
-        let rows = tables::PAGES.iter().flat_map(|(_, tables)| tables.iter()).flat_map(|table| table.rows);
-        let known: BTreeSet<String> = Results::stored().0.into_keys().chain(rows.map(|row| row.1.to_owned())).collect();
-        assert_eq!(groups, known);
+        assert_eq!(groups, Results::stored().0.into_keys().collect());
     }
 }
