@@ -31,6 +31,10 @@ struct Change {
 impl Binder<'_> {
     pub(super) fn use_affected_tables(&mut self, node: &Modify) {
         let (table, events) = (&node.table, node.operation.events());
+        // Inheritance children are not pruned or routed to, so all are locked before the statement starts.
+        if table.is_hierarchy() {
+            self.uses(table, TableUse::Write);
+        }
         let is_in_tree = table.may_have_children() || table.partition_of.is_some();
         if !is_in_tree && table.foreign_keys.is_empty() && table.referenced_by.is_empty() {
             return;
