@@ -32,7 +32,7 @@ const AUDIT: &str = "
 /// The jobs must move both views, unless the oracle's time stands still because a clock has stepped back. A job is
 /// paused if its node has crashed five times without progress in between, and an operator then resumes it.
 const FINAL_AUDIT: &str = r"
-    SELECT string_agg('RESUME JOB ' || job_id, '; ') FROM cairn.incremental_views
+    SELECT 'RESUME JOB ' || job_id FROM cairn.incremental_views
         WHERE state = 'paused' AND error LIKE 'the node that ran the job has died %' \gexec
     \c cairn DO $$ DECLARE
         latest timestamptz = (SELECT coalesce(max(as_of_time), '-infinity') FROM cairn.incremental_views);
