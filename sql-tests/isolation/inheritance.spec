@@ -1,4 +1,4 @@
-# A statement on a parent locks the rows of its children, and keeps their own columns.
+# A statement on a parent locks its children and their rows, and keeps their own columns.
 
 setup
 {
@@ -13,11 +13,17 @@ session one
 setup		{ BEGIN; }
 step revise	{ UPDATE book SET price = price + 1, pages = pages + 1; }
 step lock	{ SELECT price FROM item WHERE price = 10 FOR UPDATE; }
+step purge	{ DELETE FROM item WHERE price = 10; }
+step mark	{ UPDATE item SET price = 11 WHERE price = 10; }
 step c1		{ COMMIT; }
 
 session two
 step raise	{ UPDATE item SET price = price * 2; }
+step index	{ CREATE INDEX CONCURRENTLY ON book (price); }
+step find	{ SELECT pages FROM book WHERE price = 10; }
 step show	{ SELECT * FROM book; }
 
 permutation revise raise c1 show
 permutation lock raise c1 show
+permutation purge index c1 find
+permutation mark index c1 find
