@@ -20,7 +20,9 @@ use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
-const ERRORS: PermittedErrors = PermittedErrors::new("regions", &[sqlstate::DEADLOCK_DETECTED]);
+/// A region whose nodes are all dead is no valid primary region.
+const ERRORS: PermittedErrors =
+    PermittedErrors::new("regions", &[sqlstate::DEADLOCK_DETECTED, sqlstate::INVALID_PARAMETER_VALUE]);
 
 const ROWS: u64 = 6;
 const STATEMENTS_PER_SESSION: usize = 8;
