@@ -1,4 +1,4 @@
-//! Proposals that nobody waits for, and that therefore wait for their range's next log entry (protocol.md, rule 61).
+//! Proposals that no client waits for, and that therefore wait for their range's next log entry (protocol.md, rule 61).
 //!
 //! A proposal leaves in one of three ways:
 //!

@@ -62,7 +62,7 @@ pub enum RangeBody {
     Prewrite(PrewriteRequest),
     Record(RecordRequest),
     Resolve(ResolveRequest),
-    /// A resolution of few keys, which nobody waits for, so that it may be deferred (protocol.md, rule 61).
+    /// A resolution of few keys, which no client waits for, so that it may be deferred (protocol.md, rule 61).
     ResolveLater(ResolveRequest),
     CheckKeys(CheckKeysRequest),
     Admin(AdminRequest),
