@@ -24,6 +24,7 @@ mod locality;
 mod lock;
 mod packed_map;
 mod packed_write;
+mod span_set;
 mod timestamp;
 
 pub use block::{Block, BlockBuilder, Entries};
@@ -33,6 +34,7 @@ pub use locality::{Constraint, Constraints, Locality, PlacementRules};
 pub use lock::{LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
+pub use span_set::SpanSet;
 pub use timestamp::{Timestamp, TxnId};
 
 /// Storage ids below this belong to the catalog and live in the system range, which is never split.
@@ -43,6 +45,9 @@ pub const SYSTEM_RANGE: RangeId = RangeId(1);
 
 /// The longest key at which a range may begin. Range descriptors hold their bounds, and heartbeats carry descriptors.
 pub const SPLIT_KEY_BYTES_MAX: usize = 8 << 10;
+
+/// The most spans that a range may own, for the same reason.
+pub const RANGE_SPANS_MAX: usize = 1024;
 
 /// The longest key or bound that is kept exactly in a structure which limits the count of its entries and not their size.
 pub const TRACKED_KEY_BYTES_MAX: usize = 4 << 10;

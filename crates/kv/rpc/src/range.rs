@@ -8,7 +8,7 @@ mod sequence;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet, Timestamp, TxnId};
 pub use keyspace::{LockMode, LockWait};
 
 pub use self::changes::{ChangesReply, ChangesRequest, KeyChange};
@@ -19,12 +19,15 @@ use crate::KvResult;
 use crate::branch::Layer;
 use crate::cluster::TimestampReply;
 
-/// The span and the replicas of a range. The range itself is the authority on it.
+/// The keys and the replicas of a range. The range itself is the authority on it.
+///
+/// A range keeps its lowest key until it is subsumed, and of two ranges that have held a key, the later one has the higher
+/// `epoch.span`. Before cluster version 9, a range has one span.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeDescriptor {
     pub id: RangeId,
     pub epoch: Epoch,
-    pub span: Span,
+    pub spans: SpanSet,
     pub replicas: Vec<ReplicaDescriptor>,
 }
 
@@ -632,6 +635,13 @@ pub enum AdminRequest {
     KeepApart,
     /// Clears the sticky bit.
     LetMerge,
+    /// Separates the range's keys in `spans` from its other keys. The side without the range's lowest key becomes `right`. If one
+    /// side has no keys, as in a retry, nothing changes. The response has the current descriptors. It needs cluster version 9.
+    SplitOff {
+        spans: SpanSet,
+        right: RangeId,
+        right_replicas: Vec<ReplicaId>,
+    },
 }
 
 /// An idempotent step of a merge, in which the left range subsumes the right one (see `ranges/format/merging.rs`).
