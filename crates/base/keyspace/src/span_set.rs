@@ -103,6 +103,27 @@ impl SpanSet {
         }
         kept.into_iter().collect()
     }
+
+    /// The span with which every encoding of the set begins, and the list that follows it. A set of at most one span is encoded
+    /// as that span, like the keys of a range before cluster version 9.
+    pub fn encoded_parts(&self) -> (Span, Option<&[Span]>) {
+        match self.as_slice() {
+            [] | [_] => (self.hull(), None),
+            several => (Span::new(Key::MAX, Key::MIN), Some(several)),
+        }
+    }
+
+    /// True if a list follows this span in an encoding.
+    pub fn is_list_marker(span: &Span) -> bool {
+        span.start == Key::MAX && span.end == Key::MIN
+    }
+
+    /// The set for a decoded list, unless [`SpanSet::encoded_parts`] cannot have returned that list.
+    pub fn from_encoded_list(spans: Vec<Span>) -> Option<SpanSet> {
+        let is_valid =
+            spans.len() > 1 && !spans.iter().any(Span::is_empty) && spans.is_sorted_by(|a, b| a.end < b.start);
+        is_valid.then(|| SpanSet(spans.into()))
+    }
 }
 
 /// Accepts any spans, in any order.

@@ -584,7 +584,7 @@ pub enum CheckKeysReply {
 #[derive(Clone, Debug)]
 pub enum AdminRequest {
     Describe,
-    /// Splits the range at `at`, which becomes the start key of `right`. A retry returns the current descriptors.
+    /// Gives the range's keys from `at` on to `right`. A retry returns the current descriptors.
     Split {
         at: Key,
         right: RangeId,
@@ -652,11 +652,12 @@ pub enum MergeStep {
     /// To the left range: records the attempt. The response is its descriptor.
     Begin { right: Key, right_epoch: Epoch, attempt: u64 },
     /// To the right range, which then serves nothing. It fails if the epoch is not `epoch`, or, with `quiet`, if the
-    /// range was used within that time or its split is sticky.
+    /// range was used within that time or its split is sticky. Without `quiet` the range may hold locks, if the same node
+    /// leads `left`.
     Freeze { left: RangeId, left_start: Key, epoch: Epoch, quiet: Option<Duration>, attempt: u64 },
     /// To any replica: flushes its applied state, which must have reached this epoch.
     Settle { epoch: Epoch },
-    /// To the left range: subsumes the right one. Nothing may then be written at or below `low_water` in its span.
+    /// To the left range: subsumes the right one. Nothing may then be written at or below `low_water` in its spans.
     Subsume { right: RangeDescriptor, low_water: Timestamp, attempt: u64 },
     /// To the left range: cancels the attempt.
     Cancel { attempt: u64 },

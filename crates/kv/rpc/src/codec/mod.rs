@@ -9,6 +9,7 @@
 //! Bytes, Key, String    length, then the bytes
 //! Option                0, or 1 and the value
 //! Vec                   length, then the items
+//! SpanSet               its only span, or the span from `Key::MAX` to `Key::MIN` and then a `Vec` of several
 //! struct                its fields
 //! enum                  one byte for the variant, then its fields
 //! ```
@@ -187,6 +188,7 @@ fn decode_within<T: Wire>(versions: RangeInclusive<u8>, mut bytes: Bytes) -> Res
 mod tests {
     use super::wire::Sample;
     use super::*;
+    use keyspace::{Key, Span, SpanSet};
     use proptest::prelude::*;
     use std::fmt::Debug;
 
@@ -251,6 +253,28 @@ mod tests {
         let mut bytes = encode_request(&Request::sample(&mut wire::Choices::new(&[]))).to_vec();
         bytes.push(0);
         assert_eq!(decode_request(bytes.into()).unwrap_err(), DecodeError::TrailingBytes { bytes: 1 });
+    }
+
+    #[test]
+    fn a_set_of_at_most_one_span_is_encoded_as_that_span() {
+        for span in [Span::default(), Span::all(), Span::point("a".into())] {
+            let bytes = encode(&span, VERSION);
+            assert_eq!(encode(&SpanSet::from(span.clone()), VERSION), bytes);
+            assert_eq!(decode::<SpanSet>(bytes), Ok(span.into()));
+        }
+    }
+
+    #[test]
+    fn a_list_of_spans_must_be_ascending_and_apart() {
+        let decoded = |list: &[(&str, &str)]| {
+            let list: Vec<Span> = list.iter().map(|(start, end)| Span::new((*start).into(), (*end).into())).collect();
+            decode::<SpanSet>(encode(&(Span::new(Key::MAX, Key::MIN), list), VERSION)).map(|set| set.len())
+        };
+        assert_eq!(decoded(&[("a", "b"), ("c", "d")]), Ok(2));
+        assert!(decoded(&[("a", "b")]).is_err());
+        for second in [("b", "c"), ("0", "1"), ("d", "d")] {
+            assert!(decoded(&[("a", "b"), second]).is_err(), "{second:?}");
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::branch::Layer;
 use crate::prepared::StoreLocks;
 use crate::range::*;
 
-wire_struct!(RangeDescriptor { id, epoch, span, replicas });
+wire_struct!(RangeDescriptor { id, epoch, spans, replicas });
 wire_struct!(ReplicaDescriptor { node, replica, role });
 wire_enum!(ReplicaRole {
     1 => Voter,
@@ -192,6 +192,7 @@ wire_enum!(AdminRequest {
     11 => Merge(step),
     12 => KeepApart,
     13 => LetMerge,
+    14 => SplitOff { spans, right, right_replicas },
 });
 wire_enum!(AdminReply {
     1 => Descriptors(descriptors),

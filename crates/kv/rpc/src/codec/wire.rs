@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::range::LockTableId;
 use bytes::{Buf, Bytes};
 use keyspace::{
-    Constraint, Constraints, Epoch, IndexId, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span, TableId,
-    Timestamp, TxnId,
+    Constraint, Constraints, Epoch, IndexId, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span, SpanSet,
+    TableId, Timestamp, TxnId,
 };
 
 use super::DecodeError;
@@ -255,6 +255,27 @@ wire_struct!(Locality { tiers });
 wire_struct!(Constraint { key, value, prohibited });
 wire_struct!(Constraints { all });
 wire_struct!(PlacementRules { replicas, constraints, leader_preference });
+
+impl Wire for SpanSet {
+    fn put(&self, out: &mut Output<'_>) {
+        let (first, list) = self.encoded_parts();
+        first.put(out);
+        if let Some(list) = list {
+            list.len().put(out);
+            for span in list {
+                span.put(out);
+            }
+        }
+    }
+
+    fn take(input: &mut Input) -> Result<Self, DecodeError> {
+        let first = Span::take(input)?;
+        if !SpanSet::is_list_marker(&first) {
+            return Ok(first.into());
+        }
+        SpanSet::from_encoded_list(Vec::take(input)?).ok_or(DecodeError::Invalid("a set of spans is malformed"))
+    }
+}
 
 impl Wire for u64 {
     fn put(&self, out: &mut Output<'_>) {
@@ -519,6 +540,12 @@ mod sample {
     impl Sample for Key {
         fn sample(choices: &mut Choices<'_>) -> Self {
             Key::new(Bytes::sample(choices))
+        }
+    }
+
+    impl Sample for SpanSet {
+        fn sample(choices: &mut Choices<'_>) -> Self {
+            (0..choices.below(6)).map(|_| Span::point(Key::sample(choices))).collect()
         }
     }
 
