@@ -58,6 +58,7 @@ use smallvec::SmallVec;
 
 use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
+use crate::footprint::TouchedRanges;
 use crate::route::{Route, Shardable};
 use crate::state::{Core, Phase};
 use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
@@ -140,6 +141,8 @@ struct Commit<'a> {
     applied_in: SmallVec<[Arc<Route>; 1]>,
     /// Spans whose buffered writes were written ahead or are not needed, in key order.
     skipped_spans: Vec<Span>,
+    /// The ranges that have accepted writes or validated locks.
+    touched: Mutex<TouchedRanges>,
 }
 
 impl<'a> Commit<'a> {
@@ -174,6 +177,7 @@ impl<'a> Commit<'a> {
             undecided: Mutex::new(None),
             applied_in: SmallVec::new(),
             skipped_spans: Vec::new(),
+            touched: Mutex::default(),
         })
     }
 
@@ -243,7 +247,7 @@ impl<'a> Commit<'a> {
             !state.locks.touches_only(self.applied_in.iter().map(|range| range.span()))
         };
         match outcome {
-            Ok(_) => {}
+            Ok(_) => self.core.state.lock().counters.footprint = self.touched.get_mut().footprint(),
             Err(TxnError::OutcomeUnknown { .. }) => {
                 self.core.client.metrics.outcomes_unknown.inc();
             }

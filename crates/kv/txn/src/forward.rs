@@ -26,7 +26,7 @@ use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, Ran
 
 use crate::error::unexpected;
 use crate::forwarded_ids::SpareId;
-use crate::{CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use crate::{CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 /// From the request to its deadline. It is less than a failover takes, which therefore hides the wait after a lost response.
 const WINDOW: Duration = Duration::from_millis(500);
@@ -61,11 +61,13 @@ pub struct ProxyReply {
     pub outcome: Option<Forwarded>,
     /// The encoded values that a declined statement has generated, for the gateway to use.
     pub generated: Bytes,
+    /// What the commit has touched, if the proxy has reported that.
+    pub footprint: Option<Footprint>,
 }
 
 impl From<Forwarded> for ProxyReply {
     fn from(outcome: Forwarded) -> ProxyReply {
-        ProxyReply { outcome: Some(outcome), generated: Bytes::new() }
+        ProxyReply { outcome: Some(outcome), ..ProxyReply::default() }
     }
 }
 
@@ -150,7 +152,7 @@ impl TxnClient {
             [] => vec![Span::point(Key::new(request.anchor.clone()))],
             spans => spans.iter().map(span).collect(),
         };
-        let ProxyReply { outcome, generated } = run(ProxyTicket { id, deadline, timestamp, anchor }).await;
+        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, timestamp, anchor }).await;
         let (status, mut rows) = match outcome {
             Some(Forwarded::Written(rows)) => (Status::Written, rows),
             Some(Forwarded::Unchanged) => (Status::Unchanged, Vec::new()),
@@ -161,7 +163,17 @@ impl TxnClient {
         let value = if request.spans.is_empty() { rows.pop().and_then(|row| row.value) } else { None };
         let writes = rows.into_iter().map(|row| AnchorWrite { key: row.key.to_bytes(), value: row.value }).collect();
         let leader = self.shared.router.cached_leader(&request.anchor).map_or(0, |leader| leader.0);
-        ForwardResponse { status: status.into(), value, spare_id: timestamp.at.0, leader, writes, generated }
+        let (ranges, nodes) = footprint.map_or((0, 0), |it| (it.ranges, it.nodes));
+        ForwardResponse {
+            status: status.into(),
+            value,
+            spare_id: timestamp.at.0,
+            leader,
+            writes,
+            generated,
+            ranges,
+            nodes,
+        }
     }
 
     pub fn begin_forwarded(&self, ticket: ProxyTicket, options: TxnOptions) -> Transaction {
@@ -229,7 +241,9 @@ impl Forwarding<'_> {
                 Status::Unsupported => Some(Forwarded::Unsupported),
                 Status::Unknown => None,
             };
-            ProxyReply { outcome, generated: response.generated }
+            let footprint =
+                (response.ranges > 0).then_some(Footprint { ranges: response.ranges, nodes: response.nodes });
+            ProxyReply { outcome, generated: response.generated, footprint }
         })
     }
 

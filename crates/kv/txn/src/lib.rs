@@ -43,6 +43,7 @@
 //! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
 //! | `announce.rs`, `announcer.rs` | telling all nodes of a catalog change before it commits |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
+//! | `footprint.rs` | the ranges and nodes that a commit touches |
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
@@ -100,6 +101,7 @@ mod snapshot_reads;
 
 mod announce;
 mod commit;
+mod footprint;
 mod prepared;
 mod release;
 mod resolve;
@@ -126,6 +128,7 @@ pub use buffer::OwnPage;
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
+pub use footprint::{CommitReport, Footprint};
 pub use forward::{Forwarded, Forwarding, ProxyReply, ProxyTicket, WrittenRow};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use lease::Lease;

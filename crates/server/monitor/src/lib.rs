@@ -8,6 +8,7 @@
 //! planner, and a statement that fails to bind would have none.
 
 mod advice;
+mod commits;
 mod events;
 mod keys;
 mod latency;

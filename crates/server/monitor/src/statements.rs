@@ -15,7 +15,7 @@ use planner::statistics::TableStatistics;
 use types::Oid;
 
 use crate::latency::add_counts;
-use crate::proto::{IndexAdvice, Plan, Report, ResetStatements, Statement};
+use crate::proto::{Commits, IndexAdvice, Plan, Report, ResetStatements, Statement};
 use crate::{Latency, advice, plans, truncated};
 
 const SHARDS: usize = 32;
@@ -54,6 +54,8 @@ pub struct Run<'a> {
     pub micros: u64,
     pub rows: u64,
     pub retries: u64,
+    /// Those that the statement has made. A procedure can make several.
+    pub commits: Option<Commits>,
     pub ended_at: i64,
 }
 
@@ -296,6 +298,7 @@ impl Entry {
         let take = |total: u64, before: &mut u64| total - std::mem::replace(before, total);
         taken.latency_buckets.resize(Latency::BUCKETS, 0);
         let buckets = now.latency_buckets.iter().zip(&mut taken.latency_buckets);
+        let earlier_commits = std::mem::replace(&mut taken.commits, now.commits).unwrap_or_default();
         Some(Statement {
             text: truncated(&now.text, PERIOD_TEXT_BYTES_MAX).to_owned(),
             latency_buckets: buckets.map(|(total, before)| take(*total, before)).collect(),
@@ -305,6 +308,7 @@ impl Entry {
             rows: take(now.rows, &mut taken.rows),
             total_micros: take(now.total_micros, &mut taken.total_micros),
             square_micros: now.square_micros - std::mem::replace(&mut taken.square_micros, now.square_micros),
+            commits: now.commits.map(|all| all.since(earlier_commits)).filter(|recent| recent.count > 0),
             tables: now.tables.clone(),
             plans: Vec::new(),
             ..*now
@@ -336,6 +340,7 @@ impl Entry {
         let statement = &mut self.statement;
         self.weight += 1.0;
         statement.retries += run.retries;
+        statement.add_commits(run.commits);
         statement.last_run = ended_at;
         match run.outcome {
             Outcome::Failed => {
@@ -385,6 +390,7 @@ impl Statement {
         self.errors += other.errors;
         self.retries += other.retries;
         self.rows += other.rows;
+        self.add_commits(other.commits);
         self.total_micros += other.total_micros;
         self.square_micros += other.square_micros;
         self.min_micros = self.min_micros.min(other.min_micros);
@@ -403,6 +409,12 @@ impl Statement {
             known.total_micros += plan.total_micros;
             known.first_seen = known.first_seen.min(plan.first_seen);
             known.last_seen = known.last_seen.max(plan.last_seen);
+        }
+    }
+
+    fn add_commits(&mut self, commits: Option<Commits>) {
+        if let Some(commits) = commits {
+            self.commits.get_or_insert_default().add(commits);
         }
     }
 
@@ -426,7 +438,18 @@ mod tests {
 
     fn run(query_id: i64, micros: u64) -> Run<'static> {
         let key = StatementKey { user: Oid(10), database: Oid(5), query_id };
-        Run { key, text: "select 1", plan: None, outcome: Outcome::Succeeded, micros, rows: 1, retries: 0, ended_at: 0 }
+        let commits = Some(Commits { count: 1, in_one_range: 0, ranges: 3, nodes: 2 });
+        Run {
+            key,
+            text: "select 1",
+            plan: None,
+            outcome: Outcome::Succeeded,
+            micros,
+            rows: 1,
+            retries: 0,
+            commits,
+            ended_at: 0,
+        }
     }
 
     #[test]
@@ -449,6 +472,7 @@ mod tests {
             (0..calls).for_each(|_| statistics.record(&run(1, 7)));
             let [recent] = &statistics.take_recent()[..] else { panic!("one statement") };
             assert_eq!((recent.calls, recent.total_micros, recent.latency_buckets[0]), (calls, 7 * calls, calls));
+            assert_eq!(recent.commits.map(|commits| (commits.count, commits.ranges)), Some((calls, 3 * calls)));
             assert!(statistics.take_recent().is_empty());
         }
     }
@@ -463,5 +487,6 @@ mod tests {
         let [sum] = &merge(vec![report(10), report(30)])[..] else { panic!("one statement") };
         assert_eq!((sum.calls, sum.min_micros, sum.max_micros), (2, 10, 30));
         assert_eq!((sum.mean_micros(), sum.deviation_micros()), (20.0, 10.0));
+        assert_eq!(sum.commits, Some(Commits { count: 2, in_one_range: 0, ranges: 6, nodes: 4 }));
     }
 }

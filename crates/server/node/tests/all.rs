@@ -8,6 +8,7 @@ mod catalog_upgrade;
 mod clearing;
 mod cluster;
 mod column_cache;
+mod commit_footprints;
 mod formation;
 mod forwarded_inserts;
 mod forwarding;

@@ -85,6 +85,10 @@ pub(crate) async fn statements(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<R
             last_run: Datum::TimestampTz(statement.last_run),
             table_ids: statement.tables.iter().copied().map(Oid).collect::<Vec<Oid>>(),
             plans: statement.plans.len() as u64,
+            commits: statement.commits.map_or(0, |commits| commits.count),
+            one_range_commits: statement.commits.map_or(0, |commits| commits.in_one_range),
+            mean_commit_ranges: statement.commits.map(|commits| Datum::Float8(commits.mean_ranges())),
+            mean_commit_nodes: statement.commits.map(|commits| Datum::Float8(commits.mean_nodes())),
         }
     };
     merge(reports(cx.views, false).await).into_iter().map(make).collect()

@@ -9,6 +9,7 @@ use rpc::range::{ColocatedPart, ColocatedRequest, RangeBody, RangeReply};
 use super::Commit;
 use crate::TxnResult;
 use crate::error::unexpected;
+use crate::footprint::TouchedRanges;
 
 impl Commit<'_> {
     /// True if the range of the first written key qualifies, so that the other ranges are worth checking.
@@ -30,8 +31,10 @@ impl Commit<'_> {
                     return Ok(None);
                 }
                 let (addressee, mut written, mut parts) = (shares[0].0.clone(), Vec::new(), Vec::new());
+                let mut touched = TouchedRanges::default();
                 for (route, share, _) in shares {
                     let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
+                    touched.add(router, &route);
                     written.extend((!share.mutations.is_empty()).then_some(route));
                     parts.push(ColocatedPart { range, epoch, writes: self.writes(share.mutations, share.locked) });
                 }
@@ -45,6 +48,7 @@ impl Commit<'_> {
                 metrics.commit_rounds.inc();
                 match response {
                     Ok(RangeReply::Committed { at }) => {
+                        *self.touched.get_mut() = touched;
                         self.applied_in.extend(written);
                         return Ok(Some(at));
                     }

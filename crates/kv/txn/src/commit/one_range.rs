@@ -39,6 +39,7 @@ impl Commit<'_> {
             };
             match router.send(&route, &mut backoff, request).await {
                 Ok(Sent::Reply(RangeReply::Committed { at })) => {
+                    self.touched.get_mut().add(router, &route);
                     self.applied_in.push(route);
                     return Ok(Some(at));
                 }

@@ -242,6 +242,9 @@ impl Commit<'_> {
                     Err(error) => return Round::Failed(error.into()),
                 },
             };
+            if matches!(response, Ok(Sent::Reply(_))) {
+                self.touched.lock().add(&self.core.client.router, &share.0);
+            }
             match response {
                 Ok(Sent::Reply(RangeReply::Prewritten)) => {
                     let mutations = &share.1.mutations;

@@ -18,6 +18,10 @@ impl Router {
         self.cached(key)?.leader()
     }
 
+    pub fn leader_of(&self, route: &Route) -> Option<NodeId> {
+        route.leader().or_else(|| self.directory.leader_here(route.descriptor.id))
+    }
+
     /// Like [`Router::cached_leader`], but the local replica's knowledge takes precedence.
     fn likely_leader(&self, key: &[u8]) -> Option<NodeId> {
         let route = self.cached(key)?;

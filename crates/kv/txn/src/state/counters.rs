@@ -2,6 +2,7 @@
 
 use rpc::range::Waits;
 
+use crate::footprint::Footprint;
 use crate::read_counts::ReadCounts;
 
 #[derive(Default)]
@@ -14,6 +15,8 @@ pub(crate) struct Counters {
     pub reads_sent: ReadCounts,
     /// The count of statement restarts.
     pub restarts: u64,
+    /// What the commit has touched, once it has succeeded.
+    pub footprint: Option<Footprint>,
     serial: u64,
 }
 

@@ -17,7 +17,7 @@ use planner::plan::{ExplainStyle, Field, Plan, explain};
 use sqlstate::{SqlError, SqlResult};
 use statement_cache::planned_part;
 use syntax::ast::{Explain, ExplainFormat, Statement, Utility};
-use txn::ReadCounts;
+use txn::{Footprint, ReadCounts};
 use types::{Datum, SqlType};
 
 use self::fast_paths::Uses;
@@ -84,7 +84,10 @@ pub async fn run(cx: &StatementContext, statement: &Explain, command: Command<'_
         summary.execution = elapsed(began);
         summary.fast_paths = uses.map(|uses| uses.taken_since(cx.fast_paths()));
         let reads = snapshot.open.txn.reads_sent().since(reads_before);
-        summary.reads = Some(reads).filter(|reads| (statement.timing || statement.buffers) && reads.requests > 0);
+        if statement.timing || statement.buffers {
+            summary.reads = Some(reads).filter(|reads| reads.requests > 0);
+            summary.commit = cx.guard(snapshot.open.txn.expected_footprint()).await?;
+        }
         summary.add_waits(cx, &snapshot, statement.timing);
     }
     let path = cx.search_path(&snapshot.catalog);
@@ -121,6 +124,8 @@ struct Summary {
     fragments: Vec<Fragment>,
     fast_paths: Option<BTreeSet<FastPath>>,
     reads: Option<ReadCounts>,
+    /// What the transaction's commit would touch after this statement.
+    commit: Option<Footprint>,
     /// The time spent waiting for locks, and for in-flight writes.
     waits: Option<(f64, f64)>,
     restarts: u64,
@@ -190,6 +195,7 @@ impl Summary {
         lines.extend(self.reads.iter().map(|ReadCounts { requests, bytes, entries }| {
             format!("Range Reads: requests={requests} bytes={bytes} entries={entries}")
         }));
+        lines.extend(self.commit.map(|Footprint { ranges, nodes }| format!("Commit: ranges={ranges} nodes={nodes}")));
         let waits = self.waits.iter();
         lines.extend(waits.map(|(locks, writers)| format!("Waits: locks={locks:.3} ms writers={writers:.3} ms")));
         if self.restarts > 0 {
@@ -212,6 +218,10 @@ impl Summary {
         if let Some(ReadCounts { requests, bytes, entries }) = self.reads {
             object.extend([("Range Requests", Value::Count(requests)), ("Range Bytes", Value::Count(bytes))]);
             object.push(("Range Entries", Value::Count(entries)));
+        }
+        if let Some(Footprint { ranges, nodes }) = self.commit {
+            object.push(("Commit Ranges", Value::Count(ranges.into())));
+            object.push(("Commit Nodes", Value::Count(nodes.into())));
         }
         if let Some((locks, writers)) = self.waits {
             object.extend([("Lock Wait Time", time(locks)), ("Writer Wait Time", time(writers))]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use gateway::Phase;
-use monitor::proto::{ErrorCount, SlowExecution};
+use monitor::proto::{Commits, ErrorCount, SlowExecution};
 use monitor::statements::{Outcome, Run, RunPlan, StatementKey};
 use monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
 use sqlstate::SqlResult;
@@ -67,7 +67,8 @@ pub fn statement_end(
     };
     let key = StatementKey { user: tracking.role, database: cx.state().database.oid, query_id };
     let rows = result.as_ref().map_or(0, |produced| produced.rows);
-    let run = Run { key, text, plan, outcome, micros, rows, retries: after.retries, ended_at: now };
+    let run =
+        Run { key, text, plan, outcome, micros, rows, retries: after.retries, commits: after.commits, ended_at: now };
     let sqlstate = result.as_ref().err().map(|error| error.state());
     if is_tracked {
         cx.server().statement_statistics.record(&run);
@@ -93,6 +94,7 @@ struct After {
     /// Set if the transaction ends with the statement.
     has_committed: Option<bool>,
     retries: u64,
+    commits: Option<Commits>,
 }
 
 impl After {
@@ -112,7 +114,13 @@ impl After {
             Err(_) => (phase == Phase::Idle).then_some(false),
         };
         let retries = u64::from(transaction.retries.restarts) + transaction.retries.aborted.1;
-        After { phase, block_start: block.map(|block| block.began_at), has_committed, retries }
+        After {
+            phase,
+            block_start: block.map(|block| block.began_at),
+            has_committed,
+            retries,
+            commits: transaction.commits,
+        }
     }
 }
 

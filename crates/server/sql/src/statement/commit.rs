@@ -5,7 +5,7 @@ use std::sync::Arc;
 use executor::change_notes;
 use executor::write::Due;
 use sqlstate::SqlResult;
-use txn::{Conflict, Transaction, TxnError};
+use txn::{CommitReport, Conflict, Transaction, TxnError};
 
 use super::block::Block;
 use super::portal::Portal;
@@ -94,7 +94,11 @@ pub async fn complete_change_notes(cx: &StatementContext) -> SqlResult<()> {
 
 async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, block: &Block) -> SqlResult<()> {
     let bytes = txn.as_ref().map_or(0, Transaction::commit_bytes);
+    let report = txn.as_ref().map(Transaction::commit_report);
     let committed = session.listener.commit(txn, &block.notifications).await;
+    if let Some(footprint) = report.and_then(CommitReport::footprint) {
+        session.transaction().count_commit(footprint);
+    }
     if let Err(error) = &committed {
         let mut state = session.transaction();
         state.failed_commit_bytes += bytes;

@@ -80,7 +80,7 @@ impl StatementContext {
             state.begin_transaction_attempt();
             transaction.passed_points.clear();
         }
-        (transaction.retries, transaction.beginning) = Default::default();
+        (transaction.retries, transaction.commits, transaction.beginning) = Default::default();
         let started_at = server.now_micros();
         transaction.next_block_time = transaction.block.is_none().then_some(started_at);
         let in_block = transaction.block.as_ref().is_some_and(|block| block.explicit);

@@ -116,6 +116,9 @@ impl Expected {
                 return cx.state().cancel.check().map(|()| None);
             }
         };
+        if let Some(footprint) = reply.footprint {
+            cx.session.transaction().count_commit(footprint);
+        }
         let result = self.write().result(&written).map_err(as_unknown)?;
         for (sequence, value) in result.last_values {
             cx.state().sequences(|sequences| sequences.note_nextval(sequence, value));

@@ -13,7 +13,7 @@ use peers::proto::ForwardedStatement;
 use prost::Message;
 use sqlstate::SqlResult;
 use statement_cache::Lookup;
-use txn::{Forwarded, ProxyReply, ProxyTicket};
+use txn::{Footprint, Forwarded, ProxyReply, ProxyTicket};
 use types::{Oid, Row};
 
 use super::execution::Consumer;
@@ -33,7 +33,10 @@ pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut stateme
     let carried = session.state.carried(std::mem::take);
     let is_refused = matches!(outcome, Some(Forwarded::Declined | Forwarded::Unsupported));
     let generated = if is_refused { carried.into_returned().encode_to_vec() } else { Vec::new() };
-    ProxyReply { outcome, generated: generated.into() }
+    // The session has made at most one commit.
+    let footprint =
+        session.transaction().commits.map(|it| Footprint { ranges: it.ranges as u32, nodes: it.nodes as u32 });
+    ProxyReply { outcome, generated: generated.into(), footprint }
 }
 
 /// `None` if the outcome is unknown.

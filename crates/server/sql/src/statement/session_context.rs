@@ -10,11 +10,12 @@ use env::sync::{Mutex, MutexGuard};
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use keyspace::TxnId;
+use monitor::proto::Commits;
 use notifications::Listener;
 use session_functions::{EvalScope, Functions};
 use statement_cache::PlanSettings;
 use tokio::sync::Semaphore;
-use txn::{CatalogTimestamp, Waits};
+use txn::{CatalogTimestamp, Footprint, Waits};
 
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
@@ -70,6 +71,8 @@ pub struct TransactionState {
     /// What a proxy needs to know of the session, with the generation of the settings in it.
     pub(super) image: Option<(u64, Vec<u8>)>,
     pub retries: Retries,
+    /// The commits of the running top-level statement that have written.
+    pub commits: Option<Commits>,
     /// The restart points of finished steps and statements, oldest first, for as long as the transaction may be retried.
     pub(super) passed_points: Vec<RestartPoint>,
     /// The size of all commits of the session that have failed.
@@ -82,6 +85,10 @@ impl TransactionState {
     /// Leaves the changes since the restart point to a retry of the whole transaction.
     pub(super) fn pass_restart_point(&mut self) {
         self.passed_points.extend(self.retries.restart_point.take());
+    }
+
+    pub(super) fn count_commit(&mut self, Footprint { ranges, nodes }: Footprint) {
+        self.commits.get_or_insert_default().count_one(ranges, nodes);
     }
 }
 
