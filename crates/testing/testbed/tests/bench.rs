@@ -30,12 +30,17 @@ fn a_benchmark_reports_the_rates_of_both_servers_and_their_ratio() {
 
 #[test]
 fn capacity_is_reported_with_the_costs_of_a_transaction() {
-    let report = report_of(&format!("capacity --nodes 3 --seconds 1 --base-port {}", base_port() + 10), "passed");
+    let report = report_of(
+        &format!("capacity --nodes 3 --seconds 1 --warm 1 --warehouses 1 --base-port {}", base_port() + 10),
+        "passed",
+    );
     let [one, three] =
         ["cluster of 1", "cluster of 3"].map(|column| figure(&report, "simple-update, busiest node", column));
     assert!((figure(&report, "simple-update, capacity", "cluster of 3") - one / three).abs() < 1e-6, "{report}");
     assert!(three < figure(&report, "simple-update, all nodes", "cluster of 3"), "{report}");
     assert_eq!(figure(&report, "simple-update, cluster of 1", "packets between nodes"), 0.0);
+    assert!(figure(&report, "tpcc, capacity", "cluster of 3") > 0.0, "{report}");
+    assert!(figure(&report, "tpcc, commits in one range", "cluster of 1") > 0.0, "{report}");
     for count in ["log entries on each replica", "packets between nodes", "syncs of the log", "context switches"] {
         assert!(figure(&report, "simple-update, cluster of 3", count) > 0.0, "{count}: {report}");
     }

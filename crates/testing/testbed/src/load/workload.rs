@@ -36,16 +36,16 @@ pub fn checked(report: Report) -> Result<Tally> {
 }
 
 /// On drop the clients are told to stop, and are not waited for.
-pub struct Load {
+pub struct Load<R = Report> {
     control: Arc<Control>,
-    thread: Option<JoinHandle<Result<Report>>>,
+    thread: Option<JoinHandle<Result<R>>>,
 }
 
-impl Load {
+impl<R: Send + 'static> Load<R> {
     /// Returns when the first operation has been acknowledged.
     pub fn start(
-        run: impl AsyncFnOnce(&Control) -> std::result::Result<Report, workloads::Error> + Send + 'static,
-    ) -> Result<Load> {
+        run: impl AsyncFnOnce(&Control) -> std::result::Result<R, workloads::Error> + Send + 'static,
+    ) -> Result<Load<R>> {
         let control = Arc::new(Control::default());
         let shared = Arc::clone(&control);
         let thread = std::thread::spawn(move || wait::block_on(&wait::runtime()?, run(&shared)));
@@ -73,7 +73,7 @@ impl Load {
     }
 
     /// Stops the clients, and waits for the check of their work.
-    pub fn finish(mut self) -> Result<Report> {
+    pub fn finish(mut self) -> Result<R> {
         self.stop();
         wait::until("the workload's check", CHECK_TIMEOUT_SECONDS, || Ok(self.has_ended()))?;
         let outcome = self.thread.take().and_then(|thread| thread.join().ok());
@@ -81,8 +81,8 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl<R> Drop for Load<R> {
     fn drop(&mut self) {
-        self.stop();
+        self.control.stop();
     }
 }

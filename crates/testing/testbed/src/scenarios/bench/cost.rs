@@ -37,13 +37,12 @@ impl Counters {
     pub fn read(cluster: &Cluster) -> Result<Counters> {
         let shape = &cluster.shape;
         let listeners: Vec<SocketAddr> = shape.nodes().map(|node| shape.address(node, Port::Rpc)).collect();
-        let cpu_seconds = shape.nodes().map(|node| cluster.process(node).cpu_seconds());
         Ok(Counters {
             entries: cluster.counter("log_entries_synced")? / f64::from(shape.voters()),
             syncs: cluster.metric("log_sync_seconds_count")?,
             connections: if shape.count > 1 { Connections::to(&listeners)? } else { Connections::default() },
             threads: Threads::read(&cluster.pids()),
-            cpu_seconds_by_node: cpu_seconds.collect::<Result<_>>()?,
+            cpu_seconds_by_node: cpu_seconds_by_node(cluster)?,
         })
     }
 
@@ -64,6 +63,10 @@ impl Counters {
             cpu_by_node: nodes.map(|(now, before)| microseconds(now - before)).collect(),
         }
     }
+}
+
+pub fn cpu_seconds_by_node(cluster: &Cluster) -> Result<Vec<f64>> {
+    cluster.shape.nodes().map(|node| cluster.process(node).cpu_seconds()).collect()
 }
 
 /// Prints and records the medians of the counts, and of the time of each kind of thread unless that rounds to zero.

@@ -7,10 +7,12 @@ mod comparison;
 mod cost;
 pub mod groups;
 mod growth;
+pub mod join;
 mod large;
 mod options;
 mod server;
 mod spread;
+mod tpcc;
 mod tpch;
 mod transactions;
 

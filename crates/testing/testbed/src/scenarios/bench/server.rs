@@ -5,6 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::RawPid;
+use tokio_postgres::Config;
+use workloads::Servers;
 
 use crate::cluster::{Cluster, Port, Postgres, Session};
 use crate::error::{Context, Error, Result, ensure};
@@ -78,6 +80,11 @@ impl Server {
 
     fn url_at(&self, address: SocketAddr, database: &str) -> String {
         format!("postgresql://{}@{address}/{database}", self.role)
+    }
+
+    pub fn for_workloads(&self) -> Result<Servers> {
+        let config = |address: &SocketAddr| Ok(self.url_at(*address, DATABASE).parse::<Config>()?);
+        Ok(Servers::new(self.addresses.iter().map(config).collect::<Result<Vec<Config>>>()?))
     }
 
     pub fn session(&self) -> Result<Session> {

@@ -35,7 +35,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
     ] {
         comparison.prepare(statement)?;
     }
-    split_pgbench_tables(cairn, ACCOUNT_RANGES)?;
+    split_pgbench_tables(cairn)?;
     split(cairn, "customer", [0])?;
     // The indexes follow the rows, so the second key separates them.
     split(cairn, "payment", [0, i64::MAX.cast_unsigned()])?;
@@ -54,15 +54,15 @@ pub fn run(comparison: &Comparison) -> Result<()> {
 /// Gives each of pgbench's tables a range of its own, and divides the accounts evenly into several.
 ///
 /// The history has no key to split at. It is stored before the other tables, which were rewritten to add their keys.
-pub fn split_pgbench_tables(cairn: &Server, account_ranges: u64) -> Result<()> {
+fn split_pgbench_tables(cairn: &Server) -> Result<()> {
     let accounts: u64 = cairn.session()?.value("select max(aid) from pgbench_accounts")?;
     split(cairn, "pgbench_branches", [0])?;
     split(cairn, "pgbench_tellers", [0])?;
-    split(cairn, "pgbench_accounts", (0..account_ranges).map(|range| accounts * range / account_ranges))
+    split(cairn, "pgbench_accounts", (0..ACCOUNT_RANGES).map(|range| accounts * range / ACCOUNT_RANGES))
 }
 
 /// Waits until every node leads a range, and then for a limited time until replicas and leaders have stopped moving.
-pub fn until_spread(bed: &Bed, cluster: &Cluster) -> Result<()> {
+fn until_spread(bed: &Bed, cluster: &Cluster) -> Result<()> {
     let (session, count) = (cluster.session(1)?, cluster.shape.count);
     if count == 1 {
         return Ok(());
