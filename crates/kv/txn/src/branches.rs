@@ -110,7 +110,7 @@ impl TxnClient {
         })
     }
 
-    /// Makes the transactions that are still open commit into `span` above `at`, with one short read in each range. Returns
+    /// Makes the transactions that are still open commit into `span` above `at`, with one short read in each span of a range. Returns
     /// false if the span has no rows at `at`, apart from inherited ones.
     pub fn close_span(&self, span: Span, at: Timestamp) -> BoxFuture<'_, TxnResult<bool>> {
         Box::pin(async move {
@@ -121,14 +121,18 @@ impl TxnClient {
                 let layer = Some(Box::new(Layer { linked_at: at.0, ..Layer::default() }));
                 RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max: 1, layer })
             };
-            let mut may_have_rows = false;
-            for (_, response) in self.shared.router.scatter(vec![span], request).await {
-                may_have_rows |= match response? {
-                    RangeReply::Read(reply) => {
-                        reply.results.iter().any(|it| !it.rows.is_empty() || it.resume.is_some())
-                    }
-                    other => return Err(unexpected(&other)),
-                };
+            let (mut may_have_rows, mut open) = (false, vec![span]);
+            while !open.is_empty() {
+                for (share, response) in self.shared.router.scatter(std::mem::take(&mut open), request).await {
+                    let results = match response? {
+                        RangeReply::Read(reply) => reply.results,
+                        other => return Err(unexpected(&other)),
+                    };
+                    may_have_rows |= results.iter().any(|it| !it.rows.is_empty() || it.resume.is_some());
+                    // A range does not read the spans after the first one with a row.
+                    open.extend(share.into_iter().skip(results.len().max(1)));
+                }
+                open.sort_unstable();
             }
             Ok(may_have_rows)
         })

@@ -123,8 +123,7 @@ impl Core {
         let end = index_prefix(&start).map_or_else(|| start.successor(), |prefix| Key::from(prefix).prefix_end());
         let (wanted, router, mut backoff) = (Span::new(start, end), &self.client.router, Backoff::new());
         loop {
-            let route = router.route(&wanted.start, &mut backoff).await?;
-            let span = wanted.intersection(route.span());
+            let (route, span) = router.route_scan(&wanted, false, &mut backoff).await?;
             let scan = || ReadOp::Scan(ScanOp { span: span.clone(), reverse: false, rows_max: 1, program: None });
             let request = || RangeBody::Read(self.read_request(at, None, vec![scan()]));
             let Sent::Reply(reply) = router.send(&route, &mut backoff, request).await? else { continue };

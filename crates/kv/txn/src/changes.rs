@@ -24,19 +24,8 @@ impl TxnClient {
     /// Divides sorted spans among the ranges that the range cache knows, so that those can be read in parallel.
     pub async fn by_range(&self, spans: &[Span]) -> TxnResult<Vec<Vec<Span>>> {
         debug_assert!(spans.is_sorted_by(|a, b| a.start <= b.start), "a range would skip a span that is out of order");
-        let (mut groups, mut range) = (Vec::<Vec<Span>>::new(), Span::new(Key::MIN, Key::MIN));
-        for span in spans {
-            let mut start = span.start.clone();
-            while start < span.end {
-                if !range.contains(&start) {
-                    range = self.shared.router.route(&start, &mut Backoff::new()).await?.span().clone();
-                    groups.push(Vec::new());
-                }
-                let end = span.end.clone().min(range.end.clone());
-                let part = Span::new(std::mem::replace(&mut start, end.clone()), end);
-                groups.last_mut().expect("each range begins a group").push(part);
-            }
-        }
-        Ok(groups)
+        let spans: Vec<Span> = spans.iter().filter(|span| !span.is_empty()).cloned().collect();
+        let shares = self.shared.router.divide(spans, &mut Backoff::new()).await.map_err(|(_, error)| error)?;
+        Ok(shares.into_iter().map(|(_, share)| share).collect())
     }
 }

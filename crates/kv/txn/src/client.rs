@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Budget, Env, PinnedMemory};
-use keyspace::{Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
-use rpc::cluster::IdKind;
+use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
-use rpc::{KvError, KvResult, Network};
+use rpc::{KvResult, Network};
 
 use crate::error::unexpected;
 use crate::lease::Lease;
@@ -287,7 +286,7 @@ impl TxnClient {
                 let Sent::Reply(reply) = router.send(&route, &mut backoff, describe).await? else { continue };
                 router.learn_reply(&reply);
                 if let RangeReply::Admin(AdminReply::Descriptors(now)) = reply
-                    && let Some(found) = now.into_iter().find(|descriptor| descriptor.span.contains(key))
+                    && let Some(found) = now.into_iter().find(|descriptor| descriptor.spans.contains(key))
                 {
                     return Ok(found);
                 }
@@ -295,52 +294,14 @@ impl TxnClient {
         })
     }
 
-    /// The span of a range, if it is in the range cache. For error messages.
-    pub fn span_of(&self, range: RangeId) -> Option<Span> {
-        self.shared.router.span_of(range)
+    /// The spans of a range, if it is in the range cache. For error messages.
+    pub fn spans_of(&self, range: RangeId) -> Option<SpanSet> {
+        self.shared.router.spans_of(range)
     }
 
-    /// Splits the range that contains `at` at that key (`ALTER TABLE … SPLIT AT`).
-    pub fn split_at(&self, at: Key) -> BoxFuture<'_, TxnResult<()>> {
-        Box::pin(async move {
-            let router = &self.shared.router;
-            let mut backoff = Backoff::new();
-            loop {
-                let route = router.route(&at, &mut backoff).await?;
-                if route.span().start == at {
-                    // The cached range may have been merged since, in which case this corrects the cache.
-                    if self.describe(&at).await?.span.start == at {
-                        return Ok(());
-                    }
-                    continue;
-                }
-                let right = self.shared.oracle.allocate_ids(IdKind::Range, 1).await?;
-                let replicas = route.descriptor.replicas.len() as u32;
-                let first = self.shared.oracle.allocate_ids(IdKind::Replica, replicas).await?;
-                let right_replicas: Vec<ReplicaId> = (first..first + u64::from(replicas)).map(ReplicaId).collect();
-                let split = || {
-                    RangeBody::Admin(AdminRequest::Split {
-                        at: at.clone(),
-                        right: keyspace::RangeId(right),
-                        right_replicas: right_replicas.clone(),
-                    })
-                };
-                if let Sent::Reply(reply) = router.send(&route, &mut backoff, split).await? {
-                    router.learn_reply(&reply);
-                    return Ok(());
-                }
-            }
-        })
-    }
-
-    /// Like [`TxnClient::split_at`], but the split is sticky: the ranges are not merged again when they are small.
-    pub async fn split_and_keep_at(&self, at: Key) -> TxnResult<()> {
-        self.split_at(at.clone()).await?;
-        match self.ask(&at, RangeBody::Admin(AdminRequest::KeepApart)).await {
-            // The leader runs a release without merges.
-            Ok(_) | Err(KvError::NotSupported { .. }) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
+    /// The spans of the range that holds `key`, if it is in the range cache. They may be stale.
+    pub fn cached_spans(&self, key: &[u8]) -> Option<SpanSet> {
+        self.shared.router.cached(key).map(|route| route.spans().clone())
     }
 
     /// Asks the leader of the range that holds `key` to transfer leadership to its voter on `to` (`ALTER RANGE … MOVE

@@ -244,7 +244,7 @@ impl<'a> Commit<'a> {
         let has_locks = {
             let mut state = self.core.state.lock();
             state.phase = Phase::Over;
-            !state.locks.touches_only(self.applied_in.iter().map(|range| range.span()))
+            !state.locks.touches_only(self.applied_in.iter().map(|range| range.spans()))
         };
         match outcome {
             Ok(_) => self.core.state.lock().counters.footprint = self.touched.get_mut().footprint(),

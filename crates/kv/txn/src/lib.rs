@@ -27,6 +27,7 @@
 //! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, sending requests to leaders, and merging a branch with its bases |
+//! | `splits.rs` | splitting ranges |
 //! | `branches.rs` | creating, measuring and detaching branches |
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
@@ -52,6 +53,7 @@ mod readers;
 mod registered_snapshot;
 mod shared;
 mod snapshot;
+mod splits;
 mod state;
 mod transaction;
 mod vacancies;

@@ -13,7 +13,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use keyspace::{Block, Key, PackedMap, Span, Timestamp};
+use keyspace::{Block, Key, PackedMap, Span, SpanSet, Timestamp, index_prefix};
 use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
@@ -181,7 +181,13 @@ impl LockSet {
         self.requested_spans.push(span);
         if self.requested_spans.len() > REQUESTED_SPANS_MAX {
             self.requested_spans.sort_by(|a, b| a.start.cmp(&b.start));
-            self.requested_spans = std::mem::take(&mut self.requested_spans).chunks(2).map(hull).collect();
+            // A span that reaches into the next index would send the release to all ranges in between.
+            let indexes = self.requested_spans.chunk_by(|a, b| index_prefix(&a.start) == index_prefix(&b.start));
+            let mut joined: Vec<Span> = indexes.flat_map(|spans| spans.chunks(2)).map(hull).collect();
+            if joined.len() > REQUESTED_SPANS_MAX * 3 / 4 {
+                joined = self.requested_spans.chunks(2).map(hull).collect();
+            }
+            self.requested_spans = joined;
         }
     }
 
@@ -427,7 +433,7 @@ impl LockSet {
         self.requested_spans.retain(|span| !span.as_point().is_some_and(&is_released));
     }
 
-    pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s Span> + Clone) -> bool {
+    pub fn touches_only<'s>(&self, ranges: impl Iterator<Item = &'s SpanSet> + Clone) -> bool {
         self.requested_spans
             .iter()
             .all(|requested_spans| ranges.clone().any(|range| range.contains_span(requested_spans)))

@@ -288,8 +288,8 @@ impl Core {
         let mut found = Found::default();
         let mut done = 0;
         let lock_now = self.within_time_limit(lock);
-        let locks_in = lock.and_then(|_| hull(share.iter().map(|position| &keys[*position])));
-        if let Some(span) = &locks_in {
+        let locks_in = lock.map(|_| route.hulls(share.iter().map(|position| &keys[*position]))).unwrap_or_default();
+        for span in &locks_in {
             self.ask_for_locks_in(span.clone())?;
         }
         while done < share.len() {
@@ -341,8 +341,8 @@ impl Core {
                 }
             }
         }
-        if let Some(span) = locks_in {
-            self.state.lock().locks.answered(&span);
+        for span in &locks_in {
+            self.state.lock().locks.answered(span);
         }
         Ok(found)
     }
@@ -399,7 +399,7 @@ impl Core {
         {
             let read = FollowerReadRequest { read: request(), further: settled };
             if let Some(reply) = Box::pin(router.read_here(route, read)).await {
-                self.client.recent.lock().note_range(&route.span().start, self.client.env.now());
+                self.client.recent.lock().note_range(route.spans().start(), self.client.env.now());
                 return Ok(Sent::Reply(RangeReply::Read(reply)));
             }
         }

@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, Span, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{Mutation, RangeBody, RangeReply, RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnState};
 use rpc::{KvError, KvResult};
 
 use crate::error::unexpected;
+use crate::lock_set::hull;
 use crate::route::{Route, Sent};
 use crate::shared::Client;
 
@@ -54,8 +55,7 @@ async fn resolve(client: &Client, txn: TxnId, batch: Written, commit_at: Option<
             responses.into_iter().filter_map(|(_, response)| response.err()).collect()
         }
         Written::Within(span) => {
-            let responses =
-                client.router.scatter(vec![span], |span| request(ResolveKeys::Within(span[0].clone()))).await;
+            let responses = client.router.scatter(vec![span], |parts| request(ResolveKeys::Within(hull(parts)))).await;
             responses.into_iter().filter_map(|(_, response)| response.err()).collect()
         }
     };
@@ -94,17 +94,17 @@ pub(crate) async fn record(client: &Client, txn: TxnId, anchor: &Key, op: Record
     Ok(record_in_range(client, txn, anchor, |_| op.clone()).await?.0)
 }
 
-/// Like [`record`], for an operation that depends on the span of the anchor's range. Also returns that range.
+/// Like [`record`], for an operation that depends on the spans of the anchor's range. Also returns that range.
 pub(crate) async fn record_in_range(
     client: &Client,
     txn: TxnId,
     anchor: &Key,
-    op: impl Fn(&Span) -> RecordOp,
+    op: impl Fn(&SpanSet) -> RecordOp,
 ) -> KvResult<(TxnState, Arc<Route>)> {
     let mut backoff = Backoff::new();
     loop {
         let route = client.router.route(anchor, &mut backoff).await?;
-        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op(route.span()) });
+        let request = || RangeBody::Record(RecordRequest { txn, anchor: anchor.clone(), op: op(route.spans()) });
         let sent = client.router.send(&route, &mut backoff, request).await?;
         match sent {
             Sent::Reply(RangeReply::Record(record)) => return Ok((record.state, route)),

@@ -231,8 +231,7 @@ impl Scan {
             let mut backoff = Backoff::new();
             let mut tries = 0;
             loop {
-                let route = next_range(&self.core, &left, self.spec.reverse, &mut backoff).await?;
-                let piece = route.span().intersection(&left);
+                let (route, piece) = self.core.client.router.route_scan(&left, self.spec.reverse, &mut backoff).await?;
                 self.forbid_program_over_own_writes(&piece)?;
                 if let Some(lock) = lock {
                     assert!(!lock.absent_too, "a scan locks the rows it returns");
@@ -304,8 +303,8 @@ impl Scan {
                 (Span::new(reached.end.clone(), left.end.clone()), router.cached(&reached.end))
             };
             let Some(route) = route.filter(|_| !rest.is_empty()) else { return };
-            let next = route.span().intersection(&rest);
-            if next.is_empty() || self.forbid_program_over_own_writes(&next).is_err() {
+            let next = route.first_part(&rest, self.spec.reverse);
+            if self.forbid_program_over_own_writes(&next).is_err() {
                 return;
             }
             let rows_max = self.core.client.env.knobs().scan_page_rows as u64;
@@ -438,20 +437,6 @@ impl Scan {
         page.truncate(usize::try_from(self.rows_left).unwrap_or(usize::MAX));
         Ok(page)
     }
-}
-
-pub(crate) async fn next_range(
-    core: &Core,
-    left: &Span,
-    reverse: bool,
-    backoff: &mut Backoff,
-) -> TxnResult<Arc<Route>> {
-    let router = &core.client.router;
-    Ok(if reverse {
-        router.route_before(&left.end, backoff).await?
-    } else {
-        router.route(&left.start, backoff).await?
-    })
 }
 
 /// A request for one page of one range.

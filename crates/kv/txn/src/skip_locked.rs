@@ -15,7 +15,6 @@ use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp
 use crate::error::unexpected;
 use crate::read::hull;
 use crate::route::Sent;
-use crate::scan::next_range;
 use crate::state::Core;
 use crate::{Conflict, Isolation, Snapshot, Transaction, TxnError, TxnResult};
 
@@ -33,7 +32,7 @@ impl Transaction {
         Untracked { core, depth: core.state.lock().reads.begin_untracked(spans) }
     }
 
-    /// Locks and returns the first available rows of `scan` in one range. The result's `resume` is the rest of the whole
+    /// Locks and returns the first available rows of `scan` in one span of a range. The result's `resume` is the rest of the whole
     /// span. The transaction must not have written in the span.
     pub fn scan_skip_locked<'a>(
         &'a self,
@@ -46,8 +45,7 @@ impl Transaction {
             let at = core.read_timestamp(&core.state.lock(), snapshot);
             let mut backoff = Backoff::new();
             loop {
-                let route = next_range(core, &scan.span, scan.reverse, &mut backoff).await?;
-                let piece = route.span().intersection(&scan.span);
+                let (route, piece) = core.client.router.route_scan(&scan.span, scan.reverse, &mut backoff).await?;
                 core.begin_locking(&piece)?;
                 let request =
                     || core.request(at, mode, Candidates::Scan(ScanOp { span: piece.clone(), ..scan.clone() }));
@@ -86,17 +84,18 @@ impl Transaction {
             loop {
                 let route = core.client.router.route(first, &mut backoff).await?;
                 let in_range = &keys[..keys.iter().take_while(|key| route.contains(key)).count()];
-                let Some(span) = hull(in_range.iter()).filter(|_| in_range.len() >= needed) else {
+                if in_range.len() < needed {
                     return core.lock_each_available(&keys[..needed], at, mode).await;
-                };
-                core.begin_locking(&span)?;
+                }
+                let spans = route.hulls(in_range.iter());
+                spans.iter().try_for_each(|span| core.begin_locking(span))?;
                 let request =
                     || core.request(at, mode, Candidates::Keys { keys: in_range.to_vec(), rows_max: needed as u64 });
                 let Sent::Reply(reply) = core.client.router.send(&route, &mut backoff, request).await? else {
                     continue;
                 };
                 let results = core.note_granted(reply, at, mode)?;
-                core.state.lock().locks.answered(&span);
+                spans.iter().for_each(|span| core.state.lock().locks.answered(span));
                 return Ok(results.iter().map(|result| !result.rows.is_empty()).collect());
             }
         })

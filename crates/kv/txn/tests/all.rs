@@ -8,4 +8,5 @@ mod hot_path;
 mod large;
 mod nested;
 mod shared_requests;
+mod span_sets;
 mod stories;

@@ -83,8 +83,12 @@ impl Oracle for Instant {
 impl Directory for Instant {
     fn locate(&self, _key: &Key) -> BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>> {
         let replica = ReplicaDescriptor { node: NodeId(1), replica: ReplicaId(1), role: ReplicaRole::Voter };
-        let descriptor =
-            RangeDescriptor { id: RangeId(1), epoch: Epoch::default(), span: Span::all(), replicas: vec![replica] };
+        let descriptor = RangeDescriptor {
+            id: RangeId(1),
+            epoch: Epoch::default(),
+            spans: Span::all().into(),
+            replicas: vec![replica],
+        };
         Box::pin(std::future::ready(Ok((descriptor, Some(NodeId(1))))))
     }
 }

@@ -28,7 +28,8 @@ impl Commit<'_> {
                 Err(error) => return Err(error.into()),
             };
             let Some(locked) = self.only_lock_page()? else { return Ok(None) };
-            if !route.contains(last) || !locked.iter().all(|locked| route.contains(&locked.key)) {
+            let has_writes = route.span_at(&first).contains(last) || mutations.iter().all(|it| route.contains(&it.key));
+            if !has_writes || !locked.iter().all(|locked| route.contains(&locked.key)) {
                 return Ok(None);
             }
             self.attempt += 1;

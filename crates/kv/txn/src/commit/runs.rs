@@ -64,13 +64,14 @@ pub(super) fn pack(
 }
 
 impl Client {
-    /// Divides a run at range boundaries.
+    /// Divides a run at the ends of spans. The keys between its first and its last must belong to the same range.
     pub(super) async fn route_run(&self, rows: Block, backoff: &mut Backoff) -> KvResult<Vec<(Arc<Route>, Block)>> {
         let (mut pieces, mut rest) = (Vec::new(), Some(rows));
         while let Some(rows) = rest {
-            let route = self.router.route(&rows.first_key(), backoff).await?;
+            let first = rows.first_key();
+            let route = self.router.route(&first, backoff).await?;
             let piece;
-            (piece, rest) = rows.split(&route.span().end);
+            (piece, rest) = rows.split(&route.span_at(&first).end);
             pieces.extend(piece.map(|piece| (route, piece)));
         }
         Ok(pieces)

@@ -82,6 +82,13 @@ pub(super) struct Share {
     run: Option<RunShare>,
 }
 
+impl Share {
+    /// The route cannot tell, because those of several shares contain a key if its range has changed meanwhile.
+    fn writes(&self, key: &Key) -> bool {
+        self.mutations.iter().any(|mutation| mutation.key == *key)
+    }
+}
+
 type Routed = (Arc<Route>, Share, Backoff);
 
 /// The writes that are not prewritten yet.
@@ -439,7 +446,7 @@ impl Commit<'_> {
             shares.push((route, Share { mutations, ..Share::default() }));
         }
         for (route, locked) in router.divide(locked, &mut backoff).await.map_err(|(_, error)| error)? {
-            match shares.iter_mut().find(|(other, _)| other.descriptor.id == route.descriptor.id) {
+            match shares.iter_mut().find(|(other, _)| other.identity() == route.identity()) {
                 Some((_, share)) => share.locked.extend(locked),
                 None => shares.push((route, Share { locked, ..Share::default() })),
             }
@@ -565,7 +572,7 @@ impl Commit<'_> {
 fn take_validations(shares: &mut Vec<Routed>, anchor: &Key) -> Vec<Routed> {
     let mut validations = Vec::new();
     shares.retain_mut(|(route, share, backoff)| {
-        if !share.locked.is_empty() && !route.contains(anchor) {
+        if !share.locked.is_empty() && !share.writes(anchor) {
             let locked = std::mem::take(&mut share.locked);
             validations.push((route.clone(), Share { locked, ..Share::default() }, backoff.clone()));
         }
@@ -577,10 +584,10 @@ fn take_validations(shares: &mut Vec<Routed>, anchor: &Key) -> Vec<Routed> {
 /// Adds the Staging record to the anchor's share, unless locks must be validated in other ranges. Recovery cannot see
 /// validations, so they must precede the staging command or be part of it (rule 5).
 fn stage(shares: &mut [Routed], anchor: &Key, record: StageRecord) -> bool {
-    if shares.iter().any(|(route, share, _)| !share.locked.is_empty() && !route.contains(anchor)) {
+    if shares.iter().any(|(_, share, _)| !share.locked.is_empty() && !share.writes(anchor)) {
         return false;
     }
-    let at_anchor = shares.iter_mut().find(|(route, _, _)| route.contains(anchor));
+    let at_anchor = shares.iter_mut().find(|(_, share, _)| share.writes(anchor));
     at_anchor.expect("the anchor is among the keys written").1.stage = Some(record);
     true
 }

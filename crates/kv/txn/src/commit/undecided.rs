@@ -34,8 +34,8 @@ impl Undecided {
         let [Written::Few(written)] = &mut self.written[..] else {
             return record(client, txn, &self.anchor, RecordOp::Commit { at, attempt }).await;
         };
-        let (state, range) = record_in_range(client, txn, &self.anchor, |span| {
-            let keys = written.iter().filter(|key| span.contains(key)).cloned().collect();
+        let (state, range) = record_in_range(client, txn, &self.anchor, |spans| {
+            let keys = written.iter().filter(|key| spans.contains(key)).cloned().collect();
             RecordOp::CommitAndResolve { at, attempt, keys, is_acknowledged }
         })
         .await?;

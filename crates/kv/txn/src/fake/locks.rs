@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use keyspace::{Key, Span, TxnId};
+use keyspace::{Key, Span, SpanSet, TxnId};
 use rpc::range::LockMode;
 
 #[derive(Default)]
@@ -121,10 +121,10 @@ impl LockTable {
         kept.iter().for_each(|(key, mode)| self.weaken(txn, key, *mode));
     }
 
-    /// Releases the locks of an ended transaction in `span`.
-    pub fn end(&mut self, txn: TxnId, span: &Span) {
+    /// Releases the locks of an ended transaction in `spans`.
+    pub fn end(&mut self, txn: TxnId, spans: &SpanSet) {
         self.ended.insert(txn);
-        self.release_where(txn, |held| span.contains(held));
+        self.release_where(txn, |held| spans.contains(held));
     }
 
     pub fn is_over(&self, txn: TxnId) -> bool {
@@ -135,9 +135,9 @@ impl LockTable {
         self.keys.retain(|key, entry| if is_meant(key) { entry.remove(txn) } else { entry.is_used() });
     }
 
-    /// Drops all locks and queues in `span`, as the crash of a leader does.
-    pub fn lose(&mut self, span: &Span) {
-        self.keys.retain(|key, _| !span.contains(key));
+    /// Drops all locks and queues in `spans`, as the crash of a leader does.
+    pub fn lose(&mut self, spans: &SpanSet) {
+        self.keys.retain(|key, _| !spans.contains(key));
     }
 
     /// One line per key, with its holders and then its waiters.

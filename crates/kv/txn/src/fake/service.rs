@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{BoxFuture, Env};
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet, Timestamp, TxnId};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::range::{
     AdminReply, AdminRequest, Candidates, FollowerReadRequest, LockWait, RangeBody, RangeDescriptor, RangeReply,
-    RangeRequest, RangeResponse, ReadOp, ReadRequest, ReplicaDescriptor, ReplicaRole, RunOutcome,
+    RangeRequest, RangeResponse, ReadOp, ReadRequest, ReplicaDescriptor, ReplicaRole, RunOutcome, SkipLockedRequest,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use tokio::sync::Notify;
@@ -70,6 +70,7 @@ pub struct Fake {
 }
 
 struct Map {
+    /// By lowest key.
     ranges: BTreeMap<Key, Range>,
     down: BTreeSet<NodeId>,
     nodes: u64,
@@ -99,7 +100,7 @@ impl Fake {
             let descriptor = RangeDescriptor {
                 id: RangeId(id),
                 epoch: Epoch { config: 1, span: 1 },
-                span: Span::new(start.clone(), end),
+                spans: Span::new(start.clone(), end).into(),
                 replicas: replicas(id).collect(),
             };
             (start.clone(), Range { descriptor, leader: NodeId(number as u64 % nodes + 1) })
@@ -175,23 +176,42 @@ impl Fake {
     /// Makes `to` the leader of the range of `key`. The locks move along if the transfer is `planned`, and are lost
     /// otherwise.
     pub fn move_leader(&self, key: &Key, to: NodeId, planned: bool) {
-        let span = {
+        let spans = {
             let mut map = self.map.lock();
             let range = map.range_mut(key);
             range.leader = to;
-            range.descriptor.span.clone()
+            range.descriptor.spans.clone()
         };
         if !planned {
-            self.store.lock().locks.lose(&span);
+            self.store.lock().locks.lose(&spans);
         }
         self.changed.notify_waiters();
     }
 
     /// Splits the range that contains `at` at that key.
     pub fn split(&self, at: Key) {
+        self.split_off(&Span::new(at, Key::MAX).into());
+    }
+
+    /// Makes the range that holds the lowest key of `spans` separate its keys in them from the others.
+    pub fn split_off(&self, spans: &SpanSet) {
         let mut map = self.map.lock();
         let right = RangeId(map.ranges.values().map(|range| range.descriptor.id.0).max().unwrap_or(0) + 1);
-        map.split(at, right);
+        map.split(spans.start(), spans, right);
+        drop(map);
+        self.changed.notify_waiters();
+    }
+
+    /// Merges the ranges that hold two keys. Their locks stay.
+    pub fn merge(&self, a: &Key, b: &Key) {
+        let mut map = self.map.lock();
+        let [a, b] = [a, b].map(|key| map.range(key).descriptor.spans.start().clone());
+        if a != b {
+            let right = map.ranges.remove((&a).max(&b)).expect("the range was just found").descriptor;
+            let left = &mut map.range_mut((&a).min(&b)).descriptor;
+            left.spans = left.spans.union(&right.spans);
+            left.epoch.span = left.epoch.span.max(right.epoch.span) + 1;
+        }
         drop(map);
         self.changed.notify_waiters();
     }
@@ -388,7 +408,7 @@ impl Fake {
     }
 
     fn evaluate(&self, node: NodeId, request: &RangeRequest) -> Result<RangeReply, Stop> {
-        let span = self.authorize(node, request)?;
+        let spans = self.authorize(node, request)?;
         if let RangeBody::Admin(admin) = &request.body {
             return self.administrate(request.range, admin).map_err(Stop::from);
         }
@@ -399,7 +419,7 @@ impl Fake {
             RangeBody::Refresh(refresh) => store.refresh(refresh),
             RangeBody::ReleaseLocks(release) => {
                 match &release.keys {
-                    None => store.locks.end(release.txn, &span),
+                    None => store.locks.end(release.txn, &spans),
                     Some(keys) => keys.iter().for_each(|key| store.locks.release(release.txn, key)),
                 }
                 release.weaken.iter().for_each(|(key, mode)| store.locks.weaken(release.txn, key, *mode));
@@ -409,15 +429,15 @@ impl Fake {
                 store.locks.keep_only(keep.txn, &keep.within, &keep.locks);
                 Ok(RangeReply::Released)
             }
-            RangeBody::CommitOneRange(commit) => store.commit_one_range(&span, &commit.writes),
-            RangeBody::Prewrite(prewrite) => store.prewrite(&span, prewrite),
-            RangeBody::Record(record) => store.record(&span, record).map_err(Stop::from),
-            RangeBody::Resolve(resolve) | RangeBody::ResolveLater(resolve) => Ok(store.resolve(&span, resolve)),
+            RangeBody::CommitOneRange(commit) => store.commit_one_range(&spans, &commit.writes),
+            RangeBody::Prewrite(prewrite) => store.prewrite(&spans, prewrite),
+            RangeBody::Record(record) => store.record(&spans, record).map_err(Stop::from),
+            RangeBody::Resolve(resolve) | RangeBody::ResolveLater(resolve) => Ok(store.resolve(&spans, resolve)),
             RangeBody::CheckKeys(check) => Ok(store.check_keys(check)),
             RangeBody::FollowerRead(follower_read) => store.read(&follower_read.read),
             RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
             RangeBody::Sequence(sequence) => store.allocate(sequence),
-            RangeBody::Export(export) => store.export(&span, export),
+            RangeBody::Export(export) => store.export(&spans, export),
             RangeBody::Ingest(ingest) => Ok(store.ingest(ingest)),
             // The coordinator then prewrites the keys one by one.
             RangeBody::PrewriteRun(_) => Ok(RangeReply::RunPrewritten(RunOutcome::Declined)),
@@ -431,8 +451,8 @@ impl Fake {
         }
     }
 
-    /// Checks that `node` leads the range and that the request has the current epoch. Returns the range's span.
-    fn authorize(&self, node: NodeId, request: &RangeRequest) -> KvResult<Span> {
+    /// Checks that `node` leads the range and that the request has the current epoch. Returns the range's spans.
+    fn authorize(&self, node: NodeId, request: &RangeRequest) -> KvResult<SpanSet> {
         let map = self.map.lock();
         let range = map.ranges.values().find(|range| range.descriptor.id == request.range);
         let Some(range) = range else { return Err(KvError::RangeNotFound { range: request.range }) };
@@ -443,16 +463,19 @@ impl Fake {
             let current = map.ranges.values().map(|range| range.descriptor.clone()).collect();
             return Err(KvError::StaleEpoch { current });
         }
-        let span = range.descriptor.span.clone();
-        assert!(keys_of(&request.body).iter().all(|key| span.contains(key)), "{request:?} reaches out of {span}");
-        Ok(span)
+        let spans = range.descriptor.spans.clone();
+        let is_inside = keys_of(&request.body).iter().all(|key| spans.contains(key))
+            && spans_of(&request.body).iter().all(|span| span.is_empty() || spans.contains_span(span));
+        assert!(is_inside, "{request:?} reaches out of {spans}");
+        Ok(spans)
     }
 
     fn administrate(&self, range: RangeId, request: &AdminRequest) -> KvResult<RangeReply> {
         let mut map = self.map.lock();
         match request {
             AdminRequest::Describe => {}
-            AdminRequest::Split { at, right, .. } => map.split(at.clone(), *right),
+            AdminRequest::Split { at, right, .. } => map.split(at, &Span::new(at.clone(), Key::MAX).into(), *right),
+            AdminRequest::SplitOff { spans, right, .. } => map.split(spans.start(), spans, *right),
             other => return Err(KvError::NotSupported { what: format!("{other:?} by the fake") }),
         }
         let near = |other: &&Range| other.descriptor.id.0.abs_diff(range.0) <= 1 || other.descriptor.id >= range;
@@ -469,28 +492,29 @@ impl Fake {
 
 impl Map {
     fn range(&self, key: &Key) -> &Range {
-        let before = self.ranges.range::<Key, _>(..=key).next_back();
-        before.expect("ranges cover every key").1
+        let mut before = self.ranges.range::<Key, _>(..=key).map(|(_, range)| range);
+        before.rfind(|range| range.descriptor.spans.contains(key)).expect("ranges cover every key")
     }
 
     fn range_mut(&mut self, key: &Key) -> &mut Range {
         assert!(self.nodes > 0, "a cluster has nodes");
-        let before = self.ranges.range_mut::<Key, _>(..=key).next_back();
-        before.expect("ranges cover every key").1
+        let mut before = self.ranges.range_mut::<Key, _>(..=key).map(|(_, range)| range);
+        before.rfind(|range| range.descriptor.spans.contains(key)).expect("ranges cover every key")
     }
 
-    fn split(&mut self, at: Key, right: RangeId) {
-        let left = self.range_mut(&at);
-        if left.descriptor.span.start == at {
+    /// Separates the keys in `spans` from the other keys of the range that holds `key`.
+    fn split(&mut self, key: &Key, spans: &SpanSet, right: RangeId) {
+        let left = self.range_mut(key);
+        let (inside, outside) = (left.descriptor.spans.intersection(spans), left.descriptor.spans.difference(spans));
+        if inside.is_empty() || outside.is_empty() {
             return;
         }
-        let mut cut_off = left.clone();
-        left.descriptor.span.end = at.clone();
+        let (kept, given) = if inside.start() < outside.start() { (inside, outside) } else { (outside, inside) };
+        left.descriptor.spans = kept;
         left.descriptor.epoch.span += 1;
-        cut_off.descriptor.id = right;
-        cut_off.descriptor.span.start = at.clone();
-        cut_off.descriptor.epoch.span += 1;
-        self.ranges.insert(at, cut_off);
+        let descriptor = RangeDescriptor { id: right, spans: given, ..left.descriptor.clone() };
+        let leader = left.leader;
+        self.ranges.insert(descriptor.spans.start().clone(), Range { descriptor, leader });
     }
 }
 
@@ -605,6 +629,20 @@ fn keys_of(body: &RangeBody) -> Vec<Key> {
         RangeBody::CheckKeys(check) => check.keys.clone(),
         RangeBody::ReleaseLocks(release) => release.keys.clone().unwrap_or_default(),
         RangeBody::KeepLocks(keep) => keep.within.iter().map(|span| span.start.clone()).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn spans_of(body: &RangeBody) -> Vec<&Span> {
+    match body {
+        RangeBody::Read(read) | RangeBody::FollowerRead(FollowerReadRequest { read, .. }) => read
+            .reads
+            .iter()
+            .filter_map(|op| if let ReadOp::Scan(scan) = op { Some(&scan.span) } else { None })
+            .collect(),
+        RangeBody::SkipLocked(SkipLockedRequest { candidates: Candidates::Scan(scan), .. }) => vec![&scan.span],
+        RangeBody::Refresh(refresh) => refresh.spans.iter().collect(),
+        RangeBody::KeepLocks(keep) => keep.within.iter().collect(),
         _ => Vec::new(),
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::Mono;
-use keyspace::{Block, Key, PackedWrite, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, PackedWrite, Span, SpanSet, Timestamp, TxnId};
 use rpc::range::{
     CheckKeysReply, CheckKeysRequest, IngestRequest, Intention, KeyValue, LockMode, LockSpec, LockTableId, LockWait,
     LockedKey, Mutation, Newer, PrewriteRequest, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, RecordOp,
@@ -322,7 +322,7 @@ impl Store {
 
     // ---- commits ----
 
-    pub fn commit_one_range(&mut self, range: &Span, writes: &Writes) -> Outcome<RangeReply> {
+    pub fn commit_one_range(&mut self, range: &SpanSet, writes: &Writes) -> Outcome<RangeReply> {
         if let Some(at) = self.own_version(writes.txn, writes.mutations.iter().map(|mutation| &mutation.key)) {
             return Ok(RangeReply::Committed { at });
         }
@@ -340,7 +340,7 @@ impl Store {
         Ok(RangeReply::Committed { at: writes.at })
     }
 
-    pub fn prewrite(&mut self, range: &Span, request: &PrewriteRequest) -> Outcome<RangeReply> {
+    pub fn prewrite(&mut self, range: &SpanSet, request: &PrewriteRequest) -> Outcome<RangeReply> {
         let writes = &request.writes;
         if range.contains(&request.anchor) {
             match self.records.get(&writes.txn).map(|record| &record.state) {
@@ -520,7 +520,7 @@ impl Store {
         self.records.insert(txn, Record { state, last_sign: self.now });
     }
 
-    pub fn record(&mut self, range: &Span, request: &RecordRequest) -> KvResult<RangeReply> {
+    pub fn record(&mut self, range: &SpanSet, request: &RecordRequest) -> KvResult<RangeReply> {
         let txn = request.txn;
         let state = self.records.get(&txn).map_or(TxnState::Missing, |record| record.state.clone());
         let undecided = !matches!(state, TxnState::Committed { .. } | TxnState::Aborted);
@@ -585,11 +585,11 @@ impl Store {
         absent.map_or(CheckKeysReply::AllPresent, |key| CheckKeysReply::Absent { key })
     }
 
-    pub fn resolve(&mut self, range: &Span, request: &ResolveRequest) -> RangeReply {
+    pub fn resolve(&mut self, range: &SpanSet, request: &ResolveRequest) -> RangeReply {
         let keys: Vec<Key> = match &request.keys {
             ResolveKeys::These(keys) => keys.clone(),
             ResolveKeys::Within(span) => {
-                self.intents.range::<Key, _>(&span.start..&span.end).map(|(key, _)| key.clone()).collect()
+                self.intents.keys().filter(|key| span.contains(key) && range.contains(key)).cloned().collect()
             }
         };
         for key in keys {

@@ -108,12 +108,8 @@ impl Router {
         above: Option<&BTreeMap<Key, Bytes>>,
     ) -> KvResult<Option<ReadResult>> {
         let (base, down, mut backoff) = (&links.0[0].link.bases[depth], links.0[0].rebase(depth), Backoff::new());
-        let span = down.span(&scan.span);
-        let route = match scan.reverse {
-            true => self.route_before(&span.end, &mut backoff).await?,
-            false => self.route(&span.start, &mut backoff).await?,
-        };
-        let sent = ScanOp { span: span.intersection(route.span()), ..scan.clone() };
+        let (route, span) = self.route_scan(&down.span(&scan.span), scan.reverse, &mut backoff).await?;
+        let sent = ScanOp { span, ..scan.clone() };
         let mut layer = links.layer(Some(base));
         layer.wants_deletions = above.is_none();
         for (key, write) in above.into_iter().flatten() {

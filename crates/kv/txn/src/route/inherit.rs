@@ -139,13 +139,14 @@ impl Router {
                     ReadOp::Scan(ScanOp { span: down.span(&scan.span), reverse: scan.reverse, rows_max, program: None })
                 }
             };
-            let route = match &op {
-                ReadOp::Scan(scan) if scan.reverse => self.route_before(&scan.span.end, backoff).await?,
+            let route = match &mut op {
+                ReadOp::Scan(scan) => {
+                    let (route, part) = self.route_scan(&scan.span, scan.reverse, backoff).await?;
+                    scan.span = part;
+                    route
+                }
                 op => self.route(first_key(op), backoff).await?,
             };
-            if let ReadOp::Scan(scan) = &mut op {
-                scan.span = scan.span.intersection(route.span());
-            }
             let found = shares.iter().position(|share| Arc::ptr_eq(&share.route, &route)).unwrap_or(shares.len());
             if found == shares.len() {
                 let (at, layer) = (Timestamp(base.at), Some(links.layer(Some(base))));

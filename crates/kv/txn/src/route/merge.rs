@@ -332,7 +332,7 @@ impl<'m> Merge<'m> {
 
     /// The export of a snapshot is a scan.
     async fn export(self, backoff: &mut Backoff, export: &ExportRequest) -> Outcome {
-        let scan = whole(export.span.intersection(self.route.span()));
+        let scan = whole(self.route.first_part(&export.span, false));
         let read = self.request(export.at, vec![ReadOp::Scan(scan.clone())]);
         let Some(mut reply) = read_reply(self.read(backoff, &read, RangeBody::Read).await?)? else { return Ok(None) };
         let result = reply.results.swap_remove(0);

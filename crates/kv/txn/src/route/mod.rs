@@ -6,13 +6,15 @@
 //!
 //! [`Router::send`] sends one request to one range, and retries for up to [`env::Knobs::range_unavailable`]. If the
 //! range has split or moved, it returns [`Sent::Rerouted`] and the caller divides the work again. [`Router::scatter`]
-//! does that for lists of keys or spans.
+//! does that for lists of keys or spans. A range may own several spans, and the keys between them belong to other ranges. So a
+//! request may list keys or spans from all of them, but a scan goes span by span.
 //!
 //! A request to a replica on this node goes through the same [`Network`], as a plain function call.
 //!
 //! A request that concerns the inherited rows of a branch goes through `merge.rs`.
 
 mod base_scan;
+mod cache;
 mod forward;
 mod inherit;
 mod links;
@@ -20,8 +22,6 @@ mod merge;
 mod overwritten;
 mod search;
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -30,14 +30,17 @@ use env::sync::{ReadMostly, RwLock};
 use env::{BoxFuture, Env};
 use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::cluster_version::FLOOR;
-use keyspace::{Key, NodeId, RangeId, Span};
+use keyspace::{Epoch, Key, NodeId, RangeId, Span, SpanSet};
 use rpc::leader::{Backoff, call_leader};
 use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
 use rpc::{KvError, KvResult, Network, Request, Response};
+use smallvec::SmallVec;
 
 use crate::TxnResult;
 use crate::metrics::Metrics;
+use crate::read::hull;
 use crate::readers::Readers;
+use cache::RangeCache;
 use links::LinkCache;
 use overwritten::OverwrittenSpans;
 use search::RangeSearch;
@@ -72,7 +75,7 @@ pub trait Directory: Send + Sync + 'static {
     }
 }
 
-/// An entry of the range cache.
+/// What the range cache knows of a range. All spans of the range share it.
 #[derive(Debug)]
 pub(crate) struct Route {
     pub descriptor: RangeDescriptor,
@@ -89,12 +92,43 @@ impl Route {
         Route { descriptor, leader, local_leader: AtomicU64::new(LEADER_UNKNOWN) }
     }
 
-    pub fn span(&self) -> &Span {
-        &self.descriptor.span
+    pub fn spans(&self) -> &SpanSet {
+        &self.descriptor.spans
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {
-        self.descriptor.span.contains(key)
+        self.spans().contains(key)
+    }
+
+    /// The span that holds `key`, by which the route was found.
+    pub fn span_at(&self, key: &[u8]) -> &Span {
+        self.spans().span_at(key).expect("a route holds the key by which it was found")
+    }
+
+    /// The part of `span` that a scan reads first, and by which the route was found.
+    pub fn first_part(&self, span: &Span, reverse: bool) -> Span {
+        if span.is_empty() {
+            return span.clone();
+        }
+        let own = if reverse { self.spans().span_before(&span.end) } else { self.spans().span_at(&span.start) };
+        own.expect("a route holds the keys by which it was found").intersection(span)
+    }
+
+    /// Spans that contain `keys`, which are in this range, and no key of another range.
+    pub fn hulls<'k>(&self, keys: impl Iterator<Item = &'k Key> + Clone) -> SmallVec<[Span; 1]> {
+        match hull(keys.clone()) {
+            Some(all) if !self.spans().contains_span(&all) => self
+                .spans()
+                .within(&all)
+                .filter_map(|part| hull(keys.clone().filter(|key| part.contains(key))))
+                .collect(),
+            all => all.into_iter().collect(),
+        }
+    }
+
+    /// Equal for routes with the same descriptor, and ordered by the lowest key.
+    pub fn identity(&self) -> (&Key, RangeId, Epoch) {
+        (self.spans().start(), self.descriptor.id, self.descriptor.epoch)
     }
 
     fn leader(&self) -> Option<NodeId> {
@@ -135,8 +169,7 @@ pub(crate) struct Router {
     node: NodeId,
     network: Arc<dyn Network>,
     directory: Arc<dyn Directory>,
-    /// By first key. Entries do not overlap.
-    routes: ReadMostly<BTreeMap<Key, Arc<Route>>>,
+    routes: ReadMostly<RangeCache>,
     metrics: Arc<Metrics>,
     /// True once a range was seen to have a replica on another node.
     has_peers: AtomicBool,
@@ -166,16 +199,12 @@ impl Router {
     // ---- the cache ----
 
     pub fn cached(&self, key: &[u8]) -> Option<Arc<Route>> {
-        let routes = self.routes.read();
-        let (_, route) = routes.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
-        route.contains(key).then(|| route.clone())
+        self.routes.read().at(key).cloned()
     }
 
     /// The cached range that holds the keys just below `end`.
     pub fn cached_before(&self, end: &Key) -> Option<Arc<Route>> {
-        let routes = self.routes.read();
-        let (_, route) = routes.range::<Key, _>(..end).next_back()?;
-        (route.span().end >= *end).then(|| route.clone())
+        self.routes.read().before(end).cloned()
     }
 
     /// The range that holds `key`.
@@ -189,22 +218,35 @@ impl Router {
     }
 
     /// The range that holds the keys just below `end`.
-    pub async fn route_before(&self, end: &Key, backoff: &mut Backoff) -> KvResult<Arc<Route>> {
+    async fn route_before(&self, end: &Key, backoff: &mut Backoff) -> KvResult<Arc<Route>> {
         if let Some(route) = self.cached_before(end) {
             return Ok(route);
         }
-        let mut route = self.route(&just_below(end), backoff).await?;
-        while route.span().end < *end {
-            route = self.route(&route.span().end.clone(), backoff).await?;
+        let mut key = just_below(end);
+        loop {
+            let route = self.route(&key, backoff).await?;
+            key = route.span_at(&key).end.clone();
+            if key >= *end {
+                return Ok(route);
+            }
         }
-        Ok(route)
+    }
+
+    /// The range in which a scan of `span` begins, and the part of `span` that it can read with one request.
+    pub async fn route_scan(&self, span: &Span, reverse: bool, backoff: &mut Backoff) -> KvResult<(Arc<Route>, Span)> {
+        let route = match reverse {
+            true => self.route_before(&span.end, backoff).await?,
+            false => self.route(&span.start, backoff).await?,
+        };
+        let part = route.first_part(span, reverse);
+        Ok((route, part))
     }
 
     fn ask_directory<'a>(&'a self, key: &'a Key, backoff: &'a mut Backoff) -> BoxFuture<'a, KvResult<()>> {
         Box::pin(async move {
             loop {
                 let why = match self.directory.locate(key).await {
-                    Ok((descriptor, leader)) if descriptor.span.contains(key) => {
+                    Ok((descriptor, leader)) if descriptor.spans.contains(key) => {
                         let epoch = descriptor.epoch;
                         self.learn(descriptor, leader);
                         if self.cached(key).is_some() {
@@ -214,7 +256,7 @@ impl Router {
                         // the key's new range yet.
                         format!("the directory has not heard of a split and answers epoch {epoch} for {key}")
                     }
-                    Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.span),
+                    Ok((descriptor, _)) => format!("the directory answered {} for {key}", descriptor.spans),
                     Err(error) => format!("the directory does not know where {key} is: {error}"),
                 };
                 if !backoff.pause(&self.env).await {
@@ -227,46 +269,12 @@ impl Router {
         })
     }
 
-    /// Caches a descriptor, unless the cache has a newer one of the same range or of a range that has subsumed it. A
-    /// range never loses its start key except in a merge, so the latter contains that key under a later epoch.
+    /// Caches a descriptor, as far as the cache has no later one.
     pub fn learn(&self, descriptor: RangeDescriptor, leader: Option<NodeId>) {
         if descriptor.replicas.iter().any(|replica| replica.node != self.node) {
             self.has_peers.store(true, Ordering::Relaxed);
         }
-        let mut routes = self.routes.write();
-        let before = routes.range::<Key, _>(..&descriptor.span.start).next_back().map(|(start, _)| start.clone());
-        let first = before.unwrap_or_else(|| descriptor.span.start.clone());
-        let overlapping: Vec<Arc<Route>> = routes
-            .range::<Key, _>(&first..&descriptor.span.end)
-            .map(|(_, route)| route.clone())
-            .filter(|route| route.span().overlaps(&descriptor.span))
-            .collect();
-        let is_part_of = |route: &Arc<Route>| {
-            let known = &route.descriptor;
-            known.id != descriptor.id
-                && route.contains(&descriptor.span.start)
-                && known.epoch.span > descriptor.epoch.span
-        };
-        if overlapping.iter().any(is_part_of) {
-            return;
-        }
-        let is_old = |route: &Arc<Route>| {
-            route.descriptor.id == descriptor.id
-                && (route.descriptor.epoch > descriptor.epoch || route.descriptor == descriptor)
-        };
-        if let Some(known) = overlapping.iter().find(|route| is_old(route)) {
-            if leader.is_some() && known.descriptor == descriptor {
-                known.set_leader(leader);
-            }
-            return;
-        }
-        // The right-hand side of a split starts with the same leader.
-        let leader = leader.or_else(|| overlapping.iter().find_map(|route| route.leader()));
-        let leader = leader.filter(|node| descriptor.replicas.iter().any(|replica| replica.node == *node));
-        for route in overlapping {
-            routes.remove(&route.span().start);
-        }
-        routes.insert(descriptor.span.start.clone(), Arc::new(Route::new(descriptor, leader)));
+        self.routes.write().learn(descriptor, leader);
     }
 
     /// Caches the descriptors in the response to an administrative request.
@@ -279,10 +287,7 @@ impl Router {
     }
 
     fn forget(&self, route: &Arc<Route>) {
-        let mut routes = self.routes.write();
-        if routes.get(&route.span().start).is_some_and(|cached| Arc::ptr_eq(cached, route)) {
-            routes.remove(&route.span().start);
-        }
+        self.routes.write().remove(route);
     }
 
     // ---- one request to one range ----
@@ -365,14 +370,13 @@ impl Router {
         }
     }
 
-    /// The span of a range, if it is cached.
-    pub fn span_of(&self, range: RangeId) -> Option<Span> {
-        let routes = self.routes.read();
-        routes.values().find(|route| route.descriptor.id == range).map(|route| route.span().clone())
+    /// The spans of a range, if it is cached.
+    pub fn spans_of(&self, range: RangeId) -> Option<SpanSet> {
+        self.routes.read().of_range(range).map(|route| route.spans().clone())
     }
 
     fn is_outdated(&self, route: &Route) -> bool {
-        self.cached(&route.span().start).is_none_or(|cached| cached.descriptor != route.descriptor)
+        self.cached(route.spans().start()).is_none_or(|cached| cached.descriptor != route.descriptor)
     }
 
     // ---- one request to many ranges ----
@@ -411,7 +415,7 @@ impl Router {
         }
     }
 
-    /// Divides ordered `items` at range boundaries.
+    /// Divides ordered `items` into one share for each range. The items of a share stay in order.
     pub async fn divide<T: Shardable>(
         &self,
         items: Vec<T>,
@@ -421,23 +425,40 @@ impl Router {
         let mut items = items.into_iter();
         let mut next = items.next();
         while let Some(item) = next.take() {
-            let fits = shares.last().is_some_and(|(route, _)| route.contains(item.start()));
-            if !fits {
-                match self.route(item.start(), backoff).await {
-                    Ok(route) => shares.push((route, Vec::new())),
-                    Err(error) => {
-                        let unsent = shares.into_iter().flat_map(|(_, share)| share);
-                        return Err((unsent.chain([item]).chain(items).collect(), error));
-                    }
+            if let Some((route, share)) = shares.last_mut()
+                && let Some(span) = route.spans().span_at(item.start())
+            {
+                let (head, tail) = item.cut(&span.end);
+                share.push(head);
+                next = tail.or_else(|| items.next());
+                continue;
+            }
+            match self.route(item.start(), backoff).await {
+                Ok(route) => shares.push((route, Vec::new())),
+                Err(error) => {
+                    let unsent = shares.into_iter().flat_map(|(_, share)| share);
+                    return Err((unsent.chain([item]).chain(items).collect(), error));
                 }
             }
-            let (route, share) = shares.last_mut().expect("a share for this item was just made or found");
-            let (head, tail) = item.cut(&route.span().end);
-            share.push(head);
-            next = tail.or_else(|| items.next());
+            next = Some(item);
+        }
+        if shares.iter().any(|(route, _)| route.spans().len() > 1) {
+            join_shares(&mut shares);
         }
         Ok(shares)
     }
+}
+
+/// Joins the shares of each range, and orders the ranges by their lowest keys.
+fn join_shares<T>(shares: &mut Vec<(Arc<Route>, Vec<T>)>) {
+    shares.sort_by(|a, b| a.0.identity().cmp(&b.0.identity()));
+    shares.dedup_by(|next, kept| {
+        let is_same_range = next.0.identity() == kept.0.identity();
+        if is_same_range {
+            kept.1.append(&mut next.1);
+        }
+        is_same_range
+    });
 }
 
 /// How many of `items` go into the next request. The first one always does.
@@ -518,7 +539,7 @@ fn just_below(end: &Key) -> Key {
 
 #[cfg(test)]
 mod tests {
-    use keyspace::{Epoch, ReplicaId};
+    use keyspace::ReplicaId;
     use rpc::range::{AdminRequest, ReplicaDescriptor, ReplicaRole};
     use rpc::{NetworkError, RaftEnvelope};
 
@@ -707,7 +728,7 @@ mod tests {
         RangeDescriptor {
             id: RangeId(id),
             epoch: Epoch { config: 1, span: version },
-            span: Span::new(span.0.into(), span.1.into()),
+            spans: Span::new(span.0.into(), span.1.into()).into(),
             replicas: vec![replica],
         }
     }

@@ -155,7 +155,7 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
         let round = route.descriptor.replicas.len().max(1) as u32;
         if failures.is_multiple_of(round)
             && !router.is_outdated(route)
-            && let Ok((descriptor, leader)) = router.directory.locate(&route.span().start).await
+            && let Ok((descriptor, leader)) = router.directory.locate(route.spans().start()).await
         {
             router.learn(descriptor, leader);
         }

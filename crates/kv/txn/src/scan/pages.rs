@@ -82,7 +82,7 @@ impl Scan {
 }
 
 fn holds(route: &Route, span: &Span) -> bool {
-    route.contains(&span.start) && span.end <= route.span().end
+    route.spans().span_at(&span.start).is_some_and(|own| span.end <= own.end)
 }
 
 impl PagesRequest<'_> {

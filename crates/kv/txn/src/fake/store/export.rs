@@ -1,6 +1,6 @@
 //! Exports in the fake. Its pages are tiny, so that callers have to resume, also within the versions of one key.
 
-use keyspace::Span;
+use keyspace::{Span, SpanSet};
 use rpc::range::{ExportReply, ExportRequest, ExportedVersion, RangeReply, ReadRequest};
 
 use super::{Outcome, Store, Version};
@@ -8,8 +8,9 @@ use super::{Outcome, Store, Version};
 const PAGE_VERSIONS: usize = 5;
 
 impl Store {
-    pub fn export(&mut self, range: &Span, request: &ExportRequest) -> Outcome<RangeReply> {
-        let (span, at) = (request.span.intersection(range), request.at);
+    pub fn export(&mut self, range: &SpanSet, request: &ExportRequest) -> Outcome<RangeReply> {
+        let own = range.span_at(&request.span.start).expect("an export begins in its range");
+        let (span, at) = (request.span.intersection(own), request.at);
         self.prepare_read(
             &ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0, layer: None },
             &span,
