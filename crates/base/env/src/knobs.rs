@@ -153,6 +153,8 @@ pub struct Knobs {
     pub range_load_seconds: usize,
     /// The idle time after which small adjacent ranges are merged. 0 disables merging.
     pub merge_after: Duration,
+    /// A table without a key gets slices once this many transactions of one gateway have lacked one within about half a minute.
+    pub slice_demand_min: u32,
     /// Versions older than this may be collected.
     pub gc_ttl: Duration,
     /// The interval between two consistency checks of a range.
@@ -238,6 +240,7 @@ impl Default for Knobs {
             range_load_max: Reloadable::new(100_000),
             range_load_seconds: 10,
             merge_after: Duration::from_secs(600),
+            slice_demand_min: 128,
             gc_ttl: Duration::from_secs(600),
             compare_every: Duration::from_secs(24 * 3600),
             split_new_tables: 1,

@@ -140,6 +140,8 @@ pub const PROBES: &[&str] = &[
 
 /// Rare paths that simulations need not reach: those of SQL sessions, large data and threads.
 pub const PROBES_ELSEWHERE: &[&str] = &[
+    "slice_moved",
+    "slice_adopted_by_gateway",
     "applied_a_backlog_before_an_election",
     "one_range_commit_not_aborted",
     "in_flight_write_under_lost_lock",

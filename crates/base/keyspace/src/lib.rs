@@ -24,6 +24,7 @@ mod locality;
 mod lock;
 mod packed_map;
 mod packed_write;
+mod slices;
 mod span_set;
 mod timestamp;
 
@@ -34,6 +35,7 @@ pub use locality::{Constraint, Constraints, Locality, PlacementRules};
 pub use lock::{LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
+pub use slices::Slices;
 pub use span_set::SpanSet;
 pub use timestamp::{Timestamp, TxnId};
 

@@ -54,6 +54,7 @@ impl TxnClient {
             received_ids: Default::default(),
             recent: Mutex::default(),
             inserters: Mutex::default(),
+            slice_demand: Mutex::default(),
             load_control,
             scratch: None,
             budget: None,

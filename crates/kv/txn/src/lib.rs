@@ -34,6 +34,7 @@
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
 //! | `forward.rs`, `forwarded_ids.rs`, `begin_with_lock.rs` | transactions that run or begin at the leader of a row |
+//! | `slices.rs` | where a row goes whose key is free to choose |
 //! | `staleness.rs`, `recent_snapshot.rs` | reads of bounded staleness |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
@@ -62,6 +63,7 @@ mod begin_with_lock;
 mod forward;
 mod forwarded_ids;
 mod recent_snapshot;
+mod slices;
 mod staleness;
 
 mod announcer;
@@ -148,6 +150,7 @@ pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use side_reads::SideReads;
 pub use skip_locked::Untracked;
+pub use slices::WantedSlices;
 pub use snapshot::{CommandId, Snapshot, WrittenBy};
 pub use snapshot_reads::SnapshotReads;
 pub use staleness::StaleSnapshot;

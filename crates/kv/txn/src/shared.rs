@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
-use keyspace::{Timestamp, TxnId};
+use keyspace::{Slices, Timestamp, TxnId};
 
 use crate::announcer::ChangeAnnouncer;
 use crate::buffer::Buffer;
@@ -18,6 +18,7 @@ use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
+use crate::slices::SliceDemand;
 use crate::state::Core;
 use crate::{Conflict, TxnError, TxnResult};
 
@@ -35,6 +36,7 @@ pub(crate) struct Client {
     pub recent: Mutex<RecentSnapshot>,
     /// The transactions that may hold implicit locks.
     pub inserters: Mutex<BTreeMap<TxnId, Weak<Core>>>,
+    pub slice_demand: Mutex<BTreeMap<Slices, SliceDemand>>,
     pub load_control: Arc<LoadControl>,
     pub scratch: Option<Arc<dyn Scratch>>,
     pub budget: Option<Budget>,

@@ -13,6 +13,7 @@
 //! | | 1, then as in 4 | a marker: that transaction has committed, or the rows are cleared |
 //! | 8 table lock | oid | none; the key carries the table's lock queue |
 //! | | index 2: transaction id | none; that transaction waits here for the users of a table |
+//! | | index 3: storage id | none; a node locks it while it moves slices of that table |
 //! | 9 notification | node, epoch, sequence | the notifications of one transaction; index 2 records how far they are deleted |
 //! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
 //! | | index 2: node, session, kind, oid | a copy of a temporary descriptor that depends on permanent objects |
@@ -42,6 +43,7 @@ const TABLE_LOCK: TableId = TableId(8);
 const TEMPORARY: TableId = TableId(10);
 
 const SECOND_INDEX: IndexId = IndexId(2);
+const THIRD_INDEX: IndexId = IndexId(3);
 
 fn prefix(table: TableId) -> Vec<u8> {
     index_prefix(table, IndexId::PRIMARY)
@@ -71,6 +73,13 @@ pub fn table_lock_key(table: Oid) -> Key {
 pub fn barrier_key(waiter: TxnId) -> Key {
     let mut key = index_prefix(TABLE_LOCK, SECOND_INDEX);
     put_uint(&mut key, waiter.0);
+    key.into()
+}
+
+/// The key that a node locks while it moves the slices of the table with this storage id.
+pub fn slices_lock_key(storage: TableId) -> Key {
+    let mut key = index_prefix(TABLE_LOCK, THIRD_INDEX);
+    put_uint(&mut key, storage.0);
     key.into()
 }
 

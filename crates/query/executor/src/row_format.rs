@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, ColumnId, SearchPath, Table};
 use env::sync::RwLock;
-use keyspace::{IndexId, Key};
+use keyspace::{IndexId, Key, Slices};
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use types::rows::Layout;
@@ -76,6 +76,14 @@ impl TableFormat {
 
     pub fn primary(&self) -> &IndexFormat {
         &self.indexes[0]
+    }
+
+    /// `None` unless new rows may go to slices. The entries of another index or of a rewrite would not follow them there.
+    pub fn slices(&self) -> Option<Slices> {
+        let table = &self.table;
+        let has_slices =
+            self.indexes.len() == 1 && table.rewrite.is_none() && !table.is_temporary() && table.row_id().is_some();
+        table.storage().filter(|_| has_slices).map(Slices)
     }
 
     pub fn index(&self, id: IndexId) -> Option<&IndexFormat> {

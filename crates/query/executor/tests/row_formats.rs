@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, IndexColumn, IndexDescriptor, Table, testing};
 use executor::TableFormat;
-use keyspace::{IndexId, Key, Span};
+use keyspace::{IndexId, Key, Slices, Span, Timestamp, TxnId};
 use types::{Datum, Oid, Row, SqlType};
 
 fn table(unique: bool, shards: Option<u32>) -> Table {
@@ -83,4 +83,16 @@ fn a_shard_is_in_front_of_what_decides_it() {
     let parts = sharded.by_shard(&whole).concat();
     assert_eq!(parts, prefixes.iter().map(|prefix| Span::prefix(Key::from(&prefix[..]))).collect::<Vec<_>>());
     assert_eq!(sharded.by_shard(&parts[2..3]), [vec![parts[2].clone()]]);
+}
+
+#[test]
+fn the_key_of_a_row_id_lies_in_its_slice() {
+    let log = Arc::new(testing::table(Oid(16_400), Oid(2200), "log", &[("n", SqlType::INT4)]));
+    let format = TableFormat::new(&log, &Catalog::default()).unwrap();
+    let (slices, key_of) = (format.slices().unwrap(), |id: Datum| format.primary().key_of(&[Datum::Null, id]).unwrap());
+    for (txn, counter) in [(TxnId(0), 0), (TxnId(u64::MAX), (1 << 24) - 1)] {
+        assert!(slices.span(300).contains(&key_of(Datum::Uuid(Slices::row_id(300, txn, counter)))));
+    }
+    let plain = key_of(executor::write::row_id(Timestamp::new(1 << 45, 0).into(), u64::MAX));
+    assert!(format.primary().span().start < plain && plain < slices.tail());
 }

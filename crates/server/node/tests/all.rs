@@ -38,6 +38,7 @@ mod retention;
 mod round_trips;
 mod shared_requests;
 mod shuffles;
+mod slices;
 mod split_at;
 mod sql_client;
 mod table_locks;

@@ -107,6 +107,7 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
     knobs.raft_threads = [0, 1, 2, 3, 4, 4][random.below(6) as usize];
     knobs.turn_entries = [1, 1, 3, 32][random.below(4) as usize];
+    knobs.slice_demand_min = [1, 1, knobs.slice_demand_min][random.below(3) as usize];
     if knobs.scan_tasks > 2 {
         // Nearly every string and array is stored outside its row.
         knobs.large_value_bytes = 4;

@@ -177,6 +177,11 @@ impl Buffer {
         self.keys.is_empty() && self.runs.is_empty() && self.tails.is_empty() && self.backlog.is_none()
     }
 
+    /// The lowest written key at or above `from`. It ignores the runs, the tails and the backlog of a large transaction.
+    pub fn first_mapped_key(&self, from: &Key) -> Option<Key> {
+        self.keys.range::<Key, _>(from..).next().map(|(key, _)| key.clone())
+    }
+
     /// The memory in use, in bytes.
     pub fn bytes(&self) -> usize {
         self.unspilled_bytes() + self.runs.iter().map(Run::bytes).sum::<usize>()

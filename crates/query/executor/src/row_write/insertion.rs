@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use catalog::StoredExpr;
 use functions::Expr;
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Key, Slices, Span, Timestamp};
 use planner::plan::expression::is_volatile;
 use planner::plan::write::Operation;
 use planner::plan::{Modify, Node};
@@ -105,6 +105,11 @@ impl Insertion {
         self.row_count
     }
 
+    /// See [`TableFormat::slices`].
+    pub fn slices(&self) -> Option<Slices> {
+        self.format.slices()
+    }
+
     /// The sequences of which each row takes a value.
     pub fn sequences(&self) -> impl Iterator<Item = Oid> {
         self.serials.iter().map(|serial| serial.sequence)
@@ -121,10 +126,10 @@ impl Insertion {
     }
 
     /// `None` if the keys cannot be foreseen. `last_value` gives the session's `currval` of a sequence, and its increment.
-    /// For a table without a key the result only locates its end: see [`Insertion::row_ids`].
+    /// For a table without a key the result only locates its tail: see [`Insertion::row_ids`].
     pub fn anchor(&self, eval: &EvalContext<'_>, last_value: impl FnOnce(Oid) -> Option<(i64, i64)>) -> Option<Anchor> {
         let Keys::Columns { leading, serial } = &self.keys else {
-            return Some(Anchor { spans: vec![self.row_ids(Timestamp::MAX..=Timestamp::MAX)?], random: Vec::new() });
+            return Some(Anchor { spans: vec![self.row_ids(Slices::TAIL..=Slices::TAIL)?], random: Vec::new() });
         };
         let window = match serial {
             Some(serial) => Some(last_value(serial.sequence).map(|(last, increment)| serial.window(last, increment))?),

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use catalog::{TableUse, TriggerEvent, TriggerTiming};
 use env::FastPath;
-use keyspace::TxnId;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
 use txn::Snapshot;
@@ -19,6 +17,7 @@ use super::foreign_key::unplanned;
 use super::plan::WritePlan;
 use super::policy::Policies;
 use super::published::note_changes;
+use super::row_ids::assign_row_id;
 use super::stages::Stage;
 use super::store::{StoreOptions, check_unmodified, has_nested_commands, store};
 use super::trigger::Firing;
@@ -36,11 +35,6 @@ pub(super) struct Writer {
     /// The command fills new storage for a schema change, so triggers and foreign keys do not apply.
     pub is_load: bool,
     pub policies: Option<Policies>,
-}
-
-/// A hidden row id: the start timestamp of the inserting transaction and a counter. Rows are thus stored in insertion order.
-pub fn row_id(txn: TxnId, counter: u64) -> Datum {
-    Datum::Uuid((u128::from(txn.0) << 64 | u128::from(counter)).to_be_bytes())
 }
 
 impl Writer {
@@ -301,14 +295,6 @@ impl Writer {
             check_exclusion(ctx, index, &latest_first, read).await?;
         }
         Ok(())
-    }
-}
-
-/// Fills in the hidden row id of a new row, if its table has one.
-#[inline]
-fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut Change) {
-    if let Some(row) = new.as_mut().filter(|_| old.is_none() && plan.stores_rows() && plan.width > plan.visible) {
-        row[plan.visible] = row_id(ctx.txn().began_at().into(), ctx.shared.row_ids.fetch_add(1, Ordering::Relaxed));
     }
 }
 

@@ -8,6 +8,7 @@ pub mod consistency;
 pub mod garbage;
 pub mod history;
 pub mod merges;
+pub mod slices;
 pub mod splits;
 pub mod table_rules;
 pub mod thresholds;

@@ -78,7 +78,7 @@ impl TableRules {
 }
 
 /// The tables that have placement rules, in key order.
-fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
+pub(super) fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
     let mut rules = Vec::new();
     for database in catalog.databases() {
         for table in catalog.relations(database.oid) {

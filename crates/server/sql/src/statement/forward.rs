@@ -81,7 +81,8 @@ impl Expected {
         let proxy = cx.server().config.txn.proxy_of(&anchor.spans)?;
         let applies = write.insertion().is_none_or(|insertion| saves_requests(cx, insertion, proxy, &catalog))
             && request.check_result_type(&planned).is_ok()
-            && !locks::may_be_contested(cx, &planned);
+            && !locks::may_be_contested(cx, &planned)
+            && !has_own_slice(cx, write);
         applies.then_some(Expected { planned, anchor, catalog })
     }
 
@@ -197,6 +198,12 @@ fn saves_requests(cx: &StatementContext, insertion: &Insertion, proxy: NodeId, c
     let sequences = insertion.sequences().filter_map(|oid| sequence_descriptor(catalog, oid));
     let allocations = sequences.filter(|sequence| sequence.cache <= 1).map(|sequence| value_key(sequence.storage));
     insertion.locking_reads() + cx.server().config.txn.requests_saved(proxy, allocations) > 0
+}
+
+/// True if the rows go to a slice that this gateway has taken for itself, and not to the anchor.
+fn has_own_slice(cx: &StatementContext, write: &RowWrite) -> bool {
+    let slices = write.insertion().and_then(Insertion::slices);
+    slices.is_some_and(|slices| cx.server().config.txn.slice_for_lone_insert(slices).is_some())
 }
 
 fn session_image(cx: &StatementContext) -> Vec<u8> {

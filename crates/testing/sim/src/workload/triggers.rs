@@ -1,6 +1,6 @@
 //! Writes through SQL to a table with a trigger, a generated column, and partial, expression and inverted indexes, while
 //! other clients create and drop further indexes. The totals that the trigger maintains must equal those of the rows, and
-//! `CHECK TABLE` must pass.
+//! so must the sum of its log, whose rows have no key and go to slices. `CHECK TABLE` must pass.
 
 use super::recorder::Recorded;
 use super::scripted::{Script, Scripted};
@@ -30,6 +30,7 @@ const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNDEFINED_OBJEC
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS items (id int PRIMARY KEY, amount int, tags int[], class int GENERATED ALWAYS AS (amount % 3) STORED);
     CREATE TABLE IF NOT EXISTS totals (class int PRIMARY KEY, total bigint);
+    CREATE TABLE IF NOT EXISTS item_log (change int);
     CREATE INDEX IF NOT EXISTS items_large ON items ((amount / 10)) WHERE amount > 50;
     CREATE INDEX IF NOT EXISTS items_tags ON items USING gin (tags);
     CREATE OR REPLACE FUNCTION keep_totals() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -37,6 +38,7 @@ const SCHEMA: &str = "
         IF TG_OP <> 'DELETE' THEN
             INSERT INTO totals VALUES (NEW.class, NEW.amount) ON CONFLICT (class) DO UPDATE SET total = totals.total + NEW.amount;
         END IF;
+        INSERT INTO item_log VALUES (coalesce(NEW.amount, 0) - coalesce(OLD.amount, 0));
         RETURN NULL;
     END $$;
     CREATE OR REPLACE TRIGGER keep_totals AFTER INSERT OR UPDATE OR DELETE ON items FOR EACH ROW EXECUTE FUNCTION keep_totals()";
@@ -44,13 +46,14 @@ const SCHEMA: &str = "
 const AUDIT: &str = "
     DO $$ BEGIN
         ASSERT (SELECT coalesce(sum(amount), 0) FROM items) = (SELECT coalesce(sum(total), 0) FROM totals), 'the totals are wrong';
+        ASSERT (SELECT coalesce(sum(amount), 0) FROM items) = (SELECT coalesce(sum(change), 0) FROM item_log), 'the log is wrong';
     END $$;
-    CHECK TABLE items, totals";
+    CHECK TABLE items, totals, item_log";
 
 fn next_statement(random: &mut Random) -> String {
     let (id, amount, tag) = (random.below(12), random.below(100), random.below(4));
     let isolation = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
-    let write = match random.below(20) {
+    let write = match random.below(26) {
         0 => {
             return "CREATE INDEX CONCURRENTLY IF NOT EXISTS items_extra ON items (class) WHERE tags <> '{}'"
                 .to_owned();
@@ -62,6 +65,8 @@ fn next_statement(random: &mut Random) -> String {
         4 | 5 => return AUDIT.to_owned(),
         6 | 7 => format!("DELETE FROM items WHERE id = {id}"),
         8..11 => format!("UPDATE items SET amount = {amount} WHERE tags @> ARRAY[{tag}]"),
+        11 => return format!("ALTER TABLE items SPLIT AT VALUES ({id})"),
+        12..17 => return "INSERT INTO item_log VALUES (0)".to_owned(),
         _ => format!(
             "INSERT INTO items VALUES ({id}, {amount}, ARRAY[{tag}, {id}])
              ON CONFLICT (id) DO UPDATE SET amount = excluded.amount, tags = excluded.tags"
