@@ -115,6 +115,7 @@ fn visit_pages(browser: &Browser, jobs: &str, banner: &str) {
     for (page, selector, text) in [
         ("Overview", "td", "n3"),
         ("Nodes", "td", env!("CARGO_PKG_VERSION")),
+        ("Nodes", "th", "Share of work"),
         ("Errors", "td", "42P01"),
         ("Events", "td", MARKUP),
         ("Statements", "td", MARKUP),

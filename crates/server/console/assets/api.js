@@ -15,6 +15,11 @@
  *   unavailable: number, degraded: number, size_bytes: number, placement: Placement[], warnings: string[],
  *   problems: {check: string, problem: string}[]}} Cluster
  */
+/**
+ * @typedef {{range: number, database: string, table_id: number, table: string, index: string | null,
+ *   statements: string[]}} AscendingKey
+ */
+/** @typedef {{nodes: {node: number, share: number | null}[], ascending: AscendingKey[]}} Load */
 /** @typedef {{start_ms: number, step_ms: number}} Columns */
 /** @typedef {(number | null)[]} Series */
 /**
@@ -37,7 +42,8 @@
 /** @typedef {{queryid: string, database_name: string, user_name: string, calls: string, total_ms: number, mean_ms: number}} Counted */
 /**
  * @typedef {Counted & {query: string, errors: string, retries: string, rows: string, p99_ms: number, max_ms?: number,
- *   last_run?: number, table_ids: number[], plans?: string}} Statement
+ *   last_run?: number, table_ids: number[], plans?: string, commits: string, one_range_commits: string,
+ *   mean_commit_ranges: number | null, mean_commit_nodes: number | null}} Statement
  */
 /**
  * @typedef {{queryid: string, database_name: string, user_name: string, query: string, plan: string | null,
@@ -100,7 +106,7 @@
  * @typedef {{hello: {user: string | null, is_open: boolean}, login: {token: string}, logout: object, user: User,
  *   cluster: Cluster, throughput: Throughput, heatmap: Heatmap, tables: {rows: Table[]}, ranges: Ranges,
  *   hot_keys: HotKeys, view: {rows: unknown[]}, sql: Outcome, nodes: Machines, period: Period,
- *   events: {nodes: number[], rows: LogEvent[]}, definition: Definition}} Responses
+ *   events: {nodes: number[], rows: LogEvent[]}, definition: Definition, load: Load}} Responses
  */
 /**
  * @typedef {{statements: Statement, statement_plans: Plan, sessions: Session, jobs: Job, placement_log: Move,

@@ -33,6 +33,7 @@ const FILES: &[(&str, &str)] = files![
     "health.js",
     "icon.svg",
     "index.html",
+    "load.js",
     "login.js",
     "pages/branches.js",
     "pages/editor.js",

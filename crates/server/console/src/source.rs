@@ -91,6 +91,8 @@ pub enum Call {
     },
     /// The hot keys of the heatmap, without the ranges that hold them.
     HotKeys {},
+    /// Each node's share of the work, and the indexes whose ascending keys keep it from spreading.
+    Load {},
     /// The build, capacities and resources of every node, or of one, over the last `seconds`.
     Nodes {
         seconds: u64,

@@ -1,6 +1,7 @@
 //! Renders the cluster's health in one sentence, and the tables with the details, from this node's knowledge.
 
 pub mod key_labels;
+pub mod loads;
 mod overview;
 pub mod view;
 

@@ -36,6 +36,7 @@ mod regions;
 mod resource_groups;
 mod retention;
 mod round_trips;
+mod sharding_advice;
 mod shared_requests;
 mod shuffles;
 mod slices;

@@ -8,6 +8,8 @@ use keyspace::{Key, NodeId, Timestamp, TxnId};
 use sqlstate::{SqlError, SqlResult};
 use txn::LockMode;
 
+use crate::Loads;
+
 pub trait ClusterView: Send + Sync {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>>;
 
@@ -21,6 +23,11 @@ pub trait ClusterView: Send + Sync {
         Box::pin(async { Vec::new() })
     }
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>>;
+
+    /// `None` if they are not known.
+    fn loads(&self) -> BoxFuture<'_, Option<Loads>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// The active cluster version (`placement::version`), as far as this node knows.
     fn version(&self) -> Option<u32> {

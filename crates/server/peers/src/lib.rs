@@ -4,6 +4,7 @@
 
 mod cluster;
 mod codec;
+mod loads;
 mod local_node;
 mod messages;
 pub mod proto;
@@ -11,6 +12,7 @@ mod running;
 mod shared_snapshot;
 
 pub use self::cluster::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
+pub use self::loads::Loads;
 pub use self::local_node::{BROADCAST_FORMAT, LocalNode};
 pub use self::messages::{
     AdvisoryLockRow, Announcement, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal, TransactionRow,

@@ -1,7 +1,7 @@
 //! The schema `cairn`: the state of the cluster.
 
 use gateway::is_own_job;
-use monitor::KeyNames;
+use monitor::{KeyNames, sharding_statements};
 use sqlstate::SqlResult;
 use system_views::row::{Equal, row};
 use types::datetime::from_unix_ms;
@@ -31,7 +31,8 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
 
 async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
-    let (nodes, processes) = futures::join!(cluster.nodes(), cluster.processes());
+    let (nodes, processes, loads) = futures::join!(cluster.nodes(), cluster.processes(), cluster.loads());
+    let loads = loads.unwrap_or_default();
     let nodes = nodes?.into_iter().map(|node| {
         let process = processes.iter().find(|process| process.node == node.node);
         row! { equal.relation;
@@ -49,6 +50,8 @@ async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
             disk: node.disk,
             build: process.map(|process| &process.build),
             started: process.map(|process| Datum::TimestampTz(process.started)),
+            load: loads.nodes.get(&node.node).copied().map(Datum::Float8),
+            load_share: loads.share_of(node.node).map(Datum::Float8),
         }
     });
     Ok(nodes.collect())
@@ -57,6 +60,12 @@ async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
 async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
     let names = KeyNames::new(cx.catalog);
+    let loads = cluster.loads().await;
+    let sharding = |range: u64| {
+        let loads = loads.as_ref()?;
+        let name = names.name(loads.ascending.get(&range)?);
+        Some(sharding_statements(cx.catalog, name.table?, name.index?, loads.nodes.len()))
+    };
     let ranges = cluster.ranges().await?.into_iter().map(|range| {
         let start = names.name(&range.start);
         let table = start.table;
@@ -77,6 +86,8 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
             index_name: start.index.map(|index| &index.name).filter(|name| !name.is_empty()),
             start_name: start.to_string(),
             end_name: names.name(&range.end).to_string(),
+            load: loads.as_ref().map(|loads| Datum::Float8(loads.ranges.get(&range.range).copied().unwrap_or(0.0))),
+            sharding: sharding(range.range),
         }
     });
     Ok(ranges.collect())

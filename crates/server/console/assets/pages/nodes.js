@@ -1,6 +1,6 @@
 // The processor, memory, disk and network of each node, and which of them slows it down.
 
-/** @import { Cluster, ClusterNode, Columns, Gauge, Machine, Machines } from "../api.js" */
+/** @import { Cluster, ClusterNode, Columns, Gauge, Load, Machine, Machines } from "../api.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Context, Page } from "../route.js" */
 /** @import { Column } from "../table.js" */
@@ -10,6 +10,7 @@ import { chart, firstColumn, latest, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
 import { NONE, bytes, count, duration, percent, plural } from "../format.js";
 import { consoleUrl } from "../health.js";
+import { readLoad, shareColumn } from "../load.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
 import { badge, card, empty, facts, link, meter, muted, nodeLink } from "../widgets.js";
@@ -53,12 +54,13 @@ const SYMPTOMS = [
 /** @type {Page} */
 export async function nodes(context) {
   const id = idParam(context, "id");
-  const [cluster, recent, history] = await Promise.all([
+  const [cluster, recent, load, history] = await Promise.all([
     read("cluster"),
     readRecent(),
+    id === null ? readLoad() : null,
     id === null ? null : read("nodes", { ...period(context), node: id }),
   ]);
-  if (!history) return () => ({ title: "Nodes", body: list(cluster, recent) });
+  if (!history) return () => ({ title: "Nodes", body: list(cluster, recent, load) });
   const node = cluster.nodes.find((it) => it.node === id);
   return () => ({
     parent: "Nodes",
@@ -100,8 +102,8 @@ function mean(machine, gauge) {
   return known.reduce((sum, value) => sum + value, 0) / known.length;
 }
 
-/** @param {Cluster} cluster @param {Machines} recent */
-function list(cluster, recent) {
+/** @param {Cluster} cluster @param {Machines} recent @param {Load | null} load */
+function list(cluster, recent, load) {
   /** @type {(name: string, cell: (machine: Machine) => Child) => Column<ClusterNode>} */
   const figure = (name, cell) => ({
     name,
@@ -118,6 +120,7 @@ function list(cluster, recent) {
   const columns = [
     { name: "Node", cell: (node) => h("strong", {}, nodeLink(node.node)) },
     { name: "State", look: "grow", cell: (node) => stateBadges(node, recent) },
+    shareColumn(load),
     average("Processor", "cpu", (share) => [percent(share), meter(share)]),
     average("Memory", "resident_bytes", (used, it) => [bytes(used), meter(used / it.memory_bytes)]),
     average("Disk free", "disk_free_bytes", (free, it) => [bytes(free), meter(free / it.disk_bytes)]),

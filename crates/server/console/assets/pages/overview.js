@@ -1,6 +1,6 @@
 // The first page: is the cluster up, how busy is it, and what deserves a look.
 
-/** @import { Cluster, ClusterNode, HotKeys, Machines, Move, Placement, Session, Statement, Throughput } from "../api.js" */
+/** @import { Cluster, ClusterNode, HotKeys, Load, Machines, Move, Placement, Session, Statement, Throughput } from "../api.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Context, Page } from "../route.js" */
 
@@ -9,6 +9,7 @@ import { chart, firstColumn, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
 import { NONE, bytes, count, duration, time } from "../format.js";
 import { healthBanner } from "../health.js";
+import { ascendingKey, readLoad, shareColumn } from "../load.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
 import { badge, card, empty, facts, link, meter, muted, nodeLink, rangeLink, sqlExcerpt } from "../widgets.js";
@@ -24,10 +25,11 @@ const LONG_MS = 1000;
 export async function overview(context) {
   /** @type {<T>(load: () => Promise<T>) => Promise<T | null> | null} */
   const optional = (load) => context.user && load().catch(() => null);
-  const [cluster, throughput, recent, statements, sessions, keys, moves] = await Promise.all([
+  const [cluster, throughput, recent, load, statements, sessions, keys, moves] = await Promise.all([
     read("cluster"),
     read("throughput", period(context)),
     readRecent().catch(() => null),
+    readLoad(),
     optional(() => view("statements")),
     optional(() => view("sessions")),
     optional(() => read("hot_keys")),
@@ -39,7 +41,8 @@ export async function overview(context) {
     body: [
       healthBanner(cluster, figures(cluster)),
       charts(context, throughput),
-      nodes(cluster, throughput, recent),
+      nodes(cluster, throughput, recent, load),
+      load?.ascending.map(ascendingKey),
       context.user && [h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)), changes(moves)],
     ],
   });
@@ -83,8 +86,8 @@ function charts(context, throughput) {
   );
 }
 
-/** @param {Cluster} cluster @param {Throughput} throughput @param {Machines | null} recent */
-function nodes(cluster, throughput, recent) {
+/** @param {Cluster} cluster @param {Throughput} throughput @param {Machines | null} recent @param {Load | null} load */
+function nodes(cluster, throughput, recent, load) {
   const activity = (/** @type {ClusterNode} */ node) => throughput.nodes.find((it) => it.node === node.node);
   const legend = ["leader", "follower", "learner"].map((role) => h("span", {}, h("i.replica", { class: role }), role));
   return card(
@@ -97,6 +100,7 @@ function nodes(cluster, throughput, recent) {
         { name: "Address", look: "optional", cell: (node) => [node.sql, " ", muted(node.locality)] },
         { name: "Replicas", look: "grow optional", cell: (node) => replicas(cluster, node) },
         { name: "Leaders", look: "number", cell: (node) => `${count(node.leaders)} of ${count(node.replicas)}` },
+        shareColumn(load),
         { name: "Statements/s", look: "number", cell: (node) => count(activity(node)?.statements) },
         { name: "Sessions", look: "number optional", cell: (node) => activity(node)?.sessions ?? NONE },
         { name: "Data", look: "number optional", cell: (node) => bytes(node.size_bytes) },

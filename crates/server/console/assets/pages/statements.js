@@ -6,7 +6,7 @@
 
 import { read, view } from "../api.js";
 import { h } from "../dom.js";
-import { count, duration, plural, time } from "../format.js";
+import { count, duration, percent, plural, time } from "../format.js";
 import { missingNodes, periodControls, periodParams, readPeriod } from "../period.js";
 import { href } from "../route.js";
 import { sortedTable, table } from "../table.js";
@@ -187,6 +187,14 @@ function summary(statement, tables) {
         ["Last run", time(statement.last_run)],
       ]
     : [];
+  /** @type {[string, string][]} */
+  const commits = Number(statement.commits)
+    ? [
+        ["Commits in one range", percent(Number(statement.one_range_commits) / Number(statement.commits))],
+        ["Ranges per commit", count(statement.mean_commit_ranges)],
+        ["Nodes per commit", count(statement.mean_commit_nodes)],
+      ]
+    : [];
   return card(
     `${statement.user_name} on ${statement.database_name}`,
     used.length > 0 && h("span", {}, "Tables: ", links),
@@ -199,6 +207,7 @@ function summary(statement, tables) {
       ["Rows", count(statement.rows)],
       ["Retries", count(statement.retries)],
       ["Errors", count(statement.errors)],
+      ...commits,
       ...sinceStart,
     ]),
   );

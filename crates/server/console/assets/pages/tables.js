@@ -7,6 +7,7 @@
 import { read, view } from "../api.js";
 import { h } from "../dom.js";
 import { NONE, bytes, count, duration, plural } from "../format.js";
+import { ascendingKey, readLoad } from "../load.js";
 import { href } from "../route.js";
 import { sortedTable, table as plainTable } from "../table.js";
 import { badge, card, empty, facts, link, matches, meter, muted, searchBox, sql, sqlExcerpt } from "../widgets.js";
@@ -66,11 +67,12 @@ function columns(all) {
 
 /** @param {Context} context @param {number} id */
 async function details(context, id) {
-  const [{ rows }, ranges, statements, definition] = await Promise.all([
+  const [{ rows }, ranges, statements, definition, load] = await Promise.all([
     read("tables"),
     readRanges(context, { table: id }),
     view("statements").catch(() => []),
     read("definition", { table: id }).catch(() => null),
+    readLoad(),
   ]);
   const table = rows.find((it) => it.id === id);
   if (!table) return () => ({ title: "Tables", body: h("section.card", {}, empty("This table does not exist.")) });
@@ -89,6 +91,7 @@ async function details(context, id) {
     title: table.name,
     body: [
       h("section.card", {}, figures()),
+      load?.ascending.filter((key) => key.table_id === id).map(ascendingKey),
       definition && [definition.advice.map(suggestion), definitionCard(definition)],
       card("Statements by total time", null, statementList(using, 5)),
       rangeList(context, ranges),

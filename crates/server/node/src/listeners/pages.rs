@@ -4,6 +4,7 @@ mod charts;
 mod definition;
 mod editor;
 mod history;
+mod load;
 mod login;
 mod tables;
 mod views;
@@ -140,6 +141,7 @@ impl Pages {
             Call::Throughput { seconds } => charts::throughput(node, seconds).await,
             Call::Heatmap { seconds } => charts::heatmap(node, role()?, seconds).await,
             Call::HotKeys {} => charts::hot_keys(node, role()?).await,
+            Call::Load {} => load::read(node, viewer).await,
             Call::Nodes { seconds, node: wanted } => charts::nodes(node, seconds, wanted).await,
             Call::Period { seconds, until_ms } => history::period(node, role()?, seconds, until_ms).await,
             Call::Events {} => history::events(node, role()?).await,

@@ -54,6 +54,13 @@ impl Node {
         cluster_state
     }
 
+    pub(crate) async fn loads(&self) -> Option<peers::Loads> {
+        if !self.hears_leader() {
+            return None;
+        }
+        crate::status::loads::fetch(&self.0.env, &self.0.placement, self.cluster_version()).await
+    }
+
     pub(crate) fn timeline(&self) -> &Collector {
         &self.0.timeline
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use env::{BoxFuture, Env};
 use futures::future::{join, join_all, join3};
 use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
-use peers::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
+use peers::{ClusterView, Loads, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{
@@ -165,6 +165,10 @@ impl ClusterView for ClusterSight {
             };
             Ok(cluster_state.ranges.iter().map(row).collect())
         })
+    }
+
+    fn loads(&self) -> BoxFuture<'_, Option<Loads>> {
+        Box::pin(super::loads::fetch(&self.env, &self.placement, self.contact.version()))
     }
 
     fn until_quorum_is_lost(&self) -> BoxFuture<'_, String> {

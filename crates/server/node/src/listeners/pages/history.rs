@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use catalog::Catalog;
 use monitor::proto::timeline_request::Subject;
-use monitor::proto::{ErrorCount, Event, EventKind, Nothing, Period, SlowExecution, Statement, Window};
+use monitor::proto::{Commits, ErrorCount, Event, EventKind, Nothing, Period, SlowExecution, Statement, Window};
 use serde_json::{Value, json};
 use types::Oid;
 
@@ -43,6 +43,10 @@ fn statement(catalog: &Catalog, statement: &Statement) -> Value {
         "mean_ms": time(statement.mean_micros()),
         "p99_ms": time(statement.p99_micros()),
         "table_ids": statement.tables,
+        "commits": statement.commits.map_or(0, |commits| commits.count).to_string(),
+        "one_range_commits": statement.commits.map_or(0, |commits| commits.in_one_range).to_string(),
+        "mean_commit_ranges": statement.commits.map(Commits::mean_ranges),
+        "mean_commit_nodes": statement.commits.map(Commits::mean_nodes),
     })
 }
 
