@@ -14,6 +14,7 @@ fn the_sql_of_the_pages_runs() {
     let pages = [
         include_str!("../../../../docs/guide/transactions.md"),
         include_str!("../../../../docs/guide/schema-design.md"),
+        include_str!("../../../../docs/guide/scaling.md"),
         include_str!("../../../../docs/guide/vectors.md"),
         include_str!("../../../../docs/guide/connecting.md"),
         include_str!("../../../../docs/guide/concepts.md"),
