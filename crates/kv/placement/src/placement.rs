@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
-use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
+use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span, SpanSet};
 use rpc::cluster::{
     ClusterReply, ClusterRequest, ClusterResponse, ClusterState, ManualMove, NodeMode, PlacementLine, Versions,
 };
@@ -163,6 +163,11 @@ impl Placement {
     /// The split keys that the rules require, each with the range that contains it.
     pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
         self.0.leading().map_or_else(Vec::new, |leading| leading.missing_splits())
+    }
+
+    /// The keys that ranges of several spans must split off because of the rules, each with its range.
+    pub fn mixed_ranges(&self) -> Vec<(RangeId, SpanSet)> {
+        self.0.leading().map_or_else(Vec::new, |leading| leading.mixed_ranges())
     }
 
     /// Serves a request to the leader of the system range.

@@ -43,8 +43,8 @@ pub use leaders::FOLLOWED_PERCENT;
 use node_model::NodeModel;
 pub(crate) use primary::rules_in;
 use primary::without_non_voters;
-pub(crate) use topology::rules_for;
 use topology::{PlacementPenalty, after_move};
+pub(crate) use topology::{first_rules, rules_for};
 
 /// The default count of voters.
 pub const REPLICAS: usize = 3;

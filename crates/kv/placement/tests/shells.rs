@@ -299,7 +299,8 @@ async fn nodes_join_once_and_the_directory_survives_a_leader() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
     let seed = &cluster.placements[1];
-    let range = RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] };
+    let range =
+        RangeDescriptor { id: RangeId(2), epoch: Default::default(), spans: Span::all().into(), replicas: vec![] };
     let status = status_as_leader_of(range.clone());
     let leader = cluster.placements[0].leader();
     leader.ask(|| ClusterRequest::Heartbeat(status.clone())).await.unwrap();
@@ -332,7 +333,8 @@ async fn nodes_join_once_and_the_directory_survives_a_leader() {
 async fn localities_and_rules_survive_a_leader() {
     let cluster = Cluster::start(2);
     cluster.elect(1).await;
-    let range = RangeDescriptor { id: RangeId(2), epoch: Default::default(), span: Span::all(), replicas: vec![] };
+    let range =
+        RangeDescriptor { id: RangeId(2), epoch: Default::default(), spans: Span::all().into(), replicas: vec![] };
     let status = status_as_leader_of(range);
     let leader = cluster.placements[0].leader();
     let zone: Locality = "region=eu,zone=a".parse().unwrap();

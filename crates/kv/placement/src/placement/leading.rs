@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{Env, Mono};
-use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp};
+use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, SpanSet, Timestamp};
 use rpc::cluster::{
     ClusterReply, ClusterResponse, ClusterState, Demand, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, ManualMove,
     NodeInfo, NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
@@ -23,7 +23,7 @@ use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
-use crate::replicas::{lacking_voters, rules_for, rules_in, violations, why_it_stays};
+use crate::replicas::{first_rules, lacking_voters, rules_for, rules_in, violations, why_it_stays};
 use crate::version::{self, VERSION};
 use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
@@ -382,18 +382,27 @@ impl Leading {
         self.keep(shared, PRIMARY_REGION, |state| Vec::from_iter(state.primary_region.clone())).await
     }
 
-    /// The missing split keys that would give each range the rules of only one table.
+    /// The missing split keys that would give all keys of each range of one span the same rules.
     pub fn missing_splits(&self) -> Vec<(RangeId, Key)> {
         let state = self.state.lock();
         let borders = state.rules.iter().flat_map(|(span, _)| [&span.start, &span.end]);
         let uncut = |border: &Key| {
             let descriptor = &state.directory.locate(border)?.descriptor;
-            (descriptor.span.start != *border).then(|| (descriptor.id, border.clone()))
+            let is_inside = descriptor.spans.len() == 1 && descriptor.spans.start() != border;
+            (is_inside && rules_for(&state.rules, &descriptor.spans).is_none()).then(|| (descriptor.id, border.clone()))
         };
         let mut cuts: Vec<_> = borders.filter_map(uncut).collect();
         // Adjacent tables with rules share a boundary.
         cuts.dedup();
         cuts
+    }
+
+    /// The ranges of several spans whose keys have different rules, each with the keys that have the first ones.
+    pub fn mixed_ranges(&self) -> Vec<(RangeId, SpanSet)> {
+        let state = self.state.lock();
+        let ranges = state.directory.entries().map(|entry| &entry.descriptor).filter(|range| range.spans.len() > 1);
+        let ruled = ranges.filter_map(|range| Some((range, first_rules(&state.rules, &range.spans)?.1)));
+        ruled.filter(|(range, keys)| *keys != range.spans).map(|(range, keys)| (range.id, keys)).collect()
     }
 
     pub fn violations(&self, shared: &Shared) -> Vec<(RangeId, String)> {
@@ -549,7 +558,7 @@ impl Leading {
                     (true, false) => {}
                 }
                 let locality = state.registry.localities().remove(&to).unwrap_or_default();
-                let own = rules_for(&state.rules, &entry.descriptor.span);
+                let own = rules_for(&state.rules, &entry.descriptor.spans);
                 let primary = state.primary_region.as_deref().and_then(|region| rules_in(region, own));
                 if primary.is_some_and(|rules| !rules.constraints.are_met(&locality)) {
                     return Err(refused(format!("{to} is outside the primary region")));

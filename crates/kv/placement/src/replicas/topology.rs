@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::{Constraint, Locality, NodeId, PlacementRules, RangeId, Span};
+use keyspace::{Constraint, Locality, NodeId, PlacementRules, RangeId, Span, SpanSet};
 use rpc::cluster::{NodeInfo, NodeMode};
 use rpc::range::ReplicaDescriptor;
 
@@ -49,11 +49,26 @@ pub(super) struct EligibleNodes {
     pub members_that_stay: usize,
 }
 
-/// The rules of the table that contains the whole span. `rules` are in key order.
-pub(crate) fn rules_for<'r>(rules: &'r [(Span, PlacementRules)], span: &Span) -> Option<&'r PlacementRules> {
-    let next = rules.partition_point(|(table, _)| table.start <= span.start);
-    let (table, rules) = &rules[next.checked_sub(1)?];
-    table.contains_span(span).then_some(rules)
+/// The rules that apply to all keys in `spans`. `rules` are in key order.
+pub(crate) fn rules_for<'r>(rules: &'r [(Span, PlacementRules)], spans: &SpanSet) -> Option<&'r PlacementRules> {
+    first_rules(rules, spans).filter(|(_, keys)| keys == spans).map(|(first, _)| first)
+}
+
+/// The rules of the first table in `spans` that has any, and all keys in `spans` that have the same ones.
+pub(crate) fn first_rules<'r>(
+    rules: &'r [(Span, PlacementRules)],
+    spans: &SpanSet,
+) -> Option<(&'r PlacementRules, SpanSet)> {
+    let (mut first, mut keys) = (None, Vec::new());
+    for span in spans {
+        let rest = &rules[rules.partition_point(|(table, _)| table.end <= span.start)..];
+        for (table, own) in rest.iter().take_while(|(table, _)| table.start < span.end) {
+            if *first.get_or_insert(own) == own {
+                keys.push(table.intersection(span));
+            }
+        }
+    }
+    Some((first?, keys.into_iter().collect()))
 }
 
 static NOWHERE: Locality = Locality { tiers: Vec::new() };
@@ -74,7 +89,7 @@ impl<'a> Topology<'a> {
         }
         let mut known: BTreeMap<Option<&PlacementRules>, Option<usize>> = BTreeMap::new();
         for entry in situation.directory.entries() {
-            let own = rules_for(situation.rules, &entry.descriptor.span);
+            let own = rules_for(situation.rules, &entry.descriptor.spans);
             let number = *known.entry(own).or_insert_with(|| {
                 topology.rules.push(match region.and_then(|region| primary::rules_in(region, own)) {
                     Some(rules) => EligibleNodes::new(rules, true, situation),

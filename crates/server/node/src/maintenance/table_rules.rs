@@ -2,7 +2,8 @@
 //! leader of the system range does it for the whole cluster, and likewise for the setting `cairn.primary_region`.
 //!
 //! `placement` knows no tables and the catalog knows no nodes, so the rules are passed as spans of keys. Ranges are
-//! split where a table with rules begins and ends, so that each range has the rules of one table.
+//! split where a table with rules begins and ends, and a range of several spans splits off those with other
+//! rules, so that the same rules apply to all keys of a range.
 //!
 //! Each table with rules thus takes up to two more ranges, which are not merged until it is dropped.
 
@@ -10,9 +11,10 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use env::Env;
-use keyspace::{PlacementRules, Span, Timestamp, catalog_version_key};
+use keyspace::{PlacementRules, Span, SpanSet, Timestamp, catalog_version_key};
 use placement::Placement;
 use ranges::Store;
+use rpc::range::{AdminRequest, RangeBody};
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnResult};
 
@@ -74,6 +76,21 @@ impl TableRules {
                 Err(error) => tracing::debug!(%range, %at, %error, "a range was not split"),
             }
         }
+        for (range, spans) in self.placement.mixed_ranges() {
+            match self.split_off(&spans).await {
+                Ok(()) => {
+                    let why = "the spans have other placement rules than the rest".to_owned();
+                    self.placement.note(range, format!("split off the spans from {}", spans.start()), why);
+                }
+                Err(error) => tracing::debug!(%range, %error, "a range was not split"),
+            }
+        }
+    }
+
+    async fn split_off(&self, spans: &SpanSet) -> TxnResult<()> {
+        self.txn.split_off(spans.clone()).await?;
+        self.txn.ask(spans.start(), RangeBody::Admin(AdminRequest::KeepApart)).await?;
+        Ok(())
     }
 }
 
