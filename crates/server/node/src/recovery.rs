@@ -40,7 +40,7 @@ use storage::{
 use crate::NodeError;
 use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
 use crate::upgrade::converted_version;
-use file::{Action, Bounds, Hex, Known, Place, Replica, Step};
+use file::{Action, Bounds, Hex, Known, Place, Replica, Spans, Step};
 pub use file::{Plan, Report};
 pub use plan::plan;
 
@@ -208,9 +208,11 @@ impl Stopped {
     fn take_step(&self, step: &Step, batch: &mut Batch, changed: &mut Changed) -> Result<(), NodeError> {
         let range = RangeId(step.range);
         match &step.action {
-            Action::Alone { config, span, end, .. } => {
-                let (epoch, end) = (Epoch { config: *config, span: *span }, end.as_ref().map(|end| &end.0));
-                let stands = recovery::stand_alone(&self.engine, self.node, range, epoch, end, batch)?;
+            Action::Alone { config, span, end, without, .. } => {
+                let epoch = Epoch { config: *config, span: *span };
+                let kept =
+                    without.removed_from(Span::new(Key::MIN, end.as_ref().map_or(Key::MAX, |end| end.0.clone())));
+                let stands = recovery::stand_alone(&self.engine, self.node, range, epoch, Some(&kept), batch)?;
                 changed.alone += usize::from(stands);
             }
             Action::Remove { .. } => {
@@ -218,7 +220,7 @@ impl Stopped {
             }
             Action::Empty { start, end, span } => {
                 let (keys, epoch) = (Span::new(start.0.clone(), end.0.clone()), Epoch { config: 1, span: *span });
-                recovery::begin_empty(&self.engine, self.node, (range, keys, epoch), batch)?;
+                recovery::begin_empty(&self.engine, self.node, (range, keys.into(), epoch), batch)?;
                 changed.made += 1;
             }
         }
@@ -298,32 +300,37 @@ fn members(descriptor: &RangeDescriptor) -> Vec<(u64, u64)> {
 }
 
 fn known_range(descriptor: &RangeDescriptor) -> Known {
-    let RangeDescriptor { id, epoch, span, .. } = descriptor;
-    let (start, end) = (Hex(span.start.clone()), Hex(span.end.clone()));
-    Known { range: id.0, start, end, config: epoch.config, span: epoch.span, members: members(descriptor) }
+    let RangeDescriptor { id, epoch, spans, .. } = descriptor;
+    let (start, end, gaps) = (Hex(spans.start().clone()), Hex(spans.end().clone()), Spans::between(spans));
+    Known { range: id.0, start, end, gaps, config: epoch.config, span: epoch.span, members: members(descriptor) }
 }
 
 fn replica(snapshot: &dyn Snapshot, remains: &Remains) -> storage::Result<Replica> {
     let Remains { identity, applied, last: (last_term, last_index), defect } = remains;
-    let RangeDescriptor { id, epoch, span, .. } = &identity.descriptor;
+    let RangeDescriptor { id, epoch, spans, .. } = &identity.descriptor;
     let (frozen_for, may_take_in) = match &identity.merging {
         Some(Merging::Right { left, .. }) => (Some(left.0), false),
         Some(Merging::Left { canceled, .. }) => (None, !canceled),
         None => (None, false),
     };
+    let mut last_write = Timestamp::ZERO;
+    for span in spans {
+        last_write = last_write.max(mvcc::last_commit(snapshot, span)?);
+    }
     Ok(Replica {
         range: id.0,
         replica: identity.replica.0,
-        keys: span.to_string(),
-        start: Hex(span.start.clone()),
-        end: Hex(span.end.clone()),
+        keys: spans.to_string(),
+        start: Hex(spans.start().clone()),
+        end: Hex(spans.end().clone()),
+        gaps: Spans::between(spans),
         config: epoch.config,
         span: epoch.span,
         members: members(&identity.descriptor),
         voters: identity.members.voters.clone(),
         outgoing: identity.members.outgoing.clone(),
         applied: applied.index,
-        last_write_ms: if span.is_empty() { 0 } else { mvcc::last_commit(snapshot, span)?.unix_ms() },
+        last_write_ms: last_write.unix_ms(),
         last_term: *last_term,
         last_index: *last_index,
         frozen_for,

@@ -1,6 +1,6 @@
 //! The files that the steps of a recovery exchange. They are JSON, so that operators can read them.
 
-use keyspace::Key;
+use keyspace::{Key, Span, SpanSet};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The report of one stopped node: `cairn recover look`.
@@ -37,10 +37,13 @@ pub struct Place {
 pub struct Replica {
     pub range: u64,
     pub replica: u64,
-    /// The span in readable form. Only `start` and `end` are used.
+    /// The spans in readable form. Only `start`, `end` and `gaps` are used.
     pub keys: String,
     pub start: Hex<Key>,
     pub end: Hex<Key>,
+    /// The keys between `start` and `end` that belong to other ranges.
+    #[serde(default, skip_serializing_if = "Spans::is_empty")]
+    pub gaps: Spans,
     /// The epoch.
     pub config: u64,
     pub span: u64,
@@ -59,7 +62,7 @@ pub struct Replica {
     pub last_index: u64,
     /// The range that is about to subsume this frozen one.
     pub frozen_for: Option<u64>,
-    /// True if it may still subsume the next range.
+    /// True if it may still subsume another range.
     pub may_take_in: bool,
     /// Why it was quarantined.
     pub defect: Option<String>,
@@ -71,9 +74,48 @@ pub struct Known {
     pub range: u64,
     pub start: Hex<Key>,
     pub end: Hex<Key>,
+    #[serde(default, skip_serializing_if = "Spans::is_empty")]
+    pub gaps: Spans,
     pub config: u64,
     pub span: u64,
     pub members: Vec<(u64, u64)>,
+}
+
+impl Replica {
+    pub fn spans(&self) -> SpanSet {
+        self.gaps.removed_from(Span::new(self.start.0.clone(), self.end.0.clone()))
+    }
+}
+
+impl Known {
+    pub fn spans(&self) -> SpanSet {
+        self.gaps.removed_from(Span::new(self.start.0.clone(), self.end.0.clone()))
+    }
+}
+
+/// The start and the end of each span of a set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spans(Vec<(Hex<Key>, Hex<Key>)>);
+
+impl Spans {
+    pub fn of(spans: &SpanSet) -> Spans {
+        Spans(spans.iter().map(|span| (Hex(span.start.clone()), Hex(span.end.clone()))).collect())
+    }
+
+    /// The gaps between the spans of a set.
+    pub fn between(spans: &SpanSet) -> Spans {
+        Spans::of(&SpanSet::from(spans.hull()).difference(spans))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The keys of `span` that are in none of these spans.
+    pub fn removed_from(&self, span: Span) -> SpanSet {
+        let removed = self.0.iter().map(|(start, end)| Span::new(start.0.clone(), end.0.clone()));
+        SpanSet::from(span).difference(&removed.collect())
+    }
 }
 
 /// The steps for all surviving nodes: `cairn recover plan`.
@@ -101,13 +143,15 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// The replica becomes the range's only one. Keys from `end` on belong to other ranges.
+    /// The replica becomes the range's only one. Keys from `end` on, and those in `without`, belong to other ranges.
     Alone {
         last_term: u64,
         last_index: u64,
         config: u64,
         span: u64,
         end: Option<Hex<Key>>,
+        #[serde(default, skip_serializing_if = "Spans::is_empty")]
+        without: Spans,
     },
     Remove {
         last_term: u64,

@@ -12,9 +12,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::{Key, SYSTEM_RANGE, Span, Timestamp};
+use keyspace::cluster_version::V9;
+use keyspace::{SYSTEM_RANGE, Span, SpanSet, Timestamp};
 
-use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Step};
+use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
 use super::tables;
 
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
@@ -35,10 +36,10 @@ struct Left<'r> {
     replica: &'r Replica,
 }
 
-/// A range after the recovery, with its span and epoch.
+/// A range after the recovery, with its spans and epoch.
 struct Claim {
     range: u64,
-    span: Span,
+    spans: SpanSet,
     epoch: u64,
 }
 
@@ -70,10 +71,11 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
         .collect();
     let mut notes = waiting;
     go_on_alone(reports, &ranges, &chosen, &mut claims, &mut plan, &mut notes);
-    let gaps = gaps(&mut claims);
+    let claimed: SpanSet = claims.iter().flat_map(|claim| claim.spans.iter().cloned()).collect();
+    let gaps = SpanSet::from(Span::all()).difference(&claimed);
     if !gaps.is_empty() {
         let lost: Vec<String> = gaps.iter().map(|gap| format!("{gap}{}", former(reports, gap))).collect();
-        let has_filled_all = empties_lost_ranges && fill(reports, &ranges, &gaps, wall_ms, &mut plan);
+        let has_filled_all = empties_lost_ranges && fill(reports, &ranges, gaps.as_slice(), wall_ms, &mut plan);
         let fate = match (empties_lost_ranges, has_filled_all) {
             (_, true) => "Empty ranges replace them.",
             (true, false) => {
@@ -83,7 +85,7 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
             (false, false) => "They stay unavailable, unless --empty-lost-ranges replaces them with empty ranges.",
         };
         notes.push(format!("No replica has survived of the keys {}. {fate}", lost.join(", ")));
-        let names: BTreeSet<&str> = gaps.iter().flat_map(|gap| tables::within(reports, gap)).collect();
+        let names = tables::within(reports, &gaps);
         notes.extend(names.iter().map(|name| format!("Some or all data of {name} is in those keys.")));
     }
     if plan.steps.is_empty() {
@@ -133,8 +135,7 @@ impl Left<'_> {
     }
 
     fn claim(&self) -> Claim {
-        let Replica { range, start, end, span, .. } = self.replica;
-        Claim { range: *range, span: Span::new(start.0.clone(), end.0.clone()), epoch: *span }
+        Claim { range: self.replica.range, spans: self.replica.spans(), epoch: self.replica.span }
     }
 }
 
@@ -157,9 +158,9 @@ fn is_coming(ranges: &Ranges<'_>, newest: &Left<'_>, voter: u64) -> bool {
     let Replica { members, start, span, .. } = newest.replica;
     let Some((node, _)) = members.iter().find(|(_, replica)| *replica == voter) else { return false };
     ranges.values().flatten().any(|other| {
-        let Replica { start: from, end: to, span: epoch, .. } = other.replica;
-        let splits = other.has_state() && epoch < span && from < start && start < to;
-        other.node == *node && splits && has_quorum(ranges, other.replica.range)
+        let Replica { start: from, span: epoch, .. } = other.replica;
+        let may_split = other.node == *node && other.has_state() && epoch < span && from < start;
+        may_split && other.replica.spans().contains(&start.0) && has_quorum(ranges, other.replica.range)
     })
 }
 
@@ -202,30 +203,38 @@ fn go_on_alone(
     plan: &mut Plan,
     notes: &mut Vec<String>,
 ) {
+    let are_contiguous = reports.iter().all(|report| report.version < V9);
     let mut latest_first: Vec<&Left<'_>> = chosen.values().collect();
     latest_first.sort_by_key(|copy| Reverse(copy.replica.span));
     for copy in latest_first {
         let Replica { range, last_term, last_index, .. } = copy.replica;
-        let Claim { mut span, epoch, .. } = copy.claim();
-        let is_later = |claim: &&Claim| claim.epoch > epoch && claim.span.overlaps(&span);
+        let Claim { spans, epoch, .. } = copy.claim();
+        let is_later = |claim: &&Claim| claim.epoch > epoch && claim.spans.overlaps_set(&spans);
         let later: Vec<&Claim> = claims.iter().filter(is_later).collect();
-        let outlived_by = later.iter().find(|claim| claim.span.contains(&span.start)).map(|claim| claim.range);
-        let end = later.iter().map(|claim| claim.span.start.clone()).min();
+        let outlived_by = later.iter().find(|claim| claim.spans.contains(spans.start())).map(|claim| claim.range);
+        let taken = spans.intersection(&later.iter().flat_map(|claim| claim.spans.iter().cloned()).collect());
         let mut others: Vec<&Left<'_>> = ranges[range].iter().collect();
         match outlived_by {
             Some(other) => notes.push(format!("The replicas of r{range} are removed: it was merged into r{other}.")),
             None => {
                 others.retain(|other| other.node != copy.node);
-                span.end = end.clone().unwrap_or(span.end);
+                // A range that can have only one span has also lost all keys after those.
+                let (kept, end, without) = if are_contiguous && !taken.is_empty() {
+                    let end = taken.start().clone();
+                    (SpanSet::from(Span::new(spans.start().clone(), end.clone())), Some(Hex(end)), Spans::default())
+                } else {
+                    (spans.difference(&taken), None, Spans::of(&taken))
+                };
                 let action = Action::Alone {
                     last_term: *last_term,
                     last_index: *last_index,
                     config: latest(reports, *range) + CONFIG_MARGIN,
-                    span: latest_epoch(reports, &span) + 1,
-                    end: end.map(Hex),
+                    span: latest_epoch(reports, &kept) + 1,
+                    end,
+                    without,
                 };
                 plan.steps.push(Step { node: copy.node, range: *range, action });
-                claims.push(Claim { range: *range, span, epoch });
+                claims.push(Claim { range: *range, spans: kept, epoch });
             }
         }
         plan.steps.extend(others.into_iter().map(Left::removal));
@@ -247,30 +256,13 @@ fn latest(reports: &[Report], range: u64) -> u64 {
     replicas.chain(known).filter(|(known, _)| *known == range).map(|(_, config)| config).max().unwrap_or(0)
 }
 
-/// The highest span epoch of any key of `span` in any report.
-fn latest_epoch(reports: &[Report], span: &Span) -> u64 {
-    let overlaps = |start: &Hex<Key>, end: &Hex<Key>| start.0 < span.end && span.start < end.0;
+/// The highest span epoch of any key of `spans` in any report.
+fn latest_epoch(reports: &[Report], spans: &SpanSet) -> u64 {
     let replicas = reports.iter().flat_map(|report| &report.replicas);
-    let replicas = replicas.filter(|replica| overlaps(&replica.start, &replica.end)).map(|replica| replica.span);
+    let replicas = replicas.filter(|replica| replica.spans().overlaps_set(spans)).map(|replica| replica.span);
     let known = reports.iter().flat_map(|report| &report.directory);
-    let known = known.filter(|known| overlaps(&known.start, &known.end)).map(|known| known.span);
+    let known = known.filter(|known| known.spans().overlaps_set(spans)).map(|known| known.span);
     replicas.chain(known).max().unwrap_or(0)
-}
-
-/// The spans that no range covers.
-fn gaps(claims: &mut [Claim]) -> Vec<Span> {
-    claims.sort_by(|one, other| one.span.start.cmp(&other.span.start));
-    let (mut gaps, mut at) = (Vec::new(), Key::MIN);
-    for claim in claims.iter() {
-        if claim.span.start > at {
-            gaps.push(Span::new(at.clone(), claim.span.start.clone()));
-        }
-        at = at.max(claim.span.end.clone());
-    }
-    if at < Key::MAX {
-        gaps.push(Span::new(at, Key::MAX));
-    }
-    gaps
 }
 
 /// Replaces lost ranges with empty ones, and removes their uninitialized replicas. Returns false if some cannot be
@@ -284,7 +276,7 @@ fn fill(reports: &[Report], ranges: &Ranges<'_>, gaps: &[Span], wall_ms: u64, pl
         let goes_on = |node: u64, range: u64| !plan.steps.iter().any(|step| (step.node, step.range) == (node, range));
         let has_keys = |report: &Report| {
             let mut there = report.replicas.iter().filter(|replica| !replica.voters.is_empty());
-            there.any(|it| it.start.0 < gap.end && gap.start < it.end.0 && goes_on(report.node, it.range))
+            there.any(|it| it.spans().overlaps(gap) && goes_on(report.node, it.range))
         };
         let by_turns = reports.iter().cycle().skip(turn % reports.len()).take(reports.len());
         let Some(node) = by_turns.filter(|report| !has_keys(report)).map(|report| report.node).next() else {
@@ -292,7 +284,7 @@ fn fill(reports: &[Report], ranges: &Ranges<'_>, gaps: &[Span], wall_ms: u64, pl
             continue;
         };
         let (start, end) = (Hex(gap.start.clone()), Hex(gap.end.clone()));
-        let action = Action::Empty { start, end, span: latest_epoch(reports, gap) + 1 };
+        let action = Action::Empty { start, end, span: latest_epoch(reports, &gap.clone().into()) + 1 };
         plan.steps.push(Step { node, range: first + turn as u64, action });
         let waits = |copy: &&Left<'_>| !copy.has_state() && gap.contains(&copy.replica.start.0);
         plan.steps.extend(ranges.values().flatten().filter(waits).map(Left::removal));
@@ -303,7 +295,7 @@ fn fill(reports: &[Report], ranges: &Ranges<'_>, gaps: &[Span], wall_ms: u64, pl
 /// Which ranges had these keys, as far as that is known.
 fn former(reports: &[Report], gap: &Span) -> String {
     let known = reports.iter().flat_map(|report| &report.directory);
-    let known = known.filter(|known| known.start.0 < gap.end && gap.start < known.end.0);
+    let known = known.filter(|known| known.spans().overlaps(gap));
     let ranges: BTreeSet<u64> = known.map(|known| known.range).collect();
     if ranges.is_empty() { String::new() } else { format!(" ({})", list("r", ranges)) }
 }
@@ -356,7 +348,7 @@ fn describe_survivor(reports: &[Report], step: &Step) -> Option<String> {
         0 => written,
         count => format!("{written} (later log entries that will be applied: {count})"),
     };
-    let names = tables::within(reports, &Span::new(replica.start.0.clone(), replica.end.0.clone()));
+    let names = tables::within(reports, &replica.spans());
     let contents = if step.range == SYSTEM_RANGE.0 {
         "the catalog, roles and jobs".to_owned()
     } else if names.is_empty() {
@@ -415,6 +407,8 @@ fn has_sound_copy(reports: &[Report], range: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use keyspace::Key;
+
     use super::super::file::{Known, Place};
     use super::*;
 
@@ -540,6 +534,30 @@ mod tests {
         let left_behind = replica(3, 1, ("m", "Max"), 9);
         let reports = [report(1, vec![system(1), left_behind]), report(3, vec![system(3), whole])];
         assert_eq!(steps(&plan(&reports, 0, false).unwrap()), ["r2: n3 alone under 1000004.10", "r3: n1 removed"]);
+    }
+
+    #[test]
+    fn interleaved_ranges_lose_only_the_keys_of_later_ones() {
+        let set = |spans: &[(&str, &str)]| -> SpanSet {
+            spans.iter().map(|(start, end)| Span::new(Key::from(*start), Key::from(*end))).collect()
+        };
+        let with_gaps = |replica: Replica, gaps| Replica { gaps: Spans::of(&set(gaps)), ..replica };
+        // Range 2 has missed that range 4 took two spans from it. No replica of the keys from r to t is left.
+        let old = with_gaps(replica(2, 1, ("c", "Max"), 9), &[("r", "t")]);
+        let taken = with_gaps(Replica { span: 9, ..replica(4, 3, ("e", "p"), 9) }, &[("g", "m")]);
+        let on = |node, replica_of_rows| Report {
+            version: V9,
+            ..report(node, vec![replica(1, node, SYSTEM, 9), replica_of_rows])
+        };
+        let made = plan(&[on(1, old), on(3, taken)], 50, true).unwrap();
+        let expected = [
+            "r4: n3 alone under 1000004.10",
+            "r2: n1 alone under 1000004.8",
+            "r1000000050: n1 empty from r to t under 1",
+        ];
+        assert_eq!(steps(&made), expected);
+        let Action::Alone { without, .. } = &made.steps[1].action else { panic!("{made:?}") };
+        assert_eq!(*without, Spans::of(&set(&[("e", "g"), ("m", "p")])));
     }
 
     #[test]

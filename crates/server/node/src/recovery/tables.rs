@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use catalog::Descriptor;
 use catalog_store::rows::descriptor_span;
-use keyspace::{Span, TableId, Timestamp};
+use keyspace::{SpanSet, TableId, Timestamp};
 use mvcc::{Direction, Limits, Visit};
 use storage::Snapshot;
 
@@ -30,10 +30,10 @@ pub fn read(snapshot: &dyn Snapshot) -> storage::Result<Vec<(u64, String)>> {
     Ok(named.collect())
 }
 
-/// The names of the tables that have keys in `span`, in order.
-pub fn within<'r>(reports: &'r [Report], span: &Span) -> Vec<&'r str> {
+/// The names of the tables that have keys in `spans`, in order.
+pub fn within<'r>(reports: &'r [Report], spans: &SpanSet) -> Vec<&'r str> {
     let tables = reports.iter().flat_map(|report| &report.tables);
-    let tables = tables.filter(|(storage, _)| storage_span(TableId(*storage)).overlaps(span));
+    let tables = tables.filter(|(storage, _)| spans.overlaps(&storage_span(TableId(*storage))));
     let mut names: Vec<&str> = tables.map(|(_, name)| name.as_str()).collect();
     names.sort_unstable();
     names.dedup();
