@@ -29,5 +29,5 @@ pub use detach::DETACH;
 pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds, watch_scheduled_archives};
 pub use options::BackupOptions;
 pub use selection::scope::Scope;
-pub use service::{Branch, Caller, Peers, RangeInfo, Service, Template, copy_database, pause_row_ttl};
+pub use service::{Branch, Caller, Peers, RangeSpan, Service, Template, copy_database, pause_row_ttl};
 pub use time::format_timestamp;

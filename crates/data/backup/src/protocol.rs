@@ -151,7 +151,7 @@ pub struct BackupPlan {
     pub total_bytes: u64,
 }
 
-/// The part of one layer that was in one range when the backup was planned.
+/// The part of one layer that was in one span of a range when the backup was planned.
 #[derive(Clone, PartialEq, Message)]
 pub struct Task {
     #[prost(enumeration = "Layer", tag = "1")]

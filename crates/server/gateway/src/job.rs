@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use backup::{Peers, RangeInfo};
+use backup::{Peers, RangeSpan};
 use bytes::Bytes;
 use env::BoxFuture;
 use external::ExternalDir;
@@ -112,13 +112,15 @@ impl Peers for OtherNodes {
         self.cluster.as_ref().and_then(|cluster| cluster.version()).unwrap_or(FLOOR)
     }
 
-    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>> {
+    fn range_spans(&self) -> BoxFuture<'_, SqlResult<Vec<RangeSpan>>> {
         Box::pin(async move {
             let Some(cluster) = &self.cluster else { return Ok(Vec::new()) };
-            let ranges = cluster.ranges().await?.into_iter();
-            Ok(ranges
-                .map(|it| RangeInfo { start: it.start, leader: it.leader.map(NodeId), bytes: it.size_bytes })
-                .collect())
+            let mut spans = Vec::new();
+            for range in cluster.ranges().await? {
+                let (leader, bytes) = (range.leader.map(NodeId), range.size_bytes / range.spans.len().max(1) as u64);
+                spans.extend(range.spans.iter().map(|span| RangeSpan { start: span.start.clone(), leader, bytes }));
+            }
+            Ok(spans)
         })
     }
 

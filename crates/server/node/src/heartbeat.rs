@@ -348,8 +348,9 @@ struct ReportedReplicas {
 
 /// The approximate size of the statuses in one heartbeat. All of a node's statuses may exceed the largest message.
 const PAGE_BYTES: usize = 4 << 20;
-/// The approximate size of a status without the bounds of its range.
-const STATUS_BYTES: usize = 128;
+/// The approximate size of a status without its spans, and of a span without its bounds.
+const STATUS_BYTES: usize = 120;
+const SPAN_BYTES: usize = 8;
 
 /// The heartbeats between two full reports. The leader may have begun another term.
 const FULL_REPORT_HEARTBEATS: u32 = 20;
@@ -376,7 +377,8 @@ impl ReportedReplicas {
         let mut queue = self.backlog.iter().copied().chain(due);
         let (mut page, mut bytes) = (Vec::new(), 0);
         for status in queue.by_ref().filter_map(status_of) {
-            bytes += STATUS_BYTES + status.descriptor.span.start.len() + status.descriptor.span.end.len();
+            let bounds = status.descriptor.spans.iter().map(|span| SPAN_BYTES + span.start.len() + span.end.len());
+            bytes += STATUS_BYTES + bounds.sum::<usize>();
             page.push(status);
             if bytes >= PAGE_BYTES {
                 break;
@@ -448,9 +450,9 @@ mod tests {
 
     fn status_with_long_bounds(id: RangeId) -> ReplicaStatus {
         let bound = |byte: u8| Key::from(vec![byte; SPLIT_KEY_BYTES_MAX]);
-        let span = Span::new(bound(1), bound(2));
+        let spans = Span::new(bound(1), bound(2)).into();
         ReplicaStatus {
-            descriptor: RangeDescriptor { id, epoch: Epoch::default(), span, replicas: Vec::new() },
+            descriptor: RangeDescriptor { id, epoch: Epoch::default(), spans, replicas: Vec::new() },
             replica: ReplicaId(1),
             is_leader: true,
             term: 1,

@@ -111,7 +111,7 @@ impl ClusterSight {
         if range == SYSTEM_RANGE {
             return Err(SqlError::not_supported("a split of the system range"));
         }
-        let start = self.range(range).await?.descriptor.span.start;
+        let start = self.range(range).await?.descriptor.spans.start().clone();
         let measured = self.txn.ask(&start, RangeBody::Admin(AdminRequest::Measure)).await.map_err(failed)?;
         let RangeReply::Admin(AdminReply::Measured { bytes, middle, .. }) = measured else {
             return Err(SqlError::new("XX000", "unexpected kind of response from a range"));
@@ -125,7 +125,7 @@ impl ClusterSight {
     }
 
     async fn merge_range(&self, range: RangeId) -> SqlResult<String> {
-        let start = self.range(range).await?.descriptor.span.start;
+        let start = self.range(range).await?.descriptor.spans.start().clone();
         let (left, right) = self.merges.merge(&start, None).await.map_err(failed)?;
         self.placement.note(left.id, format!("merged with {}", right.id), "an operator merged them".to_owned());
         Ok(format!("{} was merged with {}", left.id, right.id))
@@ -133,11 +133,11 @@ impl ClusterSight {
 
     /// Runs a consistency check, which reads the whole range on every replica.
     async fn check_range(&self, range: RangeId) -> SqlResult<String> {
-        let RangeDescriptor { span, replicas, .. } = self.range(range).await?.descriptor;
+        let RangeDescriptor { spans, replicas, .. } = self.range(range).await?.descriptor;
         let id = self.env.random_u64();
         let (agree, differ, silent) = loop {
             let request = RangeBody::Admin(AdminRequest::Compare { id });
-            match self.txn.ask(&span.start, request).await.map_err(failed)? {
+            match self.txn.ask(spans.start(), request).await.map_err(failed)? {
                 RangeReply::Admin(AdminReply::Compared { agree, differ, silent }) => break (agree, differ, silent),
                 RangeReply::Admin(AdminReply::Comparing) => self.env.sleep(PAUSE).await,
                 _ => return Err(SqlError::new("XX000", "unexpected kind of response from a range")),

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use background::health::Problem;
-use keyspace::{Locality, NodeId, SYSTEM_RANGE, Span, TableId, encoding};
+use keyspace::{Locality, NodeId, SYSTEM_RANGE, TableId, encoding};
 use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
@@ -203,7 +203,7 @@ impl StatusInput<'_> {
             let replicas = range.descriptor.replicas.iter().filter(|replica| replica.role == role);
             replicas.map(|replica| replica.node.0.to_string()).collect::<Vec<_>>().join(",")
         };
-        let Span { start, end } = &range.descriptor.span;
+        let (start, end) = (range.descriptor.spans.start(), range.descriptor.spans.end());
         let table = encoding::take_uint(&mut &start[..]).and_then(|table| self.tables.get(&TableId(table)));
         let missing: Vec<String> = missing(range, &self.cluster_state.nodes).iter().map(ToString::to_string).collect();
         json!({
@@ -234,7 +234,7 @@ fn spare(range: &RangeSummary, can: impl Fn(NodeId) -> bool) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use keyspace::{RangeId, ReplicaId};
+    use keyspace::{RangeId, ReplicaId, Span};
     use rpc::range::{RangeDescriptor, ReplicaDescriptor};
 
     fn cluster_state(live: &[bool], voters: &[u64]) -> ClusterState {
@@ -251,7 +251,7 @@ mod tests {
         let descriptor = RangeDescriptor {
             id: RangeId(1),
             epoch: Default::default(),
-            span: Span::all(),
+            spans: Span::all().into(),
             replicas: voters.iter().map(replica).collect(),
         };
         let range = RangeSummary { descriptor, leader: None, size_bytes: 0, keys: 0 };
@@ -288,7 +288,7 @@ mod tests {
     fn a_range_without_a_quorum_names_the_missing_nodes() {
         let mut cluster_state = cluster_state(&[true, false, false], &[1, 2, 3]);
         let whole = cluster_state.ranges[0].clone();
-        cluster_state.ranges[0].descriptor.span = keyspace::table_span(TableId(1_000));
+        cluster_state.ranges[0].descriptor.spans = keyspace::table_span(TableId(1_000)).into();
         cluster_state.ranges.insert(0, whole);
         cluster_state.ranges[0].descriptor.replicas.truncate(1);
         let tables = BTreeMap::from([(TableId(1_000), "t".to_owned())]);

@@ -59,7 +59,7 @@ async fn rows_and_versions(client: &TxnClient, span: Span) -> (usize, u64) {
         else {
             panic!("a range is described")
         };
-        (from, versions) = (ranges[0].span.end.clone(), versions + more);
+        (from, versions) = (ranges[0].spans.end().clone(), versions + more);
     }
     (rows, versions)
 }

@@ -226,7 +226,7 @@ async fn with_two_leaders() -> Cluster {
     limited("splitting", cluster.node(0).txn().split_at(key("m"))).await.unwrap();
     until("reporting the halves", || user_ranges(&cluster).len() == 2).await;
     limited("replicating the halves", cluster.until_replicated()).await;
-    let range_of = |name: &str| user_ranges(&cluster).into_iter().find(|it| it.descriptor.span.contains(&key(name)));
+    let range_of = |name: &str| user_ranges(&cluster).into_iter().find(|it| it.descriptor.spans.contains(&key(name)));
     for (name, on) in [("a", NodeId(1)), ("z", NodeId(2))] {
         let range = range_of(name).unwrap().descriptor.id;
         ask(&cluster, ClusterRequest::Move { range, manual_move: ManualMove::Leader { on } }).await.unwrap();
@@ -323,7 +323,7 @@ async fn ranges_split_by_size(nodes: usize) {
     .await;
     let ranges = user_ranges(&cluster);
     assert!(ranges.iter().all(|range| range.size_bytes >= 5_000), "{ranges:?}");
-    assert!(ranges.iter().skip(1).all(|range| range.descriptor.span.start.len() == key("00/00").len()), "at rows");
+    assert!(ranges.iter().skip(1).all(|range| range.descriptor.spans.start().len() == key("00/00").len()), "at rows");
     for row in ["00/00", "04/19", "09/19"] {
         assert_eq!(read(&cluster, 0, row).await.as_deref(), Some(&value[..]));
     }
@@ -367,7 +367,7 @@ async fn busy_ranges_are_split_where_that_halves_the_load() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     hammer(20, Duration::from_secs(20)).await;
     let ranges = user_ranges(&cluster);
-    let cut = ranges[1].descriptor.span.start.clone();
+    let cut = ranges[1].descriptor.spans.start().clone();
     assert!(key("05") < cut && cut < key("15"), "{cut}");
     cluster.shut_down().await;
 }
@@ -586,7 +586,8 @@ async fn the_leaders_of_busy_ranges_spread_over_nodes() {
     for at in rows {
         cluster.node(0).txn().split_at(key(at)).await.unwrap();
     }
-    let leader = |row: &str| user_ranges(&cluster).iter().find(|range| range.descriptor.span.start == key(row))?.leader;
+    let leader =
+        |row: &str| user_ranges(&cluster).iter().find(|range| *range.descriptor.spans.start() == key(row))?.leader;
     let spread = async {
         while (1..=3).any(|node| holds(&cluster, node).0 != 3) {
             tokio::time::sleep(Duration::from_millis(100)).await;

@@ -237,5 +237,5 @@ async fn a_gateway_that_has_missed_a_merge_splits_again() {
     cluster.node(0).txn().split_at(key("m")).await.unwrap();
     eventually("merging", async || cluster.node(1).merge(&key("a")).await.is_ok()).await;
     cluster.node(0).txn().split_at(key("m")).await.unwrap();
-    assert_eq!(cluster.node(1).txn().describe(&key("m")).await.unwrap().span.start, key("m"));
+    assert_eq!(*cluster.node(1).txn().describe(&key("m")).await.unwrap().spans.start(), key("m"));
 }

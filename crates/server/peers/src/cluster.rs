@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use env::BoxFuture;
-use keyspace::{Key, NodeId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, SpanSet, Timestamp, TxnId};
 use sqlstate::{SqlError, SqlResult};
 use txn::LockMode;
 
@@ -189,8 +189,7 @@ pub struct WaitRow {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeRow {
     pub range: u64,
-    pub start: Key,
-    pub end: Key,
+    pub spans: SpanSet,
     pub leader: Option<u64>,
     /// The nodes of all replicas, including learners.
     pub replicas: Vec<u64>,

@@ -14,6 +14,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
         "nodes" => nodes(cx, equal).await?,
         "branches" => branches::rows(cx, equal).await?,
         "ranges" => ranges(cx, equal).await?,
+        "range_spans" => range_spans(cx, equal).await?,
         "jobs" => jobs(cx, equal).await?,
         "placement_log" => placement_log(cx, equal).await?,
         "transactions" => locks::transactions(cx, equal).await?,
@@ -67,12 +68,12 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
         Some(sharding_statements(cx.catalog, name.table?, name.index?, loads.nodes.len()))
     };
     let ranges = cluster.ranges().await?.into_iter().map(|range| {
-        let start = names.name(&range.start);
+        let start = names.name(range.spans.start());
         let table = start.table;
         row! { equal.relation;
             range_id: range.range as i64,
-            start_key: range.start.to_string(),
-            end_key: range.end.to_string(),
+            start_key: range.spans.start().to_string(),
+            end_key: range.spans.end().to_string(),
             table_id: table.map(|table| table.oid),
             table_name: table.map(|table| &table.name),
             leader: range.leader.map(|leader| leader as i64),
@@ -85,12 +86,36 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
             lacking_voters: range.lacking_voters.map(|voters| voters as i64),
             index_name: start.index.map(|index| &index.name).filter(|name| !name.is_empty()),
             start_name: start.to_string(),
-            end_name: names.name(&range.end).to_string(),
+            end_name: names.name(range.spans.end()).to_string(),
             load: loads.as_ref().map(|loads| Datum::Float8(loads.ranges.get(&range.range).copied().unwrap_or(0.0))),
             sharding: sharding(range.range),
+            spans: range.spans.len() as i64,
         }
     });
     Ok(ranges.collect())
+}
+
+async fn range_spans(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+    let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
+    let ranges = cluster.ranges().await?;
+    let mut spans: Vec<_> = ranges.iter().flat_map(|range| range.spans.iter().map(move |span| (span, range))).collect();
+    spans.sort_by_key(|(span, _)| *span);
+    let names = KeyNames::new(cx.catalog);
+    let rows = spans.into_iter().map(|(span, range)| {
+        let start = names.name(&span.start);
+        row! { equal.relation;
+            range_id: range.range as i64,
+            start_key: span.start.to_string(),
+            end_key: span.end.to_string(),
+            table_id: start.table.map(|table| table.oid),
+            table_name: start.table.map(|table| &table.name),
+            index_name: start.index.map(|index| &index.name).filter(|name| !name.is_empty()),
+            start_name: start.to_string(),
+            end_name: names.name(&span.end).to_string(),
+            leader: range.leader.map(|leader| leader as i64),
+        }
+    });
+    Ok(rows.collect())
 }
 
 async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {

@@ -279,7 +279,12 @@ async fn operating_the_cluster_needs_privileges() {
     let mut root = connect(&server).await;
     must(&mut root, SETUP).await;
     let mut ann = connect_as(&server, "ann").await;
-    let monitoring = ["SELECT * FROM cairn.ranges", "SELECT * FROM cairn.locks", "SELECT * FROM cairn.transactions"];
+    let monitoring = [
+        "SELECT * FROM cairn.ranges",
+        "SELECT * FROM cairn.range_spans",
+        "SELECT * FROM cairn.locks",
+        "SELECT * FROM cairn.transactions",
+    ];
     let others = [
         "ALTER RANGE 1 MOVE LEADER TO 1",
         "CALL cairn.drain_node(1)",

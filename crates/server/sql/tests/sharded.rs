@@ -151,7 +151,7 @@ async fn ranges(cluster: &Arc<Fake>) -> usize {
     let (mut at, mut count) = (Key::MIN, 0);
     while at < Key::MAX {
         let (range, _) = directory.locate(&at).await.unwrap();
-        at = range.span.end;
+        at = range.spans.end().clone();
         count += 1;
     }
     count

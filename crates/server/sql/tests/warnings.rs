@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
-use keyspace::Key;
+use keyspace::Span;
 use peers::{ClusterView, NodeRow, RangeRow};
 use sql::SqlResult;
 use sql::session::Session;
@@ -37,8 +37,7 @@ impl ClusterView for Crowded {
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {
         let row = |range| RangeRow {
             range,
-            start: Key::MIN,
-            end: Key::MAX,
+            spans: Span::all().into(),
             leader: None,
             replicas: Vec::new(),
             voters: Vec::new(),

@@ -420,7 +420,7 @@ impl Saboteur {
         let Some(running) = self.cluster.node(node) else { return };
         let statuses = running.store().statuses();
         let Some(status) = random.pick(&statuses) else { return };
-        let (running, start) = (running.clone(), status.descriptor.span.start.clone());
+        let (running, start) = (running.clone(), status.descriptor.spans.start().clone());
         let _refused = self.cluster.run_on(node, async move { running.merge(&start).await.is_ok() }).await;
     }
 

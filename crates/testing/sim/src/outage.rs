@@ -95,7 +95,7 @@ impl Outage<'_> {
         let wanted = before.epoch.config + self.random.between(1, 2);
         for _ in 0..WRITES_MAX {
             let is_applied = self.leader_of(range).is_some_and(|(_, now)| now.epoch.config >= wanted);
-            let (cluster, key) = (self.cluster.clone(), before.span.start.clone());
+            let (cluster, key) = (self.cluster.clone(), before.spans.start().clone());
             spawn(async move {
                 write_to_range(&cluster, &key).await;
             });

@@ -56,7 +56,7 @@ pub trait Peers: Send + Sync {
     fn cluster_version(&self) -> u32;
 
     /// It only divides the work, so it may be stale or incomplete.
-    fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeInfo>>>;
+    fn range_spans(&self) -> BoxFuture<'_, SqlResult<Vec<RangeSpan>>>;
 
     /// Lets all nodes read the stored cluster settings now. They also do that every few seconds.
     fn reload_settings(&self) -> BoxFuture<'_, ()>;
@@ -65,7 +65,8 @@ pub trait Peers: Send + Sync {
     fn ask(&self, node: NodeId, request: Bytes) -> BoxFuture<'_, SqlResult<Bytes>>;
 }
 
-pub struct RangeInfo {
+/// One span of a range, with an equal share of the range's size.
+pub struct RangeSpan {
     pub start: Key,
     pub leader: Option<NodeId>,
     pub bytes: u64,

@@ -9,7 +9,7 @@ use prost::Message;
 use sqlstate::SqlResult;
 
 use super::catalog_history::catalog_spans;
-use super::{RangeInfo, Service};
+use super::{RangeSpan, Service};
 use crate::archive::{Layer, Manifest};
 use crate::protocol::{self, BackupPlan, KeySpan, PlanBackup, Task};
 
@@ -23,7 +23,7 @@ impl Service {
         let parent = request.parent.clone().filter(|_| is_increment);
         let job_created_ms = self.jobs.get(lease.job).await?.created_ms;
         let layers = self.layers(catalog_spans(), since, at, parent.is_some()).await?;
-        let mut ranges = self.peers.ranges().await?;
+        let mut ranges = self.peers.range_spans().await?;
         ranges.sort_by(|a, b| a.start.cmp(&b.start));
         let tasks: Vec<Task> = layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
         let manifest = Manifest {
@@ -114,8 +114,8 @@ impl Service {
     }
 }
 
-/// One task for each range that the spans overlap. Both lists are sorted.
-fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeInfo]) -> Vec<Task> {
+/// One task for each span of a range that `spans` overlap, so that the files of a layer do not overlap. Both lists are sorted.
+fn divide(layer: Layer, spans: Vec<Span>, ranges: &[RangeSpan]) -> Vec<Task> {
     let mut tasks: BTreeMap<usize, Task> = BTreeMap::new();
     for mut span in spans.iter().cloned() {
         while !span.is_empty() {

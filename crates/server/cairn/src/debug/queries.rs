@@ -15,7 +15,7 @@ pub const OF_CLUSTER: &[Query] = &[
     Query {
         name: "ranges",
         sql: "SELECT range_id, table_name, index_name, leader, replicas, voters, size_bytes, keys, violation, missing, \
-              lacking_voters FROM cairn.ranges",
+              lacking_voters, spans FROM cairn.ranges",
         redacted: &[],
     },
     Query {

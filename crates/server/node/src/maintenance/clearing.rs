@@ -205,7 +205,8 @@ impl Clearing {
     }
 
     async fn is_large_or_apart(&self, note: &Note) -> TxnResult<bool> {
-        if storage_span(note.storage).contains_span(&self.history.txn.describe(&note.span().start).await?.span) {
+        let range = self.history.txn.describe(&note.span().start).await?;
+        if storage_span(note.storage).contains_span(&range.spans.hull()) {
             return Ok(true);
         }
         let txn = self.history.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
@@ -286,15 +287,16 @@ impl Clearing {
     async fn let_merge(&self, span: &Span) -> TxnResult<()> {
         let mut at = span.start.clone();
         while at <= span.end {
-            let range = self.history.txn.describe(&at).await.map_err(unavailable)?.span;
-            if range.start >= span.start {
+            let range = self.history.txn.describe(&at).await.map_err(unavailable)?.spans;
+            let own = range.span_at(&at).expect("a range is described by one of its keys");
+            if own.start == *range.start() && own.start >= span.start {
                 let let_merge = RangeBody::Admin(AdminRequest::LetMerge);
-                self.history.txn.ask(&range.start, let_merge).await.map_err(unavailable)?;
+                self.history.txn.ask(&own.start, let_merge).await.map_err(unavailable)?;
             }
-            if range.end == Key::MAX {
+            if own.end == Key::MAX {
                 break;
             }
-            at = range.end;
+            at = own.end.clone();
         }
         Ok(())
     }

@@ -180,13 +180,16 @@ impl StepRunner {
         let History { env, store, .. } = &self.history;
         store.reclaim_disk_space().await?;
         for status in store.statuses() {
-            let (engine, span) = (self.engine.clone(), status.descriptor.span);
+            let (engine, spans) = (self.engine.clone(), status.descriptor.spans);
             let compact = move || {
-                let stored = engine.approximate_bytes(Family::Data, &span.start, &span.end).unwrap_or(0);
+                let sizes = spans.iter().map(|span| engine.approximate_bytes(Family::Data, &span.start, &span.end));
+                let stored: u64 = sizes.map(|bytes| bytes.unwrap_or(0)).sum();
                 // A compaction writes the live rows before it deletes anything, and a full disk stops the node.
                 let fits = engine.free_space().is_none_or(|space| space.free_bytes > 2 * status.size_bytes);
                 if stored > status.size_bytes + SURPLUS_BYTES_MIN && fits {
-                    engine.compact(&span.start, &span.end);
+                    for span in &spans {
+                        engine.compact(&span.start, &span.end);
+                    }
                 }
             };
             env.blocking(compact).await;

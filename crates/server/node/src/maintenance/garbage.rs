@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::stream::{self, StreamExt};
-use keyspace::{RangeId, Timestamp};
+use keyspace::{RangeId, SpanSet, Timestamp};
 use mvcc::Pins;
 use prost::Message;
 use ranges::{Abandoned, Forecast};
@@ -125,17 +125,22 @@ impl GarbageCollection {
     }
 
     fn is_due(&mut self, status: &ReplicaStatus, thresholds: &Thresholds) -> bool {
-        let (range, span) = (status.descriptor.id, &status.descriptor.span);
+        let (range, spans) = (status.descriptor.id, &status.descriptor.spans);
         let last = self.passes.remove(&range).or_else(|| self.inherit(status));
         let Some(mut last) = last.filter(|last| last.span == status.descriptor.epoch.span) else { return true };
-        if last.pins != 0 && last.pins != self.pins.fingerprint(span) {
+        if last.pins != 0 && last.pins != self.pins_of(spans) {
             // A branch may have released versions, which is treated like a small write.
             last.applied = 0;
         }
         // Garbage that a split would release counts too, until a pass has looked for it.
-        let highest = thresholds.held_back(span).into_iter().map(|(_, threshold)| threshold).max();
-        let threshold = highest.filter(|_| last.split_checked < last.forecast.last).unwrap_or(thresholds.of(span));
+        let highest = thresholds.held_back(spans).into_iter().map(|(_, threshold)| threshold).max();
+        let threshold = highest.filter(|_| last.split_checked < last.forecast.last).unwrap_or(thresholds.of(spans));
         self.passes.entry(range).or_insert(last).count_round(status.applied, status.keys, threshold)
+    }
+
+    /// A hash of what branches keep in `spans`, which is 0 if they keep nothing.
+    fn pins_of(&self, spans: &SpanSet) -> u64 {
+        spans.iter().fold(0, |hash: u64, span| hash.wrapping_mul(31).wrapping_add(self.pins.fingerprint(span)))
     }
 
     /// The last pass of an earlier leader or process.
@@ -160,9 +165,9 @@ impl GarbageCollection {
 
     /// `None` if the range was split, so that its parts need passes of their own.
     async fn pass(&self, status: ReplicaStatus, thresholds: &Thresholds) -> TxnResult<Option<(RangeId, Pass)>> {
-        let (store, range, span) = (&self.history.store, status.descriptor.id, &status.descriptor.span);
-        let (threshold, mut split_checked, mut is_split) = (thresholds.of(span), Timestamp::ZERO, false);
-        for (part, higher) in thresholds.held_back(span) {
+        let (store, range, spans) = (&self.history.store, status.descriptor.id, &status.descriptor.spans);
+        let (threshold, mut split_checked, mut is_split) = (thresholds.of(spans), Timestamp::ZERO, false);
+        for (part, higher) in thresholds.held_back(spans) {
             split_checked = split_checked.max(higher);
             let versions =
                 if env::buggify!(&self.history.env, "few_keys_are_many", 0.5) { 1 } else { SPLIT_VERSIONS_MIN };
@@ -180,7 +185,7 @@ impl GarbageCollection {
             Some(forecast) => (0, forecast),
             None => {
                 if threshold > thresholds.common {
-                    self.history.raise_apart(span, threshold).await?;
+                    self.history.raise_own(&status.descriptor, threshold).await?;
                 }
                 let collected = store.collect_garbage(range, threshold, &self.pins).await?;
                 tracing::debug!(%range, versions = collected.versions, records = collected.records, "collected garbage");
@@ -193,7 +198,7 @@ impl GarbageCollection {
         {
             tracing::debug!(%range, %error, "abandoned transactions are finished in a later pass");
         }
-        let pins = self.pins.fingerprint(span);
+        let pins = self.pins_of(spans);
         let (span, versions) = (status.descriptor.epoch.span, status.keys.saturating_sub(removed));
         let mut pass = Pass { span, applied: status.applied, versions, forecast, pins, split_checked, rounds: 0 };
         if self.store_pass(&status, &pass).await? {

@@ -9,10 +9,10 @@ use std::time::Duration;
 use background::health::brief;
 use env::{Counter, Env};
 use futures::future::join;
-use keyspace::{NodeId, Span, Timestamp};
+use keyspace::{NodeId, Span, SpanSet, Timestamp};
 use placement::LeaderClient;
 use ranges::Store;
-use rpc::range::{AdminRequest, RangeBody};
+use rpc::range::{AdminRequest, RangeBody, RangeDescriptor, RangeRequest};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Retention};
 use sql::SqlResult;
@@ -34,6 +34,7 @@ const SETTING_POLL: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct History {
     pub env: Env,
+    pub node: NodeId,
     pub store: Store,
     pub txn: TxnClient,
     pub leader: LeaderClient,
@@ -82,20 +83,36 @@ impl History {
 
     /// Gives `span` ranges of its own, and raises them to a threshold that other keys may not have.
     pub(super) async fn raise_apart(&self, span: &Span, threshold: Timestamp) -> TxnResult<()> {
-        let mut from = span.start.clone();
-        while from < span.end {
-            let range = self.txn.describe(&from).await?.span;
-            if range.start < span.start {
-                self.txn.split_at(span.start.clone()).await?;
-            }
-            if range.end > span.end {
-                self.txn.split_at(span.end.clone()).await?;
+        let mut left = SpanSet::from(span.clone());
+        while !left.is_empty() {
+            let range = self.txn.describe(left.start()).await?;
+            if !span.contains_span(&range.spans.hull()) {
+                self.split_apart(&range.spans, span).await?;
+                continue;
             }
             let raise = AdminRequest::RaiseGcThreshold { within: span.clone(), threshold };
-            self.txn.ask(&from, RangeBody::Admin(raise)).await?;
-            // A range that was split off before the request has not been raised.
-            from = self.txn.describe(&from).await?.span.end.min(range.end);
+            self.txn.ask(left.start(), RangeBody::Admin(raise)).await?;
+            // Keys that left the range before the request have not been raised.
+            if self.txn.describe(left.start()).await?.epoch.span == range.epoch.span {
+                left = left.difference(&range.spans);
+            }
         }
+        Ok(())
+    }
+
+    /// Separates the keys in `span` from the other keys of a range. A range of one span is split into such ranges.
+    async fn split_apart(&self, range: &SpanSet, span: &Span) -> TxnResult<()> {
+        if range.len() > 1 {
+            return self.txn.split_off(range.within(span).collect()).await;
+        }
+        self.txn.split_at(if *range.start() < span.start { span.start.clone() } else { span.end.clone() }).await
+    }
+
+    /// Raises a range that this node leads to a threshold that only its own keys may have. It fails if the range has changed.
+    pub(super) async fn raise_own(&self, range: &RangeDescriptor, threshold: Timestamp) -> TxnResult<()> {
+        // The epoch excludes the keys between the spans, so the request must not be routed again.
+        let body = RangeBody::Admin(AdminRequest::RaiseGcThreshold { within: range.spans.hull(), threshold });
+        self.store.handle(self.node, RangeRequest { range: range.id, epoch: range.epoch, body }).await?;
         Ok(())
     }
 

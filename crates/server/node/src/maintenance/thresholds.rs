@@ -5,7 +5,7 @@
 //! later has storage that this version does not know, and is covered.
 
 use catalog::Catalog;
-use keyspace::{Span, TableId, Timestamp, table_span};
+use keyspace::{Span, SpanSet, TableId, Timestamp, table_span};
 use rpc::retention::Retention;
 
 pub struct Thresholds {
@@ -35,8 +35,12 @@ impl Thresholds {
         }
     }
 
-    /// The lowest threshold of the keys in `span`.
-    pub fn of(&self, span: &Span) -> Timestamp {
+    /// The lowest threshold of the keys in `spans`.
+    pub fn of(&self, spans: &SpanSet) -> Timestamp {
+        spans.iter().map(|span| self.of_span(span)).min().unwrap_or(self.common)
+    }
+
+    fn of_span(&self, span: &Span) -> Timestamp {
         let (mut covered, mut lowest) = (&span.start, Timestamp::MAX);
         for (table, threshold) in self.overlapping(span) {
             if table.start > *covered {
@@ -47,11 +51,14 @@ impl Thresholds {
         if *covered >= span.end { lowest } else { self.common }
     }
 
-    /// The parts of `span` that would have a higher threshold as ranges of their own.
-    pub fn held_back(&self, span: &Span) -> Vec<(Span, Timestamp)> {
-        let lowest = self.of(span);
-        let higher = self.overlapping(span).iter().filter(|(_, threshold)| *threshold > lowest);
-        higher.map(|(table, threshold)| (table.intersection(span), *threshold)).collect()
+    /// The parts of `spans` that would have a higher threshold as ranges of their own.
+    pub fn held_back(&self, spans: &SpanSet) -> Vec<(Span, Timestamp)> {
+        let (lowest, mut parts) = (self.of(spans), Vec::new());
+        for span in spans {
+            let higher = self.overlapping(span).iter().filter(|(_, threshold)| *threshold > lowest);
+            parts.extend(higher.map(|(table, threshold)| (table.intersection(span), *threshold)));
+        }
+        parts
     }
 
     fn overlapping(&self, span: &Span) -> &[(Span, Timestamp)] {
@@ -76,7 +83,12 @@ mod tests {
         let thresholds = Thresholds::of_storage(Timestamp(10), tables.to_vec());
         let span = |(first, last)| Span::new(storage_span(TableId(first)).start, storage_span(TableId(last)).end);
         let ranges = [(1023, 1023), (1023, 1024), (1022, 1023), (1024, 1026), (1026, 1027), (1027, 1027)];
-        assert_eq!(ranges.map(|range| thresholds.of(&span(range)).0), [50, 30, 10, 10, 10, 10]);
-        assert_eq!(thresholds.held_back(&span((1023, 1024))), [(span((1023, 1023)), Timestamp(50))]);
+        assert_eq!(ranges.map(|range| thresholds.of(&span(range).into()).0), [50, 30, 10, 10, 10, 10]);
+        assert_eq!(thresholds.held_back(&span((1023, 1024)).into()), [(span((1023, 1023)), Timestamp(50))]);
+
+        // The keys between the spans of a range do not count.
+        let spans: SpanSet = [(1024, 1024), (1026, 1026)].into_iter().map(span).collect();
+        assert_eq!(thresholds.of(&spans), Timestamp(30));
+        assert_eq!(thresholds.held_back(&spans), [(span((1026, 1026)), Timestamp(50))]);
     }
 }

@@ -44,13 +44,13 @@ impl Node {
     }
 
     /// The cluster's state from the system range's leader, if it responds promptly. Only the leader knows all ranges and the
-    /// decommissioned nodes. The ranges are in key order.
+    /// decommissioned nodes. The ranges are in the order of their lowest keys.
     pub(crate) async fn best_cluster_state(&self) -> ClusterState {
         let mut cluster_state = match self.ask_leader(|| ClusterRequest::ClusterState).await {
             Some(ClusterReply::ClusterState(cluster_state)) => cluster_state,
             _ => self.cluster_state(),
         };
-        cluster_state.ranges.sort_by(|a, b| a.descriptor.span.start.cmp(&b.descriptor.span.start));
+        cluster_state.ranges.sort_by(|a, b| a.descriptor.spans.start().cmp(b.descriptor.spans.start()));
         cluster_state
     }
 

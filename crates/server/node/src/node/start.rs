@@ -316,6 +316,7 @@ impl Parts {
                 .metrics()
                 .counter("gc_read_bytes", "Bytes of the ranges that garbage collection has read"),
             env: env.clone(),
+            node: place.node,
             store: store.clone(),
             txn: txn.clone(),
             leader: placement.leader().clone(),
@@ -361,7 +362,7 @@ async fn create_first_ranges(store: &Store, node: NodeId) -> Result<(), NodeErro
     let range = |id: RangeId, span: Span| RangeDescriptor {
         id,
         epoch: Epoch { config: 1, span: 1 },
-        span,
+        spans: span.into(),
         replicas: vec![ReplicaDescriptor { node, replica: ReplicaId(id.0), role: ReplicaRole::Voter }],
     };
     let system = system_span();

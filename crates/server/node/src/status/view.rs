@@ -314,8 +314,7 @@ fn range_row(
         |role| descriptor.replicas.iter().filter(move |replica| replica.role == role).map(|replica| replica.node.0);
     RangeRow {
         range: descriptor.id.0,
-        start: descriptor.span.start.clone(),
-        end: descriptor.span.end.clone(),
+        spans: descriptor.spans.clone(),
         leader: range.leader.map(|node| node.0),
         replicas: descriptor.replicas.iter().map(|replica| replica.node.0).collect(),
         voters: in_role(ReplicaRole::Voter).collect(),

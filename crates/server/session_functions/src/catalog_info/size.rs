@@ -12,7 +12,7 @@ use catalog::builtin::virtual_relations;
 use catalog::{Catalog, Descriptor, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
 use executor::Context;
 use gateway::Server;
-use keyspace::{IndexId, Key, Span, TableId, index_span};
+use keyspace::{IndexId, Key, Span, SpanSet, TableId, index_span};
 use peers::RangeRow;
 use planner::statistics::TableStatistics;
 use sqlstate::{SqlError, SqlResult};
@@ -42,7 +42,7 @@ pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[
 ];
 
 /// An index is scanned up to this size. Beyond it, ranges that hold nothing else are taken at the size they last
-/// reported, which lags a little and includes old versions.
+/// reported, and ranges of several spans estimate their part. Both include old versions.
 const EXACT_BYTES: u64 = 4 << 20;
 
 /// So many entries give the average size of an entry.
@@ -218,7 +218,7 @@ async fn measure(server: &Arc<Server>, ctx: &Context, extents: &[Extent]) -> Sql
         }
         let Span { start, end } = index_span(extent.storage, extent.index);
         let mut size = Size::default();
-        if let Some(mut from) = size.scan(ctx, Span::new(start, end.clone()), EXACT_BYTES).await? {
+        if let Some(from) = size.scan(ctx, Span::new(start, end.clone()), EXACT_BYTES).await? {
             if ranges.is_none()
                 && let Some(cluster) = &server.views().cluster
             {
@@ -226,18 +226,34 @@ async fn measure(server: &Arc<Server>, ctx: &Context, extents: &[Extent]) -> Sql
             }
             // The ranges of a branch do not have its inherited rows.
             let has_all_rows = server.config.txn.links_of(vec![extent.storage]).await?.is_empty();
-            for range in ranges.iter().flatten() {
-                if has_all_rows && from <= range.start && range.end <= end && range.size_bytes > 0 {
-                    size.scan(ctx, Span::new(from, range.start.clone()), u64::MAX).await?;
-                    size.reported += range.size_bytes;
-                    from = range.end.clone();
+            let (rest, mut whole, mut shared) = (Span::new(from, end), Vec::new(), Vec::new());
+            for range in ranges.iter().flatten().filter(|range| has_all_rows && range.size_bytes > 0) {
+                if rest.contains_span(&range.spans.hull()) {
+                    whole.push(range);
+                } else if range.spans.len() > 1 && range.spans.overlaps(&rest) {
+                    shared.push(range);
                 }
             }
-            size.scan(ctx, Span::new(from, end), u64::MAX).await?;
+            size.reported += whole.iter().map(|range| range.size_bytes).sum::<u64>();
+            size.reported += share_within(server, &shared, &rest).await?;
+            let counted: SpanSet = whole.iter().chain(&shared).flat_map(|range| &range.spans).cloned().collect();
+            let scanned = SpanSet::from(rest).difference(&counted);
+            for span in scanned.as_slice() {
+                size.scan(ctx, span.clone(), u64::MAX).await?;
+            }
         }
         total += size.of(extent.counted);
     }
     Ok(i64::try_from(total).unwrap_or(i64::MAX))
+}
+
+/// The part of the reported size of `ranges` that lies in `span`. Estimates are of compressed files, so they give only the ratio.
+async fn share_within(server: &Server, ranges: &[&RangeRow], span: &Span) -> SqlResult<u64> {
+    let spans: SpanSet = ranges.iter().flat_map(|range| &range.spans).cloned().collect();
+    let reported: u64 = ranges.iter().map(|range| range.size_bytes).sum();
+    let (inside, all) = (spans.within(span).collect(), spans.as_slice().to_vec());
+    let (inside, all) = (server.config.txn.stored_bytes(inside).await?, server.config.txn.stored_bytes(all).await?);
+    Ok((u128::from(reported) * u128::from(inside) / u128::from(all.max(inside).max(1))) as u64)
 }
 
 /// The statistics of a table, if they are good enough for its size. Changes on other nodes show after their automatic ANALYZE.

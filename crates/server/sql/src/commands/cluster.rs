@@ -91,5 +91,5 @@ pub(crate) async fn move_leader(cx: &StatementContext, range: i64, node: i64) ->
         return Err(SqlError::invalid_parameter(format!("range {range} has no voter on node {node}"))
             .with_hint("The column voters of cairn.ranges tells where they are."));
     };
-    cx.guard(cx.server().config.txn.move_leader(&row.start, NodeId(to))).await
+    cx.guard(cx.server().config.txn.move_leader(row.spans.start(), NodeId(to))).await
 }

@@ -49,7 +49,8 @@ async fn admit_split(cx: &StatementContext, key: &Key, allowed_bytes: &mut usize
     let bytes = RANGE_BYTES + 2 * key.len();
     if *allowed_bytes < bytes {
         let ranges = cx.guard(cluster.ranges()).await?;
-        let used: usize = ranges.iter().map(|range| RANGE_BYTES + range.start.len() + range.end.len()).sum();
+        let bounds = ranges.iter().flat_map(|range| &range.spans).map(|span| span.start.len() + span.end.len());
+        let used = ranges.len() * RANGE_BYTES + bounds.sum::<usize>();
         *allowed_bytes = RANGE_LIST_BYTES_MAX.saturating_sub(used).min(UNMEASURED_BYTES_MAX);
     }
     let message = "the cluster has so many ranges that only a superuser may add more";

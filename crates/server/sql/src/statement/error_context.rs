@@ -59,10 +59,10 @@ pub(super) fn suggest_isolation(session: &SessionContext, is_serializable: bool,
 
 /// Names the table only if the range holds no other.
 fn name_range(session: &SessionContext, error: SqlError, range: RangeId) -> SqlError {
-    let Some(span) = session.server.config.txn.span_of(range) else { return error };
+    let Some(spans) = session.server.config.txn.spans_of(range) else { return error };
     let catalog = session.catalog.current();
     let overlaps = |table: &&Table| match &table.kind {
-        RelationKind::Table { storage } => table_span(*storage).overlaps(&span),
+        RelationKind::Table { storage } => spans.overlaps(&table_span(*storage)),
         _ => false,
     };
     let tables: Vec<&Table> = catalog.relations(session.state.database.oid).into_iter().filter(overlaps).collect();

@@ -45,7 +45,7 @@ pub fn compare_replicas(cluster: &SimCluster) -> storage::Result<Agreement> {
         let mut sums = BTreeMap::new();
         for copy in &copies {
             let snapshot = engines[copy.node].snapshot();
-            sums.insert(copy.node, mvcc::checksum(&*snapshot, &copy.descriptor.span, Timestamp::ZERO)?);
+            sums.insert(copy.node, mvcc::checksum(&*snapshot, &copy.descriptor.spans, Timestamp::ZERO)?);
         }
         let agree = sums.values().all(|sum| Some(sum) == sums.get(&first.node));
         if !agree || copies.iter().any(|copy| copy.descriptor != first.descriptor) {

@@ -29,7 +29,7 @@ pub async fn form(world: &World, knobs: Knobs) -> SimCluster {
     until(world, "spreading the leaders", || {
         let Some(cluster_state) = cluster.cluster_state() else { return false };
         places.iter().all(|(node, key)| {
-            let range = cluster_state.ranges.iter().find(|range| range.descriptor.span.contains(key));
+            let range = cluster_state.ranges.iter().find(|range| range.descriptor.spans.contains(key));
             let to = cluster.node(*node).map(|node| node.id());
             let is_there = range.is_some_and(|range| range.leader == to);
             if !is_there && let Some(to) = to {

@@ -5,7 +5,7 @@ use monitor::proto::Gauge;
 use serde_json::{Map, Value, json};
 
 use super::login::Viewer;
-use super::tables::overlapping;
+use super::tables::RangesBySpan;
 use crate::Node;
 use crate::status::key_labels::KeyLabels;
 use crate::timeline::{Totals, gauges};
@@ -72,8 +72,9 @@ pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
     let columns = traffic.columns(seconds);
     let heatmap = traffic.heatmap(columns);
     let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
+    let by_span = RangesBySpan::of(&cluster_state.ranges);
     let locate = |span: &Span| {
-        let ranges = overlapping(&cluster_state.ranges, span);
+        let ranges = by_span.overlapping(span);
         json!({
             "key": labels.json(&span.start),
             "ranges": ranges.len(),

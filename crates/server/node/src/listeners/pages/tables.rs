@@ -1,7 +1,9 @@
 //! The console's lists of tables and of ranges as JSON.
 
+use std::collections::BTreeSet;
+
 use catalog::{Catalog, Table};
-use keyspace::{Span, table_span};
+use keyspace::{Span, SpanSet, table_span};
 use rpc::cluster::RangeSummary;
 use serde_json::{Value, json};
 use types::Oid;
@@ -19,11 +21,12 @@ const NAMED_TABLES_MAX: usize = 3;
 pub async fn list(node: &Node, viewer: &Viewer) -> Value {
     let (cluster_state, catalog) = (node.best_cluster_state().await, &viewer.catalog);
     let (stored, databases) = (StoredTables::of(catalog), viewer.databases().collect::<Vec<_>>());
+    let by_span = RangesBySpan::of(&cluster_state.ranges);
     let row = |(span, table): &(Span, &Table)| {
         let database = databases.iter().find(|database| database.oid == table.database)?;
-        let ranges = overlapping(&cluster_state.ranges, span);
-        let is_own = |range: &&RangeSummary| stored.within(&range.descriptor.span).len() == 1;
-        let own_bytes: u64 = ranges.iter().filter(is_own).map(|range| range.size_bytes).sum();
+        let ranges = by_span.overlapping(span);
+        let own = ranges.iter().filter(|range| stored.within(&range.descriptor.spans).len() == 1);
+        let own_bytes: u64 = own.map(|range| range.size_bytes).sum();
         let all_bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
         // A range does not know how its bytes divide among its tables.
         let estimate = node.sql().estimated_size(table);
@@ -55,14 +58,14 @@ pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option
         Some(oid) => catalog.table(Oid(oid)).and_then(|table| table.storage()).map(table_span),
         None => Some(Span::all()),
     };
-    let ranges = span.map_or(&[][..], |span| overlapping(&cluster_state.ranges, &span));
-    let ranges = ranges.iter().filter(|range| id.is_none_or(|id| range.descriptor.id.0 == id));
+    let ranges = span.map_or_else(Vec::new, |span| RangesBySpan::of(&cluster_state.ranges).overlapping(&span));
+    let ranges = ranges.iter().copied().filter(|range| id.is_none_or(|id| range.descriptor.id.0 == id));
     let (stored, labels) = (StoredTables::of(catalog), KeyLabels::new(catalog, Some(viewer.role)));
     let row = |range: &RangeSummary| {
-        let tables = stored.within(&range.descriptor.span);
-        let named = tables.iter().take(NAMED_TABLES_MAX).map(|(_, it)| json!({ "id": it.oid.0, "name": it.name }));
+        let tables = stored.within(&range.descriptor.spans);
+        let named = tables.iter().take(NAMED_TABLES_MAX).map(|it| json!({ "id": it.oid.0, "name": it.name }));
         let mut row = placement(range);
-        row["start"] = labels.json(&range.descriptor.span.start);
+        row["start"] = labels.json(range.descriptor.spans.start());
         row["tables"] = named.collect();
         row["table_count"] = tables.len().into();
         row
@@ -74,9 +77,23 @@ pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option
     })
 }
 
-/// `ranges` are in key order.
-pub fn overlapping<'r>(ranges: &'r [RangeSummary], span: &Span) -> &'r [RangeSummary] {
-    overlap(ranges, |range| &range.descriptor.span, span)
+/// The spans of all ranges, in key order.
+pub struct RangesBySpan<'r>(Vec<(Span, &'r RangeSummary)>);
+
+impl<'r> RangesBySpan<'r> {
+    pub fn of(ranges: &'r [RangeSummary]) -> RangesBySpan<'r> {
+        let spans =
+            ranges.iter().flat_map(|range| range.descriptor.spans.iter().map(move |span| (span.clone(), range)));
+        let mut spans: Vec<_> = spans.collect();
+        spans.sort_by(|(a, _), (b, _)| a.cmp(b));
+        RangesBySpan(spans)
+    }
+
+    /// The ranges that have keys in `span`, each once, in the order of those keys.
+    pub fn overlapping(&self, span: &Span) -> Vec<&'r RangeSummary> {
+        let (ranges, mut seen) = (overlap(&self.0, |(span, _)| span, span).iter(), BTreeSet::new());
+        ranges.map(|(_, range)| *range).filter(|range| seen.insert(range.descriptor.id)).collect()
+    }
 }
 
 /// The tables that have rows, in key order.
@@ -91,8 +108,12 @@ impl<'c> StoredTables<'c> {
         StoredTables(tables)
     }
 
-    fn within(&self, span: &Span) -> &[(Span, &'c Table)] {
-        overlap(&self.0, |(span, _)| span, span)
+    /// The tables that overlap `spans`, each once.
+    fn within(&self, spans: &SpanSet) -> Vec<&'c Table> {
+        let overlapping = spans.iter().flat_map(|span| overlap(&self.0, |(span, _)| span, span));
+        let mut tables: Vec<&'c Table> = overlapping.map(|(_, table)| *table).collect();
+        tables.dedup_by_key(|table| table.oid);
+        tables
     }
 }
 

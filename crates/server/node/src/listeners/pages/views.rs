@@ -11,7 +11,7 @@ use super::login::Viewer;
 use crate::Node;
 
 /// The views that need the system range's leader, or the data of a range.
-const NEED_QUORUM: [&str; 5] = ["branches", "incremental_views", "jobs", "nodes", "ranges"];
+const NEED_QUORUM: [&str; 6] = ["branches", "incremental_views", "jobs", "nodes", "range_spans", "ranges"];
 
 /// The rows of the view `name`, or those of one statement.
 pub async fn read(node: &Node, viewer: &Viewer, name: &str, queryid: Option<&str>) -> Result<Value, Denial> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use executor::{Context, PlanRef, ScanFragment};
-use keyspace::Span;
 use peers::RangeRow;
 use planner::plan::explain::json::{Object, Value};
 use sqlstate::SqlResult;
@@ -31,8 +30,7 @@ impl Fragment {
     fn new(ScanFragment { scan, steps, spans }: ScanFragment, all_ranges: &[RangeRow]) -> Fragment {
         let mut ranges = BTreeMap::new();
         for range in all_ranges {
-            let own = Span::new(range.start.clone(), range.end.clone());
-            if spans.iter().any(|span| span.overlaps(&own)) {
+            if spans.iter().any(|span| range.spans.overlaps(span)) {
                 *ranges.entry(range.leader).or_default() += 1;
             }
         }

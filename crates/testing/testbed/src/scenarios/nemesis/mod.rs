@@ -183,8 +183,8 @@ impl Nemesis<'_> {
 
     /// After everything is healed, the ranges must have their replicas, and cover all keys without overlap.
     fn check_ranges(&self) -> Result<()> {
-        const GAPS: &str = "SELECT count(*) FROM cairn.ranges a
-            WHERE end_key <> 'Max' AND (SELECT count(*) FROM cairn.ranges b WHERE b.start_key = a.end_key) <> 1";
+        const GAPS: &str = "SELECT count(*) FROM cairn.range_spans a
+            WHERE end_key <> 'Max' AND (SELECT count(*) FROM cairn.range_spans b WHERE b.start_key = a.end_key) <> 1";
         for node in self.cluster.shape.nodes().filter(|node| !self.cluster.process(*node).is_alive()) {
             self.bed.fail(format_args!("node {node} ended by itself:{}", self.cluster.log_tail(node)));
         }
