@@ -21,6 +21,7 @@ use crate::committed::Committed;
 use crate::consensus::Timing;
 use crate::deferred::DeferredProposals;
 use crate::disk_space::DiskSpace;
+use crate::disk_speed::SpeedMeter;
 use crate::format::state::{self, Identity};
 use crate::inbox::Inbox;
 pub use crate::inbox::stopping;
@@ -95,6 +96,7 @@ pub struct Shared {
     cluster_version: AtomicU32,
     pub metrics: StoreMetrics,
     pub disk_space: DiskSpace,
+    pub disk_speed: SpeedMeter,
     /// The nodes whose messages are ignored; see `recovery.rs`.
     pub lost_nodes: BTreeSet<NodeId>,
     pub admission: Admission,
@@ -142,6 +144,7 @@ impl Shared {
             cluster_version: AtomicU32::new(FLOOR),
             metrics,
             disk_space: DiskSpace::new(node),
+            disk_speed: SpeedMeter::new(node),
             admission: Admission::default(),
             replicas: ReadMostly::default(),
             statuses: StatusIndex::default(),

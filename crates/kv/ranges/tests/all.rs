@@ -22,6 +22,7 @@ mod raft_threads;
 mod recovery;
 mod replication;
 mod room;
+mod slow_nodes;
 mod snapshots;
 mod splits;
 mod three_nodes;

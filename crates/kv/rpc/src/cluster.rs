@@ -6,6 +6,7 @@ use bytes::Bytes;
 use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 
 use crate::KvResult;
+use crate::disks::{DiskReport, SlowNode};
 use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::range::{LockMode, RangeDescriptor};
 use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
@@ -88,6 +89,8 @@ pub enum ClusterRequest {
     LaggingVoters,
     /// Reports a node's free bytes if its disk is low. The response lists all low disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
+    /// Replaces [`ClusterRequest::Disk`] at cluster version 9, and adds the speed of the disk.
+    DiskReport(DiskReport),
     /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
     /// To a node: runs a statement in a transaction of its own. A copy is not run again.
@@ -186,6 +189,11 @@ pub enum ClusterReply {
     /// The nodes whose disks are low, each with its free bytes.
     LowDisks {
         nodes: Vec<(NodeId, u64)>,
+    },
+    /// The nodes whose disks are low, each with its free bytes, and the nodes that are slow.
+    Disks {
+        low: Vec<(NodeId, u64)>,
+        slow: Vec<SlowNode>,
     },
     /// True if the wait still existed and was aborted.
     WaitBroken {

@@ -27,6 +27,7 @@ pub mod retention;
 
 mod batch;
 pub mod codec;
+pub mod disks;
 mod error;
 pub mod fuzzing;
 mod in_process;

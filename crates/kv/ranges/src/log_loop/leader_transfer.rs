@@ -18,6 +18,7 @@
 //!
 //! No step waits for the log without a limit. A drain that stalls is abandoned and the range is served again. Once the
 //! table is in the log, the range must not be served before another entry follows it, so a leader that stalls then steps down.
+//! On a slow node a drain that stalls is not abandoned. The leader leaves without its locks (rule 65).
 
 use bytes::Bytes;
 use env::{Knobs, probe};
@@ -88,7 +89,7 @@ impl Peer {
     }
 
     /// Advances the transfer by one step, if that is due.
-    pub fn advance_transfer(&mut self, knobs: &Knobs, cluster_version: u32) {
+    pub fn advance_transfer(&mut self, knobs: &Knobs, cluster_version: u32, is_node_slow: bool) {
         let (now, timeout) = (self.ticks(), knobs.election_ticks);
         if let Some(to) = self.ready_successor(timeout) {
             self.replica.leadership.pause();
@@ -104,11 +105,15 @@ impl Peer {
             LeaderTransfer::Draining { to, .. } if is_drained => {
                 Some(self.log_locks(to, knobs.lock_part_bytes, cluster_version))
             }
+            LeaderTransfer::Draining { to, since_tick } if is_node_slow && has_stalled(since_tick, timeout) => {
+                probe!("slow_leader_left_without_locks");
+                Some(self.transfer(to, false))
+            }
             LeaderTransfer::Draining { since_tick, .. } if has_stalled(since_tick, timeout) => {
                 tracing::warn!(range = %self.replica.range, "leader transfer abandoned: the log does not commit");
                 Some(LeaderTransfer::Blocked { applied })
             }
-            LeaderTransfer::Blocked { applied: blocked_at } if applied > blocked_at => None,
+            LeaderTransfer::Blocked { applied: blocked_at } if applied > blocked_at || is_node_slow => None,
             LeaderTransfer::Logged { to, at, .. } if applied >= at => Some(self.transfer(to, true)),
             LeaderTransfer::Transferring { since_tick, logged }
                 if now > since_tick + TRANSFER_TICKS && !self.consensus.is_transferring() =>

@@ -4,6 +4,7 @@ use env::{Mono, probe};
 use keyspace::{NodeId, RangeId, ReplicaId};
 use rpc::RaftEnvelope;
 
+use super::apply;
 use super::lifecycle::{self, Lifecycle};
 use super::peer::{Halt, Peer};
 use super::replicas::Replicas;
@@ -66,7 +67,8 @@ impl Router<'_> {
         if !admit(&self.replicas.shared, peer, from, to.1, &message) {
             return;
         }
-        if self.is_stalled && matches!(&message, PeerMessage::Raft(message) if !message.entries.is_empty()) {
+        let has_entries = matches!(&message, PeerMessage::Raft(message) if !message.entries.is_empty());
+        if self.is_stalled && has_entries && !apply::ignores_stalls(range) {
             // The leader sends them again. Accepting them would let the backlog grow without a limit.
             return;
         }

@@ -35,8 +35,8 @@
 //!   a thread syncs only while it holds no replica, so that a slow disk does not stop the heartbeats.
 //! * **All other disk work has other threads**: ingestion and changes of replicas (`state_writer.rs`), old entries for followers
 //!   (`backfill.rs`) and the engine's status (`engine_status.rs`). No statement can occupy those threads.
-//! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies nothing, and followers take no
-//!   entries. Elections, leases and reads go on.
+//! * **A write stall never stops heartbeats.** While the engine is stalled the loop applies hardly anything, and followers
+//!   take no entries (protocol.md, rule 44). Elections, leases, reads and the system range go on.
 //! * **Missed ticks are dropped**, never delivered in a burst.
 //! * The first error of the engine ends the loop and, through a callback, the node. Nothing is retried.
 //! * Clocks are read conservatively: a lease starts before its request is sent, and a vote refusal after the leader's
@@ -433,6 +433,8 @@ impl LogLoop {
         let replicas = &mut self.replicas;
         let now = replicas.shared.env.now();
         self.applier.check_write_stall(&replicas.shared, self.monitor.status.is_stalled);
+        let stalls = [self.applier.stalled_since(), replicas.writer.running_since()];
+        replicas.shared.disk_speed.set_stall(stalls.into_iter().flatten().min());
         self.pool.to_apply = apply::schedule_postponed(replicas, has_pool);
         self.ticker.tick(replicas, now);
         self.monitor.tick(&replicas.shared, replicas.ticks);

@@ -136,7 +136,9 @@ impl SyncPipeline {
         if !stages.is_due() {
             return None;
         }
-        (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(shared.env.now()));
+        let now = shared.env.now();
+        (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(now));
+        shared.disk_speed.begin_sync(now);
         stages.is_requested = false;
         let Volume { entries, weight } = std::mem::take(&mut stages.waiting_volume);
         shared.metrics.entries_synced.inc_by(entries as u64);
@@ -163,6 +165,7 @@ impl SyncPipeline {
         let took = {
             let stages = &mut *self.stages.lock();
             let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
+            shared.disk_speed.end_sync(took);
             stages.synced.extend(std::mem::take(&mut stages.running));
             stages.slow_syncs_left =
                 if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };

@@ -122,7 +122,8 @@ impl Turn<'_> {
             return None;
         }
         if !peer.consensus.is_applying() {
-            peer.advance_transfer(self.replicas.shared.env.knobs(), self.replicas.shared.cluster_version());
+            let shared = &self.replicas.shared;
+            peer.advance_transfer(shared.env.knobs(), shared.cluster_version(), shared.disk_speed.is_slow(shared.node));
         }
         peer.ask_for_confirmation(now);
         for follower in peer.consensus.take_backfill_requests() {
@@ -203,7 +204,7 @@ impl Turn<'_> {
             syncs.inspect_due(|range| peers.get(range).is_some_and(|peer| peer.consensus.is_sole_voter()))?;
         let few = weight.max(1) <= shared.env.knobs().inline_sync_entries;
         let is_no_election = weight > 0 || are_alone;
-        Some(self.is_replaying || few && !has_followers && is_no_election)
+        Some(self.is_replaying || few && !has_followers && is_no_election && !shared.disk_speed.was_last_sync_slow())
     }
 
     /// Lets the synced outputs of this thread's replicas take effect. A turn begins with this, and sends their messages with its own.

@@ -16,6 +16,7 @@ use env::Mono;
 use futures::future::join_all;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
+use rpc::disks::DiskSpeed;
 use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
@@ -147,6 +148,16 @@ impl Store {
     /// Sets the nodes whose disks are low, as reported by the leader of the system range.
     pub fn learn_low_disks(&self, nodes: BTreeSet<NodeId>) {
         self.shared.disk_space.learn(nodes);
+    }
+
+    /// How long writes have waited for the disk since the last call.
+    pub fn take_disk_speed(&self) -> DiskSpeed {
+        self.shared.disk_speed.take_reading(self.shared.env.now())
+    }
+
+    /// Sets the nodes that are slow, as reported by the leader of the system range.
+    pub fn learn_slow_nodes(&self, nodes: BTreeSet<NodeId>) {
+        self.shared.disk_speed.learn(nodes);
     }
 
     /// Sets the nodes that are unresponsive, as reported by the leader of the system range.
@@ -424,9 +435,8 @@ impl Store {
                 .filter(|other| other.replica != status.replica && other.role == ReplicaRole::Voter);
             left += usize::from(others.clone().next().is_some());
             let ready = others.filter(|other| status.caught_up.contains(&other.replica));
-            if let Some(to) =
-                ready.min_by_key(|other| (self.shared.disk_space.is_low(other.node), given.get(&other.node)))
-            {
+            let is_unfit = |node| self.shared.disk_space.is_low(node) || self.shared.disk_speed.is_slow(node);
+            if let Some(to) = ready.min_by_key(|other| (is_unfit(other.node), given.get(&other.node))) {
                 *given.entry(to.node).or_default() += 1;
                 let _stopped = self.shared.send(Input::Transfer { range: status.descriptor.id, to: to.replica });
             }

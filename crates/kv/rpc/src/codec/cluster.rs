@@ -2,6 +2,7 @@
 
 use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
+use crate::disks::{DiskReport, DiskSpeed, SlowNode, Slowness};
 use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::retention::{Hold, Retention, RetentionRequest, StepRequest, StepStatus};
 
@@ -32,6 +33,7 @@ wire_enum!(ClusterRequest {
     22 => Locality { node, locality },
     23 => Violations,
     24 => Disk { node, free_bytes },
+    80 => DiskReport(report),
     25 => PassOn { from, to, request },
     26 => Loads { counted },
     27 => LackingVoters,
@@ -68,6 +70,7 @@ wire_enum!(ClusterReply {
     16 => Localities { nodes },
     17 => Violations { ranges },
     18 => LowDisks { nodes },
+    80 => Disks { low, slow },
     19 => PassedOn { response },
     20 => LackingVoters { ranges },
     21 => Protections { protections },
@@ -96,6 +99,13 @@ wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });
 wire_struct!(NodeStatus { node, info, replicas, life, oldest_read, versions });
 wire_struct!(ReplicaStatus { descriptor, replica, is_leader, term, applied, size_bytes, keys, caught_up });
+wire_struct!(DiskReport { node, free_bytes, speed, slow });
+wire_struct!(DiskSpeed { sync, stall, is_idle });
+wire_struct!(SlowNode { node, slowness, remaining });
+wire_enum!(Slowness {
+    1 => Syncs { took },
+    2 => WriteStall,
+});
 wire_struct!(ClusterState { nodes, ranges });
 wire_struct!(RangeSummary { descriptor, leader, size_bytes, keys });
 wire_struct!(WaitEdge { waiter, holder, range, wait, wanted });

@@ -11,12 +11,12 @@ mod job;
 mod merge;
 mod run;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::{buggify, cork, moment, probe};
-use keyspace::{Epoch, Key, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use env::{Mono, buggify, cork, moment, probe};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
@@ -119,34 +119,43 @@ const ENTRIES_KEPT: usize = 16;
 
 #[derive(Default)]
 pub struct Applier {
-    /// True while the engine takes no writes, as of the last tick.
-    is_stalled: bool,
+    /// The tick from which the engine has taken no writes, if that was still so at the last one.
+    stalled_since: Option<Mono>,
 }
 
 impl Applier {
     pub fn is_stalled(&self) -> bool {
-        self.is_stalled
+        self.stalled_since.is_some()
+    }
+
+    pub fn stalled_since(&self) -> Option<Mono> {
+        self.stalled_since
     }
 
     pub fn check_write_stall(&mut self, shared: &Shared, is_engine_stalled: bool) {
-        let chance = if self.is_stalled { 0.8 } else { 0.005 };
+        let chance = if self.is_stalled() { 0.8 } else { 0.005 };
         let is_stalled = is_engine_stalled || buggify!(&shared.env, "writes_are_stalled", chance);
-        match (std::mem::replace(&mut self.is_stalled, is_stalled), is_stalled) {
-            (false, true) => tracing::warn!("flushes or compactions are too far behind: postponing writes"),
-            (true, false) => tracing::info!("flushes and compactions have caught up: writing again"),
+        match (self.is_stalled(), is_stalled) {
+            (false, true) => {
+                tracing::warn!("flushes or compactions are too far behind: postponing writes");
+                self.stalled_since = Some(shared.env.now());
+            }
+            (true, false) => {
+                tracing::info!("flushes and compactions have caught up: writing again");
+                self.stalled_since = None;
+            }
             _ => {}
         }
     }
 
-    /// Applies the committed entries of many ranges with one write, unless the engine is stalled or ingests a file. Returns
-    /// the ranges that splits have created.
+    /// Applies the committed entries of many ranges with one write, unless the engine ingests a file. A write stall postpones
+    /// most ranges. Returns the ranges that splits have created.
     pub fn apply(&self, replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
         if replicas.to_apply.is_empty() {
             return Ok(Vec::new());
         }
-        if self.is_stalled {
-            probe!("apply_postponed_by_write_stall");
-            return Ok(Vec::new());
+        if self.is_stalled() {
+            return apply_in_stall(replicas, lifecycle);
         }
         let created = apply_now(replicas, Some(lifecycle))?;
         let waiting = replicas.to_apply.iter().filter_map(|range| replicas.peers.get(range));
@@ -154,6 +163,37 @@ impl Applier {
         replicas.shared.inflow.set_unapplied(followers.map(Peer::unapplied_bytes).sum());
         Ok(created)
     }
+}
+
+/// True for the system range, which is small, and without which the oracle issues no timestamps (rule 44).
+pub fn ignores_stalls(range: RangeId) -> bool {
+    range == SYSTEM_RANGE && !env::sabotage("oracle_waits_for_the_engine")
+}
+
+/// Applies the system range, and the leaders that serve no requests. Those accept no further writes, and can be transferred only
+/// after they have applied their logs. A run always waits, because its ingestion would block all writes until a flush ends.
+fn apply_in_stall(replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage::Result<Vec<RangeId>> {
+    // Followers drop appends now. The transport must keep reading them, because those of the system range are among them.
+    replicas.shared.inflow.set_unapplied(0);
+    let is_urgent = |peer: &Peer| {
+        let is_paused = peer.consensus.is_leader() && peer.replica.leadership.ticket().is_none();
+        let next = peer.unapplied.front().map(|entry| &entry.content);
+        let must_ingest = peer.ingestion.is_none() && matches!(next, Some(Content::Command(it)) if command::is_run(it));
+        (is_paused || ignores_stalls(peer.replica.range)) && !must_ingest
+    };
+    let (urgent, mut postponed): (BTreeSet<RangeId>, BTreeSet<RangeId>) =
+        replicas.to_apply.iter().partition(|range| replicas.peers.get(range).is_some_and(is_urgent));
+    if !postponed.is_empty() {
+        probe!("apply_postponed_by_write_stall");
+    }
+    if urgent.is_empty() {
+        return Ok(Vec::new());
+    }
+    probe!("applied_during_write_stall");
+    replicas.to_apply = urgent;
+    let created = apply_now(replicas, Some(lifecycle));
+    replicas.to_apply.append(&mut postponed);
+    created
 }
 
 /// Schedules the entries that followers have postponed. Raft does not campaign while a membership change is unapplied,
