@@ -130,6 +130,11 @@ groups:
         for: 15s
         labels: { severity: warning }
         annotations: { summary: "The clock of a node is wrong." }
+      - alert: CairnNodeSlow
+        expr: max by (job) (cairn_health_problems{check="slow_node"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A node is much slower than its peers, and has lost its leaders." }
       - alert: CairnDiskFilling
         expr: max by (job) (cairn_health_problems{check="disk"}) > 0
         for: 15s

@@ -19,6 +19,7 @@
 //!
 //! This crate reaches the system range only through the trait [`SystemRange`], which `node` implements over `ranges`.
 
+mod backoff;
 mod client;
 mod cluster_clock;
 mod deadlocks;
@@ -31,6 +32,7 @@ mod protections;
 pub mod recovery;
 mod registry;
 mod replicas;
+mod slow_nodes;
 mod system_range;
 mod timestamps;
 mod upgrade;

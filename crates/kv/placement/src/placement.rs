@@ -238,6 +238,7 @@ impl Shared {
             }
             ClusterRequest::Locality { node, locality } => self.must_lead()?.set_locality(self, node, locality).await,
             ClusterRequest::Disk { node, free_bytes } => self.must_lead()?.note_disk(self, node, free_bytes),
+            ClusterRequest::DiskReport(report) => self.must_lead()?.note_disk_report(self, &report),
             ClusterRequest::Protect { owner, at, ttl } => {
                 self.must_lead()?.protect(self, Hold { owner, at: at.0, ..Hold::default() }, ttl).await
             }

@@ -7,7 +7,7 @@
 //! * A voter on a dead or decommissioning node is replaced in one change by a learner that has caught up. A leader
 //!   there is transferred first.
 //! * A node with a low disk transfers its leaders to nodes with space, if there are any, and gets neither leaders nor
-//!   replicas.
+//!   replicas. So does a slow node, except that it may get the replicas of a repair.
 //! * Damaged replicas are removed first if all other voters are healthy, so that they can be replaced on the same nodes.
 //! * A manual move (`ManualMove`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use keyspace::{Locality, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span};
 use rpc::cluster::{NodeInfo, NodeMode};
+use rpc::disks::Slowness;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
@@ -110,6 +111,8 @@ pub struct Situation<'a> {
     pub unheard: &'a BTreeSet<NodeId>,
     /// Nodes whose disks are nearly full.
     pub low_disks: &'a BTreeSet<NodeId>,
+    /// Nodes that are much slower than their peers.
+    pub slow: &'a BTreeMap<NodeId, Slowness>,
     /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
     /// `cairn.primary_region`.
@@ -254,19 +257,25 @@ impl NodeModel<'_> {
     /// The most urgent action for one range.
     fn range(&self, entry: &Entry, leader: NodeId) -> Step {
         self.drain(entry, leader)
+            // A slow leader may be unable to change its replicas.
+            .or_else(|| self.situation.slow.get(&leader).and_then(|_| self.relieve(entry, leader)))
             .or_else(|| self.replicate(entry, leader))
             .or_else(|| self.surplus(entry, leader))
             .or_else(|| self.relieve(entry, leader))
     }
 
-    /// Moves a leader off a low disk, if another node has space. This comes last, because earlier steps may need to
-    /// transfer leadership to any node that can take it.
+    /// Moves a leader off a slow node or a low disk, if another node takes leaders. For a low disk this comes last, because
+    /// earlier steps may need to transfer leadership to any node that can take it.
     fn relieve(&self, entry: &Entry, leader: NodeId) -> Step {
         if self.takes_leaders(leader) || self.drain_moves_left == 0 {
             return None;
         }
         let to = self.successor(entry, leader).filter(|to| self.takes_leaders(*to))?;
-        Some((Action::TransferLeader { to }, format!("the disk of {leader} is nearly full")))
+        let why = match self.situation.slow.get(&leader) {
+            Some(slowness) => format!("{leader} is slow: {slowness}"),
+            None => format!("the disk of {leader} is nearly full"),
+        };
+        Some((Action::TransferLeader { to }, why))
     }
 
     /// Moves a leader off a draining node. This comes first, because the replica may have to be removed next.
@@ -334,7 +343,7 @@ impl NodeModel<'_> {
     /// True if a learner's node has no space for its snapshot, and another node could take it.
     fn is_stuck(&self, entry: &Entry, learner: &ReplicaDescriptor) -> bool {
         let waits = self.is_in_use(learner.node) && !entry.caught_up.contains(&learner.replica);
-        waits && !self.takes_leaders(learner.node) && self.place_for(entry).is_some()
+        waits && self.situation.low_disks.contains(&learner.node) && self.place_for(entry).is_some()
     }
 
     /// True if the voter is live, undamaged and caught up.

@@ -7,11 +7,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use env::sync::Mutex;
 use env::{Env, Mono};
+use keyspace::cluster_version::V9;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
+use rpc::disks::{DiskReport, SlowNode};
 use rpc::{KvError, Transport, codec};
 use storage::{Batch, Durability, Engine, Family};
 use tokio::sync::{Notify, watch};
@@ -57,6 +59,8 @@ pub struct Contact {
     localities: Mutex<Vec<(NodeId, Locality)>>,
     /// Nodes whose disks are nearly full, with their free bytes.
     low_disks: Mutex<Vec<(NodeId, u64)>>,
+    /// The slow nodes, and when the leader reported them.
+    slow_nodes: Mutex<(Vec<SlowNode>, Mono)>,
 }
 
 impl Contact {
@@ -111,6 +115,16 @@ impl Contact {
     /// The nodes with nearly full disks and their free bytes, as last reported by the leader.
     pub fn low_disks(&self) -> Vec<(NodeId, u64)> {
         self.low_disks.lock().clone()
+    }
+
+    /// The nodes that the leader has last reported as slow, unless their time has run out since.
+    pub fn slow_nodes(&self, now: Mono) -> Vec<SlowNode> {
+        let (nodes, reported_at) = &*self.slow_nodes.lock();
+        let age = now.since(*reported_at);
+        nodes
+            .iter()
+            .filter_map(|slow| Some(SlowNode { remaining: slow.remaining.checked_sub(age)?, ..*slow }))
+            .collect()
     }
 
     /// Sets the incarnation: a timestamp that was issued before this process's first session.
@@ -281,28 +295,37 @@ impl Heartbeat {
         }
     }
 
-    /// Reports the disk status before the heartbeat, and at once when it changes.
-    async fn report_disk(&self, report: &mut DiskReport) {
-        let free_bytes = self.store.low_disk();
-        if report.heartbeats_left > 0 && report.is_low == free_bytes.is_some() {
-            report.heartbeats_left -= 1;
+    /// Reports the disk status before the heartbeat. While all disks are healthy, most heartbeats go without it.
+    async fn report_disk(&self, reported: &mut ReportedDisk) {
+        let (node, free_bytes, speed) = (self.node, self.store.low_disk(), self.store.take_disk_speed());
+        if reported.heartbeats_left > 0 && reported.is_low == free_bytes.is_some() && !speed.is_noticeable() {
+            reported.heartbeats_left -= 1;
             return;
         }
-        let tell = || ClusterRequest::Disk { node: self.node, free_bytes };
-        match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
-            Ok(ClusterReply::LowDisks { nodes }) => {
-                // When a disk runs low, every node must know the state of the others.
-                let heartbeats_left = if nodes.is_empty() { DISK_REPORT_HEARTBEATS } else { 0 };
-                *report = DiskReport { is_low: free_bytes.is_some(), heartbeats_left, failures: 0 };
-                self.store.learn_low_disks(nodes.iter().map(|(node, _)| *node).collect());
-                *self.contact.low_disks.lock() = nodes;
+        reported.is_low = free_bytes.is_some();
+        let tell = || match self.contact.version() >= V9 {
+            true => {
+                let slow = self.contact.slow_nodes(self.env.now());
+                ClusterRequest::DiskReport(DiskReport { node, free_bytes, speed, slow })
             }
+            false => ClusterRequest::Disk { node, free_bytes },
+        };
+        let (low, slow) = match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
+            Ok(ClusterReply::Disks { low, slow }) => (low, slow),
+            Ok(ClusterReply::LowDisks { nodes }) => (nodes, Vec::new()),
             Ok(_) | Err(_) => {
-                report.is_low = free_bytes.is_some();
-                report.heartbeats_left = report.failures.min(FULL_REPORT_HEARTBEATS);
-                report.failures += 1;
+                reported.heartbeats_left = reported.failures.min(DISK_REPORT_HEARTBEATS);
+                reported.failures += 1;
+                return;
             }
-        }
+        };
+        // While any disk has a problem, every node must know the state of the others.
+        let is_healthy = low.is_empty() && slow.is_empty() && !speed.is_noticeable();
+        (reported.heartbeats_left, reported.failures) = (if is_healthy { DISK_REPORT_HEARTBEATS } else { 0 }, 0);
+        self.store.learn_low_disks(low.iter().map(|(node, _)| *node).collect());
+        self.store.learn_slow_nodes(slow.iter().map(|slow| slow.node).collect());
+        *self.contact.low_disks.lock() = low;
+        *self.contact.slow_nodes.lock() = (slow, self.env.now());
     }
 
     /// The version is persisted before it is used. It never decreases, since a late response may come from an earlier
@@ -410,7 +433,7 @@ const DISK_REPORT_HEARTBEATS: u32 = 4;
 
 /// The last reported disk status, and the heartbeats until the next report.
 #[derive(Default)]
-struct DiskReport {
+struct ReportedDisk {
     is_low: bool,
     heartbeats_left: u32,
     failures: u32,
@@ -420,7 +443,7 @@ struct DiskReport {
 #[derive(Default)]
 struct Reported {
     locality: LocalityReport,
-    disk: DiskReport,
+    disk: ReportedDisk,
     replicas: ReportedReplicas,
     waits: bool,
     has_logged_void_hold: bool,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use background::health::Problem;
 use keyspace::{Locality, NodeId, SYSTEM_RANGE, TableId, encoding};
 use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
+use rpc::disks::SlowNode;
 use rpc::range::ReplicaRole;
 use serde_json::{Value, json};
 
@@ -25,6 +26,7 @@ pub struct StatusInput<'a> {
     pub localities: &'a [(NodeId, Locality)],
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
+    pub slow_nodes: &'a [SlowNode],
     /// Sentences that name the holders of old row versions.
     pub history: Option<String>,
     /// What the health checks have found, ordered by check.
@@ -42,9 +44,10 @@ pub struct StatusInput<'a> {
     pub tables: &'a BTreeMap<TableId, String>,
 }
 
-/// Describes a disk that is low on free space.
-pub fn nearly_full(free_bytes: u64) -> String {
-    format!("nearly full: {} MiB free", free_bytes >> 20)
+/// Describes the disk of a node that is low on free space, and has `free_bytes`, or is slow.
+pub fn disk_problem(node: NodeId, free_bytes: Option<u64>, slow_nodes: &[SlowNode]) -> Option<String> {
+    let slow = || slow_nodes.iter().find(|slow| slow.node == node).map(|slow| format!("slow: {}", slow.slowness));
+    free_bytes.map(|free| format!("nearly full: {} MiB free", free >> 20)).or_else(slow)
 }
 
 /// The nodes of a range's voters that do not respond, if without them it has no quorum.
@@ -183,7 +186,7 @@ impl StatusInput<'_> {
     fn node_row(&self, info: &NodeInfo) -> Value {
         let led = self.cluster_state.ranges.iter().filter(|range| range.leader == Some(info.node)).count();
         let locality = self.localities.iter().find(|(node, _)| *node == info.node).map(|(_, locality)| locality);
-        let disk = self.low_disks.iter().find(|(node, _)| *node == info.node).map(|(_, free)| nearly_full(*free));
+        let free_bytes = self.low_disks.iter().find(|(node, _)| *node == info.node).map(|(_, free)| *free);
         json!({
             "node": info.node.0,
             "state": if info.live { self.mode(info).unwrap_or("live") } else { "dead" },
@@ -194,7 +197,7 @@ impl StatusInput<'_> {
             "rpc": info.rpc_address,
             "http": info.http_address,
             "locality": locality.filter(|locality| !locality.tiers.is_empty()).map(ToString::to_string),
-            "disk": disk,
+            "disk": disk_problem(info.node, free_bytes, self.slow_nodes),
         })
     }
 
@@ -271,6 +274,7 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &low_disks,
+            slow_nodes: &[],
             problems: crate::checks::machines::full_disks(&low_disks).as_slice(),
             history: None,
             is_recovered: false,
@@ -298,6 +302,7 @@ mod tests {
             modes: &[],
             localities: &[],
             low_disks: &[(NodeId(2), 100 << 20)],
+            slow_nodes: &[],
             problems: &[],
             history: None,
             is_recovered: false,

@@ -1,5 +1,6 @@
 //! The state of the system range's leader in one term.
 
+mod disks;
 mod retention;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +19,14 @@ use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
 use super::Shared;
+use crate::backoff::TransferBackoff;
 use crate::directory::{Entry, RANGES};
 use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
 use crate::replicas::{first_rules, lacking_voters, rules_for, rules_in, violations, why_it_stays};
+use crate::slow_nodes::SlowNodes;
 use crate::version::{self, VERSION};
 use crate::{
     Action, Cycle, Deadlocks, Decision, Directory, Ids, Limits, Registry, Situation, SystemRange, plan, recovery,
@@ -55,6 +58,8 @@ pub struct Leading {
 struct State {
     ids: Ids,
     registry: Registry,
+    slow_nodes: SlowNodes,
+    transfers: TransferBackoff,
     directory: Directory,
     /// The ranges whose newest descriptor is not persisted yet.
     unsaved: BTreeSet<RangeId>,
@@ -98,6 +103,7 @@ impl State {
             modes: &self.registry.effective_modes(shared.env.now()),
             localities: &self.registry.localities(),
             low_disks: &self.registry.low_disks(shared.env.now()).into_keys().collect(),
+            slow: &self.slow(shared.env.now()),
             unheard: &self.registry.unheard(),
             rules: &self.rules,
             primary_region: self.primary_region.as_deref(),
@@ -173,6 +179,8 @@ impl Leading {
         let state = State {
             ids,
             registry,
+            slow_nodes: SlowNodes::default(),
+            transfers: TransferBackoff::default(),
             directory,
             unsaved: BTreeSet::new(),
             loads: Loads::default(),
@@ -352,16 +360,6 @@ impl Leading {
         Ok(ClusterReply::Localities { nodes: self.state.lock().registry.localities().into_iter().collect() })
     }
 
-    /// Records whether a node's disk is low, and returns all low disks.
-    pub fn note_disk(&self, shared: &Shared, node: NodeId, free_bytes: Option<u64>) -> ClusterResponse {
-        let mut state = self.state.lock();
-        if state.registry.set_low_disk(node, free_bytes).ok_or_else(|| not_a_member(node))? {
-            tracing::info!(%node, free_bytes, "the disk status of a node has changed");
-            shared.update.notify_one();
-        }
-        Ok(ClusterReply::LowDisks { nodes: state.registry.low_disks(shared.env.now()).into_iter().collect() })
-    }
-
     /// Replaces all placement rules.
     pub async fn govern(&self, shared: &Shared, rules: Vec<(Span, PlacementRules)>) -> KvResult<()> {
         let has_changed = {
@@ -459,7 +457,8 @@ impl Leading {
         state.tidy(shared.env.now());
         state.directory.note_leaderless(shared.env.now());
         state.loads.forget_the_idle(shared.env.now());
-        state.situation(shared, plan)
+        let decisions = state.situation(shared, plan);
+        state.transfers.admit(decisions, shared.env.now())
     }
 
     // ---- operator requests ----
@@ -540,6 +539,9 @@ impl Leading {
         match manual_move {
             ManualMove::Leader { on } => {
                 must_take_it(on)?;
+                if let Some(slowness) = state.slow(now).get(&on) {
+                    return Err(refused(format!("{on} is slow: {slowness}")));
+                }
                 if !votes(on) {
                     return Err(refused(format!("{on} has no replica of {range} that votes")));
                 }

@@ -35,6 +35,7 @@ pub(super) struct NodeState {
     pub has_reported: bool,
     /// Its disk is not nearly full.
     pub has_space: bool,
+    pub is_slow: bool,
     pub mode: NodeMode,
     pub replicas: usize,
     pub bytes: u64,
@@ -52,12 +53,16 @@ impl NodeState {
     }
 
     pub fn takes_leaders(&self) -> bool {
+        self.has_room() && !self.is_slow
+    }
+
+    fn has_room(&self) -> bool {
         self.is_in_use() && self.has_space
     }
 
     /// A node that has not reported yet has no known locality either.
     pub fn takes_replicas(&self) -> bool {
-        self.takes_leaders() && self.has_reported
+        self.has_room() && self.has_reported
     }
 }
 
@@ -70,6 +75,7 @@ impl<'a> NodeModel<'a> {
                 must_drain: situation.must_drain(node),
                 has_reported: !situation.unheard.contains(&node.node),
                 has_space: !situation.low_disks.contains(&node.node),
+                is_slow: situation.slow.contains_key(&node.node),
                 mode,
                 replicas: 0,
                 bytes: 0,
@@ -165,7 +171,7 @@ impl<'a> NodeModel<'a> {
         self.node_states.get(&node).is_some_and(NodeState::is_in_use)
     }
 
-    /// True if the node is in use and its disk is not low.
+    /// True if the node is in use, is not slow, and its disk is not low.
     pub fn takes_leaders(&self, node: NodeId) -> bool {
         self.node_states.get(&node).is_some_and(NodeState::takes_leaders)
     }
@@ -223,7 +229,7 @@ impl<'a> NodeModel<'a> {
     /// The eligible nodes with free space that have no replica of the range.
     pub fn free_nodes(&self, entry: &Entry) -> impl Iterator<Item = (NodeId, &NodeState)> {
         let with_room =
-            self.node_states.iter().filter(|(_, state)| state.takes_leaders()).map(|(node, state)| (*node, state));
+            self.node_states.iter().filter(|(_, state)| state.has_room()).map(|(node, state)| (*node, state));
         with_room
             .filter(move |(node, _)| !has_replica(entry, *node) && self.topology.may_hold(entry.descriptor.id, *node))
     }
@@ -244,7 +250,7 @@ impl<'a> NodeModel<'a> {
     }
 
     /// The next leader of a range: a voter that has caught up, on the preferred node with the fewest leaders. If
-    /// necessary it is on a draining node or one with a low disk, but never on an unresponsive one.
+    /// necessary it is on a draining or slow node or one with a low disk, but never on an unresponsive one.
     pub fn successor(&self, entry: &Entry, leader: NodeId) -> Option<NodeId> {
         let others = entry.descriptor.replicas.iter().filter(|replica| replica.node != leader);
         let willing = others.filter(|replica| self.can_lead(entry, replica)).map(|replica| replica.node);

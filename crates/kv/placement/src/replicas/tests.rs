@@ -9,6 +9,7 @@ use std::time::Duration;
 use env::Mono;
 use keyspace::{Epoch, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span};
 use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
+use rpc::disks::Slowness;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{Action, Decision, Limits, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays};
@@ -23,6 +24,7 @@ struct Cluster {
     localities: BTreeMap<NodeId, Locality>,
     unheard: BTreeSet<NodeId>,
     low_disks: BTreeSet<NodeId>,
+    slow: BTreeMap<NodeId, Slowness>,
     rules: Vec<(Span, PlacementRules)>,
     primary_region: Option<&'static str>,
     manual_moves: BTreeMap<RangeId, (NodeId, NodeId)>,
@@ -60,6 +62,7 @@ impl Cluster {
             localities: BTreeMap::new(),
             unheard: BTreeSet::new(),
             low_disks: BTreeSet::new(),
+            slow: BTreeMap::new(),
             rules: Vec::new(),
             primary_region: None,
             manual_moves: BTreeMap::new(),
@@ -189,6 +192,7 @@ impl Cluster {
             localities: &self.localities,
             unheard: &self.unheard,
             low_disks: &self.low_disks,
+            slow: &self.slow,
             rules: &self.rules,
             primary_region: self.primary_region,
             directory: &self.directory,
@@ -564,6 +568,16 @@ fn a_node_with_a_full_disk_sheds_its_leaders_once() {
     cluster.low_disks.clear();
     cluster.settle();
     assert!(leaders(&cluster).iter().all(|leaders| (2..=4).contains(leaders)), "{:?}", leaders(&cluster));
+}
+
+#[test]
+fn a_slow_node_leads_nothing_and_keeps_its_replicas() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    cluster.slow.insert(NodeId(1), Slowness::WriteStall);
+    let done = cluster.settle();
+    assert!(done[0].ends_with("because n1 is slow: its storage engine stalled writes"), "{done:?}");
+    assert!(cluster.ranges.iter().all(|range| range.leader != NodeId(1)) && cluster.holds(1));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
     Disk,
+    SlowNode,
     Backup,
     BackupAge,
     Clock,
@@ -19,14 +20,15 @@ pub enum Check {
 }
 
 impl Check {
-    pub const ALL: [Check; 11] = {
+    pub const ALL: [Check; 12] = {
         use Check::*;
-        [Disk, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History, Prepared]
+        [Disk, SlowNode, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History, Prepared]
     };
 
     pub fn name(self) -> &'static str {
         match self {
             Check::Disk => "disk",
+            Check::SlowNode => "slow_node",
             Check::Backup => "backup",
             Check::BackupAge => "backup_age",
             Check::Clock => "clock",

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use background::health::{Check, Problem, brief};
 use keyspace::NodeId;
+use rpc::disks::SlowNode;
 
 use crate::timeline::Probe;
 
@@ -22,6 +23,10 @@ pub fn full_disks(low: &[(NodeId, u64)]) -> Option<Problem> {
         several => format!("The disks of {} are nearly full.", several.join(", ")),
     };
     Some(Problem { check: Check::Disk, subject: names.concat() + " full", text })
+}
+
+pub fn slow_node(SlowNode { node, slowness, .. }: SlowNode) -> Problem {
+    Problem { check: Check::SlowNode, subject: node.to_string(), text: format!("Node {node} is slow: {slowness}.") }
 }
 
 /// A warning while there is still time to add space.

@@ -114,6 +114,7 @@ impl Checks {
             .extend(held_history.into_iter().chain(machines::full_disks(&low)).chain(machines::wrong_clocks(&probes)));
         probes.retain(|node, _| low.iter().all(|(full, _)| full != node));
         problems.extend(probes.iter().filter_map(|(node, probe)| machines::filling_disk(*node, probe)));
+        problems.extend(self.history.contact.slow_nodes(self.history.env.now()).into_iter().map(machines::slow_node));
         if failed_rounds >= FAILED_ROUNDS_MAX {
             let text = "The jobs and replication slots cannot be checked.".to_owned();
             problems.push(Problem { check: Check::Job, subject: String::new(), text });

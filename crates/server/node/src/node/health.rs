@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use keyspace::{NodeId, RangeId};
 use monitor::proto::EventKind;
 use rpc::cluster::RangeSummary;
+use rpc::disks::Slowness;
 
 use super::Node;
 use crate::quorum::{Replication, has_majority, name_ranges, voters};
@@ -27,15 +28,26 @@ impl Arrival {
 }
 
 impl Node {
-    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, and has its data. An ordinary
-    /// election changes neither.
+    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, has its data, and is not
+    /// slow. An ordinary election changes none of that.
     pub async fn health(&self) -> Result<(), String> {
         self.ready()?;
         self.0.quorums.check_system_range().await?;
         match self.0.store.replicas_catching_up() {
-            0 => self.check_arrival().await,
-            count => Err(format!("replicas on this node that have not caught up with a leader yet: {count}")),
+            0 => self.check_arrival().await?,
+            count => return Err(format!("replicas on this node that have not caught up with a leader yet: {count}")),
         }
+        // A slow node turns clients away only while the others have every quorum, and so are ready in its place.
+        match self.slowness() {
+            Some(slowness) if self.may_stop().await.is_ok() => Err(format!("this node is slow: {slowness}")),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Why this node counts as slow, if it does.
+    pub(super) fn slowness(&self) -> Option<Slowness> {
+        let slow_nodes = self.0.contact.slow_nodes(self.0.env.now());
+        slow_nodes.iter().find(|slow| slow.node == self.id()).map(|slow| slow.slowness)
     }
 
     /// Fails if a range would have no quorum without this node.

@@ -5,6 +5,7 @@ use background::health::Check;
 use gateway::Server;
 use monitor::StatementKind;
 use rpc::cluster::{ClusterState, RangeSummary};
+use rpc::disks::Slowness;
 use rpc::range::ReplicaRole;
 use storage::{Engine, Family};
 
@@ -100,6 +101,12 @@ impl Node {
             "1 while the leader of the system range responds to this node",
             u8::from(has_quorum),
         );
+        let slowness = self.slowness();
+        let causes = [
+            ("syncs", u64::from(matches!(slowness, Some(Slowness::Syncs { .. })))),
+            ("write_stall", u64::from(slowness == Some(Slowness::WriteStall))),
+        ];
+        out.gauges("node_slow", "1 while this node counts as much slower than its peers, by `cause`", "cause", causes);
         out.gauge("cluster_version", "The active cluster version", contact.version());
         let statuses = store.statuses();
         out.gauge("replicas", "Replicas on this node", statuses.len());

@@ -145,6 +145,7 @@ impl Node {
             modes: &modes,
             localities: &self.0.contact.localities(),
             low_disks: &self.0.contact.low_disks(),
+            slow_nodes: &self.0.contact.slow_nodes(self.0.env.now()),
             history,
             problems: &self.0.checks.problems(),
             is_recovered: !self.0.store.lost_nodes().is_empty(),

@@ -23,7 +23,7 @@ use types::datetime::from_unix_ms;
 use crate::heartbeat::Contact;
 use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
-use crate::status::{missing, nearly_full};
+use crate::status::{disk_problem, missing};
 use crate::timeline::{Collector, Probe};
 
 pub struct ClusterSight {
@@ -133,9 +133,10 @@ impl ClusterView for ClusterSight {
         Box::pin(async move {
             let cluster_state = self.cluster_state().await?;
             let (modes, localities, disks) = join3(self.modes(), self.localities(), self.low_disks()).await;
+            let slow_nodes = self.contact.slow_nodes(self.env.now());
             let row = |info: &NodeInfo| {
                 let mode = modes.iter().find(|mode| mode.node == info.node);
-                let disk = disks.get(&info.node).map(|free| nearly_full(*free));
+                let disk = disk_problem(info.node, disks.get(&info.node).copied(), &slow_nodes);
                 NodeRow { disk, ..node_row(info, localities.get(&info.node), mode, &cluster_state.ranges) }
             };
             Ok(cluster_state.nodes.iter().map(row).collect())
