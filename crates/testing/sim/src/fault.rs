@@ -19,6 +19,8 @@ pub enum Fault {
     SlowDisk,
     /// Syncs stall for so long that requests time out.
     StalledDisk,
+    /// The engine postpones writes for seconds.
+    WriteStall,
     /// An fsync fails: the process must stop.
     FailedSync,
     FullDisk,
@@ -67,7 +69,7 @@ impl Fault {
     /// True if the fault makes sense in a cluster of one node.
     pub(crate) fn fits_one_node(self) -> bool {
         use Fault::*;
-        let is_of_the_disk = matches!(self, SlowDisk | StalledDisk | FailedSync | FullDisk | LowDisk);
+        let is_of_the_disk = matches!(self, SlowDisk | StalledDisk | WriteStall | FailedSync | FullDisk | LowDisk);
         is_of_the_disk
             || matches!(
                 self,
@@ -76,7 +78,7 @@ impl Fault {
     }
 
     /// The list from which the next fault is chosen at random. A repeated entry is more likely.
-    pub const ALL: [Fault; 38] = [
+    pub const ALL: [Fault; 39] = [
         Fault::Crash,
         Fault::CrashAll,
         Fault::Pause,
@@ -86,6 +88,7 @@ impl Fault {
         Fault::BadNetwork,
         Fault::SlowDisk,
         Fault::StalledDisk,
+        Fault::WriteStall,
         Fault::FailedSync,
         Fault::FullDisk,
         Fault::ClockStep,

@@ -204,6 +204,11 @@ impl Saboteur {
                 self.last(random, 500, 5_000).await;
                 self.cluster.set_disk_delay(node, DiskDelay::default());
             }
+            Fault::WriteStall => {
+                self.cluster.set_disk_faults(node, DiskFaults { is_stalled: true, ..DiskFaults::default() });
+                self.last(random, 1_000, 8_000).await;
+                self.cluster.set_disk_faults(node, DiskFaults::default());
+            }
             Fault::FailedSync => {
                 let faults = DiskFaults { fail_sync: Some(random.between(1, 20)), ..DiskFaults::default() };
                 self.cluster.set_disk_faults(node, faults);

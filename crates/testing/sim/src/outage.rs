@@ -1,12 +1,15 @@
 //! A long outage of one node, in a cluster that is otherwise healthy.
 //!
-//! Other faults end within seconds, and a returning node hides whatever was waiting for it. Here the cluster must do without it:
+//! Other faults end within seconds, and a returning node hides whatever was waiting for it. Here the cluster must first serve
+//! beside a slow node (`slowdown.rs`), and then do without one:
 //!
 //! 1. A leader fails. If there is a spare node, that happens in the middle of a replica move.
 //! 2. The cluster changes. Survivors restart at new addresses, and with two spare nodes a range replaces all its replicas.
 //! 3. The node returns and must rejoin the cluster, or it is gone permanently.
 //!
 //! After each step every range must accept a write, and every running node must get a timestamp, within [`LIMIT`].
+
+mod slowdown;
 
 use std::time::Duration;
 
@@ -156,6 +159,10 @@ impl Outage<'_> {
 
     async fn check_service(&self) -> Option<()> {
         check_majority_serves(self.world, self.cluster, LIMIT).await;
+        self.check_timestamps().await
+    }
+
+    async fn check_timestamps(&self) -> Option<()> {
         for node in 0..self.cluster.len() {
             let Some(gateway) = self.cluster.gateways().get(node) else { continue };
             let began = self.world.elapsed();

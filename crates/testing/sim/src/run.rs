@@ -368,8 +368,15 @@ impl Run {
             return;
         }
         let Run { world, cluster, saboteur, oracle, .. } = self;
-        let outage = Outage { world, cluster, saboteur, oracle, random: world.split_random() };
-        if outage.run().await.is_none() {
+        let mut outage = Outage { world, cluster, saboteur, oracle, random: world.split_random() };
+        if outage.slow_down().await.is_none() {
+            return;
+        }
+        if !self.until_repaired().await {
+            return world.violation("healing", format!("the slow node does not recover: {}", cluster.describe()));
+        }
+        self.compare().await;
+        if !world.violations().is_empty() || outage.run().await.is_none() {
             return;
         }
         if cluster.nodes().count() >= 3 && !self.until_repaired().await {

@@ -37,6 +37,8 @@ pub struct Faults {
     pub full_at_write: Option<u64>,
     /// The n-th point read or cursor step from now finds a bad checksum. That alone is not fatal.
     pub corrupt_read: Option<u64>,
+    /// The engine reports a write stall. Writes succeed regardless.
+    pub is_stalled: bool,
 }
 
 #[derive(Default)]
@@ -140,6 +142,10 @@ impl MemoryDisk {
 
     pub(super) fn free_space(&self) -> Option<FreeSpace> {
         self.state.lock().free_space
+    }
+
+    pub(super) fn is_stalled(&self) -> bool {
+        self.state.lock().faults.is_stalled
     }
 
     pub fn set_faults(&self, faults: Faults) {

@@ -96,7 +96,11 @@ impl Engine for MemoryEngine {
     }
 }
 
-impl Pressure for MemoryEngine {}
+impl Pressure for MemoryEngine {
+    fn is_stalled(&self) -> bool {
+        self.inner.disk.is_stalled()
+    }
+}
 
 impl Stats for MemoryEngine {
     fn free_space(&self) -> Option<FreeSpace> {
