@@ -43,6 +43,8 @@ pub const BUGGIFIED: &[&str] = &[
     "commit_takes_two_rounds",
     "commit_is_not_colocated",
     "txn_heartbeat_skipped",
+    "txn_expires_before_its_decision",
+    "deferred_command_lingers",
     "one_key_fills_a_request",
     "commit_index_withheld",
 ];

@@ -1,6 +1,8 @@
 //! Proposing the entries that finish a transaction, which may be [deferred](crate::deferred).
 
-use env::hesitate;
+use std::time::Duration;
+
+use env::{buggify, hesitate};
 use keyspace::{Key, TxnId};
 use rpc::KvResult;
 use storage::Batch;
@@ -33,6 +35,9 @@ impl Evaluation<'_> {
             drop((held.in_flight_write.take(), held.latch.take()));
         }
         hesitate!(&self.shared.env, "hesitated_before_deferring", 0.01);
+        if buggify!(&self.shared.env, "deferred_command_lingers", 0.05) {
+            Box::pin(self.linger(txn, keys)).await;
+        }
         let (Evaluation { shared, replica, .. }, encoded) = (self, self.encode_writes(ticket, writes, &mut held)?);
         self.submit((ticket.term, ticket.epoch), encoded, held, |proposal| {
             shared.deferred.add(&shared.env, proposal);
@@ -43,5 +48,15 @@ impl Evaluation<'_> {
             Ok(())
         })
         .await
+    }
+
+    /// In a simulation: pauses, but only until another transaction has an intent at one of the keys, which rule 61 prevents.
+    async fn linger(&self, txn: TxnId, keys: &[Key]) {
+        let is_taken = |key: &Key| self.replica.intents.get(key).is_some_and(|intent| intent.txn != txn);
+        let env = &self.shared.env;
+        let until = env.now() + Duration::from_millis(200);
+        while env.now() < until && !keys.iter().any(is_taken) {
+            env.sleep(Duration::from_millis(2)).await;
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use env::probe;
+use env::{buggify, probe};
 use keyspace::{Key, Timestamp, TxnId};
 use mvcc::Record;
 use rpc::range::{RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnRecord, TxnState};
@@ -10,12 +10,20 @@ use rpc::{KvError, KvResult};
 use storage::Batch;
 
 use super::lock::{CHECK_INTERVAL, SILENCE_MAX};
-use super::{Evaluation, Urgency, engine_error, resolve};
+use super::{Evaluation, Urgency, engine_error, recovery, resolve};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
 
 pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult<TxnRecord> {
     let RecordRequest { txn, anchor, op } = record;
+    let expiry_chance = match op {
+        RecordOp::Abort => Some(0.3),
+        RecordOp::CommitAndResolve { is_acknowledged: false, .. } => Some(0.05),
+        _ => None,
+    };
+    if expiry_chance.is_some_and(|chance| buggify!(&request.shared.env, "txn_expires_before_its_decision", chance)) {
+        Box::pin(expire_first(request, txn, &anchor)).await;
+    }
     match op {
         RecordOp::Query { wait } => query(request, txn, &anchor, wait).await,
         RecordOp::Heartbeat => {
@@ -83,6 +91,17 @@ pub async fn record(request: &Evaluation<'_>, record: RecordRequest) -> KvResult
             })
             .await
         }
+    }
+}
+
+/// In a simulation: lets a waiter at the anchor's intent find the transaction expired, just before its coordinator decides it.
+async fn expire_first(request: &Evaluation<'_>, txn: TxnId, anchor: &Key) {
+    let env = &request.shared.env;
+    // A prewrite may still be on its way.
+    env.sleep(STAGED_WAIT).await;
+    if request.replica.intents.get(anchor).is_some_and(|intent| intent.txn == txn) {
+        request.replica.records.note_gone(txn, env.now());
+        let _the_coordinator_goes_on = recovery::recover_if_expired(request, txn, anchor).await;
     }
 }
 

@@ -13,8 +13,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::sync::Mutex;
+use futures::future::join;
 use keyspace::{Key, TableId};
-use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnError, TxnOptions, TxnResult};
+use rpc::range::{RangeBody, ReleaseLocksRequest};
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use super::errors::PermittedErrors;
 use super::rows::{get, row_key};
@@ -23,6 +25,9 @@ use crate::gateway::{Gateway, Gateways, Outcome};
 use crate::{Random, World};
 
 const ERRORS: PermittedErrors = PermittedErrors::new("on_call_errors", &[sqlstate::DEADLOCK_DETECTED]);
+
+/// How long a turn that has lost its lock waits for the other doctor, who begins after a third of that.
+const OVERTAKING_TIME: Duration = Duration::from_millis(240);
 
 const DOCTORS: TableId = TableId(1002);
 
@@ -60,6 +65,8 @@ enum Safeguard {
     Locked,
     /// READ COMMITTED: the other row is locked and read as a constraint check, at a fresh timestamp.
     Checked,
+    /// Like `Locked`, but the lock on the other row is lost, so the commit must fail if that row changes.
+    LostLock,
 }
 
 #[derive(Clone, Copy)]
@@ -68,7 +75,7 @@ struct Turn {
     pair: i64,
     side: i64,
     safeguard: Safeguard,
-    /// The pause between the read of its own row and the check of the other.
+    /// The pause before a check.
     thinks: Duration,
 }
 
@@ -116,6 +123,7 @@ impl OnCall {
                     Some(gateway) if random.chance(0.2) => {
                         workload.look(&gateway, pair, Duration::from_millis(random.below(200))).await;
                     }
+                    Some(gateway) if random.chance(0.04) => workload.overtake(&gateway, pair, side).await,
                     Some(gateway) => {
                         let safeguard = Safeguard::draw(&mut random);
                         let thinks = Duration::from_millis(random.below(100));
@@ -128,6 +136,15 @@ impl OnCall {
         });
     }
 
+    /// The other doctor takes a turn while this one's has lost its lock.
+    async fn overtake(&self, gateway: &Gateway, pair: i64, side: i64) {
+        let other = async {
+            self.world.sleep(OVERTAKING_TIME / 3).await;
+            self.change(gateway, pair, 1 - side, Safeguard::Plain, Duration::ZERO).await;
+        };
+        join(self.change(gateway, pair, side, Safeguard::LostLock, OVERTAKING_TIME), other).await;
+    }
+
     async fn change(&self, gateway: &Gateway, pair: i64, side: i64, safeguard: Safeguard, thinks: Duration) {
         let number = {
             let mut state = self.state.lock();
@@ -135,11 +152,11 @@ impl OnCall {
             state.begun
         };
         let turn = Turn { number, pair, side, safeguard, thinks };
-        let world = self.world.clone();
+        let (world, client) = (self.world.clone(), gateway.txn.clone());
         let options = TxnOptions { isolation: safeguard.isolation(), ..TxnOptions::default() };
         let outcome = gateway.transact(options, move |txn| {
-            let world = world.clone();
-            async move { take_turn(&world, &txn, turn).await }
+            let (world, client) = (world.clone(), client.clone());
+            async move { take_turn(&world, &client, &txn, turn).await }
         });
         match outcome.await {
             // Only what a committed transaction saw counts.
@@ -224,13 +241,22 @@ impl Safeguard {
 }
 
 /// Goes off call if the other doctor is on call, or on call if this one is off. Returns the rows that it read.
-async fn take_turn(world: &World, txn: &Transaction, turn: Turn) -> TxnResult<[Doctor; 2]> {
+async fn take_turn(world: &World, client: &TxnClient, txn: &Transaction, turn: Turn) -> TxnResult<[Doctor; 2]> {
     let Turn { number, pair, side, safeguard, thinks } = turn;
     let wait = LockWait::Block { timeout: None };
     let lock = LockSpec { mode: LockMode::Update, wait, absent_too: false };
     let seen = match safeguard {
         Safeguard::Plain => read(txn, pair, None).await?,
         Safeguard::Locked => read(txn, pair, Some(lock)).await?,
+        Safeguard::LostLock => {
+            let (seen, other) = (read(txn, pair, Some(lock)).await?, doctor(pair, 1 - side));
+            let release = ReleaseLocksRequest { txn: txn.id(), keys: Some(vec![other.clone()]), weaken: Vec::new() };
+            let _may_stay_locked = client.ask(&other, RangeBody::ReleaseLocks(release)).await;
+            world.sleep(thinks).await;
+            // This moves the commit above the other doctor's reads, so that only the validation of the lock can stop it.
+            txn.get_latest(txn.snapshot().with_own_writes(), &[doctor(pair, side)], Some(lock)).await?;
+            seen
+        }
         Safeguard::Checked => {
             let mine = decode(get(txn, &doctor(pair, side), None).await?)?;
             world.sleep(thinks).await;
