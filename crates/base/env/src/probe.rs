@@ -49,6 +49,8 @@ pub const PROBES: &[&str] = &[
     "merge_ended_by_another_node",
     "merged_with_intents",
     "ranges_merged",
+    "interleaved_spans_split_off",
+    "spans_moved_between_busy_ranges",
     "waited_for_new_leader",
     // members, sleep, disks
     "append_dropped_on_full_disk",
