@@ -40,6 +40,7 @@ mod sharding_advice;
 mod shared_requests;
 mod shuffles;
 mod slices;
+mod span_sets;
 mod split_at;
 mod sql_client;
 mod table_locks;
