@@ -3,14 +3,15 @@
 //! A range is the authority on its own descriptor. The directory keeps the descriptor with the highest epoch and the
 //! leader with the highest term. It may be stale, in which case the range corrects the client. Descriptors are
 //! persisted when they change, so that a new leader can answer before the first heartbeats arrive.
+//!
+//! Descriptors of different ages may overlap. Each key then belongs to the one with the highest `epoch.span`.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::Mono;
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet};
 use rpc::cluster::{RangeSummary, ReplicaStatus};
 use rpc::codec::{self, DecodeError};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
@@ -24,7 +25,8 @@ const LEADER_WAIT: Duration = Duration::from_secs(15);
 #[derive(Clone, Debug, Default)]
 pub struct Directory {
     ranges: BTreeMap<RangeId, Entry>,
-    by_start: BTreeMap<Key, RangeId>,
+    /// Disjoint spans by their start, each with its end and its range.
+    by_start: BTreeMap<Key, (Key, RangeId)>,
     /// The ranges that were subsumed since the last call of [`Directory::take_gone`].
     gone: Vec<RangeId>,
 }
@@ -83,12 +85,11 @@ impl Directory {
         if !self.ranges.contains_key(&id) && self.is_outlived(descriptor) {
             return false;
         }
-        match self.ranges.get_mut(&id) {
+        let old_spans = match self.ranges.get_mut(&id) {
             Some(entry) if !is_newer(descriptor.epoch, entry.descriptor.epoch) => return false,
             Some(entry) => {
-                self.by_start.remove(&entry.descriptor.span.start);
-                entry.descriptor = descriptor.clone();
                 entry.damaged.retain(|damaged| descriptor.replicas.iter().any(|replica| replica.replica == *damaged));
+                std::mem::replace(&mut entry.descriptor, descriptor.clone()).spans
             }
             None => {
                 let descriptor = descriptor.clone();
@@ -103,21 +104,66 @@ impl Directory {
                     awaited_since: None,
                 };
                 self.ranges.insert(id, entry);
+                SpanSet::default()
+            }
+        };
+        self.unassign(id, &old_spans);
+        for span in &descriptor.spans {
+            self.assign(span, descriptor);
+        }
+        true
+    }
+
+    /// Gives the keys of `span` to its range, except for those that a later descriptor has.
+    fn assign(&mut self, span: &Span, descriptor: &RangeDescriptor) {
+        let (mut start, mut subsumed) = (span.start.clone(), Vec::new());
+        for (part, range) in self.assigned_in(span) {
+            let other = &self.ranges[&range].descriptor;
+            if other.epoch.span > descriptor.epoch.span {
+                self.insert(Span::new(std::mem::replace(&mut start, part.end), part.start), descriptor.id);
+                continue;
+            }
+            // A range keeps its lowest key until it is subsumed, or an offline recovery puts an empty range in its place.
+            if span.contains(other.spans.start()) {
+                subsumed.push(range);
+            }
+            self.by_start.remove(&part.start);
+            self.insert(Span::new(part.start, span.start.clone()), range);
+            self.insert(Span::new(span.end.clone(), part.end), range);
+        }
+        self.insert(Span::new(start, span.end.clone()), descriptor.id);
+        for range in subsumed {
+            if let Some(entry) = self.ranges.remove(&range) {
+                self.unassign(range, &entry.descriptor.spans);
+                self.gone.push(range);
             }
         }
-        let before = self.by_start.insert(descriptor.span.start.clone(), id);
-        if let Some(before) = before.filter(|before| *before != id) {
-            // For example, an empty range that an offline recovery has put in place of a lost one.
-            self.ranges.remove(&before);
-            self.gone.push(before);
+    }
+
+    fn unassign(&mut self, range: RangeId, spans: &SpanSet) {
+        for span in spans {
+            for (part, _) in self.assigned_in(span).into_iter().filter(|(_, owner)| *owner == range) {
+                self.by_start.remove(&part.start);
+            }
         }
-        self.bury(descriptor);
-        true
+    }
+
+    fn insert(&mut self, span: Span, range: RangeId) {
+        if !span.is_empty() {
+            self.by_start.insert(span.start, (span.end, range));
+        }
+    }
+
+    /// The assigned spans that overlap `span`, in key order.
+    fn assigned_in(&self, span: &Span) -> Vec<(Span, RangeId)> {
+        let before = self.by_start.range::<Key, _>(..&span.start).next_back().filter(|(_, (end, _))| *end > span.start);
+        let all = before.into_iter().chain(self.by_start.range::<Key, _>(&span.start..&span.end));
+        all.map(|(start, (end, range))| (Span::new(start.clone(), end.clone()), *range)).collect()
     }
 
     /// True if the range has been subsumed, which shows as another range containing its start key under a later epoch.
     fn is_outlived(&self, descriptor: &RangeDescriptor) -> bool {
-        let covers = self.locate(&descriptor.span.start).map(|entry| &entry.descriptor);
+        let covers = self.locate(descriptor.spans.start()).map(|entry| &entry.descriptor);
         covers.is_some_and(|other| other.id != descriptor.id && other.epoch.span > descriptor.epoch.span)
     }
 
@@ -128,27 +174,8 @@ impl Directory {
             let is_listed = descriptor.replicas.iter().any(|member| member.replica == status.replica);
             return (!is_listed && descriptor.epoch.config > reported.epoch.config).then(|| descriptor.clone());
         }
-        let epoch = Epoch { span: self.locate(&reported.span.start)?.descriptor.epoch.span, ..reported.epoch };
+        let epoch = Epoch { span: self.locate(reported.spans.start())?.descriptor.epoch.span, ..reported.epoch };
         self.is_outlived(reported).then(|| RangeDescriptor { epoch, replicas: Vec::new(), ..reported.clone() })
-    }
-
-    /// Forgets the ranges that this one has subsumed.
-    fn bury(&mut self, descriptor: &RangeDescriptor) {
-        let inside = (Bound::Excluded(&descriptor.span.start), Bound::Excluded(&descriptor.span.end));
-        let is_older = |range: &RangeId| {
-            self.ranges.get(range).is_some_and(|entry| entry.descriptor.epoch.span < descriptor.epoch.span)
-        };
-        let gone: Vec<(Key, RangeId)> = self
-            .by_start
-            .range::<Key, _>(inside)
-            .filter(|(_, range)| is_older(range))
-            .map(|(start, range)| (start.clone(), *range))
-            .collect();
-        for (start, range) in gone {
-            self.by_start.remove(&start);
-            self.ranges.remove(&range);
-            self.gone.push(range);
-        }
     }
 
     pub fn take_gone(&mut self) -> Vec<RangeId> {
@@ -214,10 +241,11 @@ impl Directory {
 
     /// The range that holds `key`, unless it was just split off and has not reported yet.
     pub fn locate(&self, key: &Key) -> Option<&Entry> {
-        let (_, range) = self.by_start.range::<Key, _>(..=key).next_back()?;
-        self.ranges.get(range).filter(|entry| entry.descriptor.span.contains(key))
+        let (_, (end, range)) = self.by_start.range::<Key, _>(..=key).next_back()?;
+        self.ranges.get(range).filter(|_| key < end)
     }
 
+    /// The ranges by their lowest keys.
     pub fn cluster_state(&self) -> Vec<RangeSummary> {
         let cluster_state = |entry: &Entry| RangeSummary {
             descriptor: entry.descriptor.clone(),
@@ -225,8 +253,9 @@ impl Directory {
             size_bytes: entry.size_bytes,
             keys: entry.keys,
         };
-        let by_key = self.by_start.values().filter_map(|range| self.ranges.get(range));
-        by_key.map(cluster_state).collect()
+        let mut by_key: Vec<&Entry> = self.entries().collect();
+        by_key.sort_by(|a, b| a.descriptor.spans.start().cmp(b.descriptor.spans.start()));
+        by_key.into_iter().map(cluster_state).collect()
     }
 }
 
@@ -237,13 +266,12 @@ fn is_newer(new: Epoch, old: Epoch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use keyspace::Span;
 
     fn descriptor(id: u64, config: u64, span_version: u64, span: (&str, &str)) -> RangeDescriptor {
         RangeDescriptor {
             id: RangeId(id),
             epoch: Epoch { config, span: span_version },
-            span: Span::new(span.0.into(), span.1.into()),
+            spans: Span::new(span.0.into(), span.1.into()).into(),
             replicas: Vec::new(),
         }
     }
@@ -302,6 +330,32 @@ mod tests {
         assert!(directory.observe(NodeId(1), &status(descriptor(9, 1, 5, ("m", "t")), 5, true), Mono(0)));
         assert_eq!(at(&directory, "m"), Some(9));
         assert!(directory.load(Bytes::new()).is_ok(), "what is persisted of a range that is gone");
+    }
+
+    #[test]
+    fn a_moved_span_is_found_in_whatever_order_the_reports_arrive() {
+        let of = |id, version, spans: &[(&str, &str)]| RangeDescriptor {
+            spans: spans.iter().map(|(start, end)| Span::new((*start).into(), (*end).into())).collect(),
+            ..descriptor(id, 1, version, ("", ""))
+        };
+        // Range 3 splits off range 4, which range 2 subsumes.
+        let reports = [
+            of(2, 1, &[("a", "m")]),
+            of(3, 1, &[("m", "z")]),
+            of(3, 2, &[("m", "p"), ("r", "t"), ("v", "z")]),
+            of(4, 2, &[("p", "r"), ("t", "v")]),
+            of(2, 4, &[("a", "m"), ("p", "r"), ("t", "v")]),
+        ];
+        for mut order in 0..120 {
+            let (mut directory, mut left) = (Directory::default(), reports.to_vec());
+            for count in (1..=reports.len()).rev() {
+                directory.observe_descriptor(&left.remove(order % count));
+                order /= count;
+            }
+            let owners = ["a", "m", "p", "r", "t", "v", "z"].map(|key| at(&directory, key).unwrap_or(0));
+            assert_eq!(owners, [2, 3, 2, 3, 2, 3, 0]);
+            assert_eq!((directory.cluster_state().len(), directory.by_start.len()), (2, 6));
+        }
     }
 
     #[test]
