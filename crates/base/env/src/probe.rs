@@ -33,6 +33,7 @@ pub const PROBES: &[&str] = &[
     "message_buffered_until_split",
     "snapshot_requested_for_lost_state",
     "request_with_stale_epoch",
+    "locks_moved_with_a_merge",
     "locks_moved_with_a_split",
     "durable_lock_split",
     "snapshot_chunk_resent",

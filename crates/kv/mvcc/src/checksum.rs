@@ -1,14 +1,21 @@
-//! A checksum of a span, for consistency checks. It covers the versions that are visible above a threshold, which
+//! A checksum of some spans, for consistency checks. It covers the versions that are visible above a threshold, which
 //! are all of them if that is zero, and the intents and records of undecided transactions.
 
-use keyspace::{Span, Timestamp};
+use keyspace::{Span, SpanSet, Timestamp};
 use storage::{Family, Snapshot, entries_end};
 
 use crate::version::{decode_head, split_data_key};
 use crate::{Intents, Record, Result, records};
 
-pub fn checksum(snapshot: &dyn Snapshot, span: &Span, threshold: Timestamp) -> Result<u64> {
+pub fn checksum(snapshot: &dyn Snapshot, spans: &SpanSet, threshold: Timestamp) -> Result<u64> {
     let mut hash = Fnv::new();
+    for span in spans {
+        add_span(&mut hash, snapshot, span, threshold)?;
+    }
+    Ok(hash.0)
+}
+
+fn add_span(hash: &mut Fnv, snapshot: &dyn Snapshot, span: &Span, threshold: Timestamp) -> Result<()> {
     let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
     let mut covered: Option<Vec<u8>> = None;
     iter.seek(&span.start)?;
@@ -39,7 +46,7 @@ pub fn checksum(snapshot: &dyn Snapshot, span: &Span, threshold: Timestamp) -> R
             hash.part(&record.encode());
         }
     }
-    Ok(hash.0)
+    Ok(())
 }
 
 /// 64-bit FNV-1a, chosen because it is stable across platforms and releases.

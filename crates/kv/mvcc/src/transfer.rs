@@ -1,10 +1,10 @@
-//! Exporting and importing the state of a span in chunks, for raft snapshots.
+//! Exporting and importing the state of a range in chunks, for raft snapshots.
 //!
 //! A chunk is a checksum, a format byte and entries, each with its column family. Every entry is checked against the
-//! span, so a snapshot never writes outside its range.
+//! spans, so a snapshot never writes outside its range.
 
 use bytes::Bytes;
-use keyspace::Span;
+use keyspace::{Span, SpanSet};
 use storage::{Batch, Family, Snapshot, entries_end};
 
 use crate::codec::{Reader, put_bytes};
@@ -20,35 +20,39 @@ const FAMILIES: [Family; 3] = [Family::Data, Family::Intents, Family::Txns];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
     family: Family,
-    /// The first entry to send, of this family.
+    /// The position of a span in its set.
+    span: usize,
+    /// The first entry to send, of this family and span.
     entry: Bytes,
 }
 
 impl Cursor {
-    /// The cursor for the first chunk of a span.
-    pub fn start(span: &Span) -> Cursor {
-        Cursor { family: FAMILIES[0], entry: span.start.to_bytes() }
+    /// The cursor for the first chunk.
+    pub fn start() -> Cursor {
+        Cursor { family: FAMILIES[0], span: 0, entry: Bytes::new() }
     }
 }
 
 /// A chunk of about `bytes_max` bytes (at least one entry, if there is one) and where the next begins.
 pub fn export_chunk(
     snapshot: &dyn Snapshot,
-    span: &Span,
+    spans: &SpanSet,
     cursor: &Cursor,
     bytes_max: usize,
 ) -> Result<(Bytes, Option<Cursor>)> {
     let mut chunk = vec![0; 4];
     chunk.push(FORMAT);
-    let mut entry = cursor.entry.clone();
-    for family in FAMILIES.into_iter().skip_while(|family| *family != cursor.family) {
+    let families = FAMILIES.into_iter().skip_while(|family| *family != cursor.family);
+    let parts = families.flat_map(|family| spans.iter().enumerate().map(move |span| (family, span)));
+    let mut from = &cursor.entry[..];
+    for (family, (position, span)) in parts.skip(cursor.span) {
         let mut iter = snapshot.iter(family, &span.start, &family_end(family, span));
-        iter.seek(&entry)?;
+        iter.seek(std::mem::take(&mut from).max(&span.start[..]))?;
         while iter.valid() {
             if span.contains(entry_owner(family, iter.key())?) {
                 if chunk.len() >= bytes_max.max(6) {
                     let entry = Bytes::copy_from_slice(iter.key());
-                    return Ok((seal(chunk), Some(Cursor { family, entry })));
+                    return Ok((seal(chunk), Some(Cursor { family, span: position, entry })));
                 }
                 chunk.push(family as u8);
                 put_bytes(&mut chunk, iter.key());
@@ -56,13 +60,12 @@ pub fn export_chunk(
             }
             iter.next()?;
         }
-        entry = span.start.to_bytes();
     }
     Ok((seal(chunk), None))
 }
 
-/// Writes the entries of a chunk. The span must have been cleared before the first one.
-pub fn import_chunk(chunk: &[u8], span: &Span, batch: &mut Batch) -> Result<()> {
+/// Writes the entries of a chunk. The spans must have been cleared before the first one.
+pub fn import_chunk(chunk: &[u8], spans: &SpanSet, batch: &mut Batch) -> Result<()> {
     let mut reader = Reader::new("a snapshot chunk", chunk);
     let sum = reader.u32()?;
     if sum != crc32fast::hash(chunk.get(4..).unwrap_or_default()) {
@@ -74,7 +77,7 @@ pub fn import_chunk(chunk: &[u8], span: &Span, batch: &mut Batch) -> Result<()> 
             .filter(|family| FAMILIES.contains(family))
             .ok_or_else(|| reader.corrupt("names an unknown family"))?;
         let (key, value) = (reader.bytes()?, reader.bytes()?);
-        if !span.contains(entry_owner(family, key)?) {
+        if !spans.contains(entry_owner(family, key)?) {
             return Err(reader.corrupt("has a key outside its span"));
         }
         batch.put(family, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use keyspace::{Key, SPLIT_KEY_BYTES_MAX, Span, Timestamp, TxnId};
+use keyspace::{Key, SPLIT_KEY_BYTES_MAX, Span, SpanSet, Timestamp, TxnId};
 use mvcc::{Cursor, Direction, Error, Intent, Limits, Record, Visit};
 use proptest::prelude::*;
 use storage::{Batch, CachedEngine, Durability, Engine, Family, MemoryDisk, MemoryEngine, NoFill, Snapshot};
@@ -151,7 +151,7 @@ proptest! {
     #[test]
     fn garbage_is_invisible_above_the_gc_threshold(model in history(), threshold in 0..42_u64, max in 1..6_u64, visited in 1..9_u64) {
         let engine = engine_of(&model);
-        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all(), Timestamp(threshold)).unwrap();
+        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all().into(), Timestamp(threshold)).unwrap();
         let before = checksum(&engine);
         let (mut span, mut next_threshold) = (Some(Span::all()), None);
         while let Some(todo) = span {
@@ -183,29 +183,36 @@ proptest! {
     }
 
     #[test]
-    fn a_copy_has_exactly_its_span(model in history(), span in range_span(), bytes in 1..200_usize) {
+    fn a_copy_has_exactly_its_spans(
+        model in history(),
+        spans in prop::collection::vec(range_span(), 1..4),
+        bytes in 1..200_usize,
+    ) {
+        let spans: SpanSet = spans.into_iter().collect();
         let engine = engine_of(&model);
         let snapshot = engine.snapshot();
         let target = engine_of(&model); // what was there before is cleared
-        let mut batch = Batch::new();
-        mvcc::clear_span(&span, &mut batch);
-        target.write(&batch, Durability::Logged).unwrap();
-        for at in 0..42 {
-            prop_assert_eq!(scan(&target, &span, at, Direction::Forward, 0).0, Vec::new());
-        }
-        let mut cursor = Some(Cursor::start(&span));
-        while let Some(from) = cursor {
-            let (chunk, next) = mvcc::export_chunk(&*snapshot, &span, &from, bytes).unwrap();
+        for span in &spans {
             let mut batch = Batch::new();
-            mvcc::import_chunk(&chunk, &span, &mut batch).unwrap();
+            mvcc::clear_span(span, &mut batch);
+            target.write(&batch, Durability::Logged).unwrap();
+            for at in 0..42 {
+                prop_assert_eq!(scan(&target, span, at, Direction::Forward, 0).0, Vec::new());
+            }
+        }
+        let mut cursor = Some(Cursor::start());
+        while let Some(from) = cursor {
+            let (chunk, next) = mvcc::export_chunk(&*snapshot, &spans, &from, bytes).unwrap();
+            let mut batch = Batch::new();
+            mvcc::import_chunk(&chunk, &spans, &mut batch).unwrap();
             target.write(&batch, Durability::Logged).unwrap();
             let mut bad = chunk.to_vec();
             let last = bad.len() - 1;
             bad[last] ^= 1;
-            prop_assert!(matches!(mvcc::import_chunk(&bad, &span, &mut Batch::new()), Err(Error::Corrupt(_))));
+            prop_assert!(matches!(mvcc::import_chunk(&bad, &spans, &mut Batch::new()), Err(Error::Corrupt(_))));
             cursor = next;
         }
-        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all(), Timestamp::ZERO).unwrap();
+        let checksum = |engine: &MemoryEngine| mvcc::checksum(&*engine.snapshot(), &Span::all().into(), Timestamp::ZERO).unwrap();
         prop_assert_eq!(checksum(&engine), checksum(&target));
     }
 
@@ -261,7 +268,7 @@ proptest! {
         let bytes = [&[format], &bytes[..]].concat();
         let _ = Intent::decode(&bytes);
         let _ = Record::decode(&bytes);
-        let _ = mvcc::import_chunk(&bytes, &Span::all(), &mut Batch::new());
+        let _ = mvcc::import_chunk(&bytes, &Span::all().into(), &mut Batch::new());
         let engine = MemoryEngine::open(&MemoryDisk::new());
         let mut batch = Batch::new();
         batch.put(Family::Data, [&[3][..], &(!5_u64).to_be_bytes()].concat(), bytes.clone());

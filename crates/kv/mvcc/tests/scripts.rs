@@ -268,12 +268,12 @@ fn remove(
 
 fn copy(snapshot: &dyn Snapshot, bytes: usize) -> Outcome {
     let target = MemoryEngine::open(&MemoryDisk::new());
-    let mut cursor = Some(Cursor::start(&Span::all()));
+    let mut cursor = Some(Cursor::start());
     let mut chunks = 0;
     while let Some(from) = cursor {
-        let (chunk, next) = mvcc::export_chunk(snapshot, &Span::all(), &from, bytes)?;
+        let (chunk, next) = mvcc::export_chunk(snapshot, &Span::all().into(), &from, bytes)?;
         let mut batch = Batch::new();
-        mvcc::import_chunk(&chunk, &Span::all(), &mut batch)?;
+        mvcc::import_chunk(&chunk, &Span::all().into(), &mut batch)?;
         target.write(&batch, Durability::Logged)?;
         cursor = next;
         chunks += 1;
@@ -282,8 +282,8 @@ fn copy(snapshot: &dyn Snapshot, bytes: usize) -> Outcome {
     dump(snapshot, &mut before)?;
     dump(&*target.snapshot(), &mut after)?;
     assert_eq!(before, after);
-    let checksum = mvcc::checksum(&*target.snapshot(), &Span::all(), Timestamp::ZERO)?;
-    assert_eq!(checksum, mvcc::checksum(snapshot, &Span::all(), Timestamp::ZERO)?);
+    let checksum = mvcc::checksum(&*target.snapshot(), &Span::all().into(), Timestamp::ZERO)?;
+    assert_eq!(checksum, mvcc::checksum(snapshot, &Span::all().into(), Timestamp::ZERO)?);
     Ok(format!("{chunks} chunks, the same state\n"))
 }
 

@@ -140,7 +140,7 @@ mod tests {
         let voter =
             |node: &u64| ReplicaDescriptor { node: NodeId(*node), replica: ReplicaId(*node), role: ReplicaRole::Voter };
         let replicas = voters.iter().map(voter).collect();
-        RangeDescriptor { id: RangeId(id), epoch: Default::default(), span: Span::all(), replicas }
+        RangeDescriptor { id: RangeId(id), epoch: Default::default(), spans: Span::all().into(), replicas }
     }
 
     fn has(disks: &DiskSpace, free_mib: u64) -> Option<bool> {

@@ -32,8 +32,11 @@ pub enum Input {
     Raft(RaftInput),
     /// Proposes a split, or another command that changes the epoch. The range serves nothing until it is applied.
     ProposeSplit(Proposal),
-    /// Proposes to freeze the range for a merge, unless it has locks.
-    ProposeFreeze(Proposal),
+    /// Proposes to freeze the range for a merge, unless it has locks that cannot move to the range `locks_to`.
+    ProposeFreeze {
+        proposal: Proposal,
+        locks_to: Option<RangeId>,
+    },
     ProposeMembers {
         proposal: Proposal,
         steps: Vec<MemberStep>,

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use env::Env;
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp};
+use keyspace::{Epoch, NodeId, RangeId, ReplicaId, SpanSet, Timestamp};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::{Batch, Durability, Engine, RaftLog};
@@ -99,14 +99,14 @@ pub fn settle(env: &Env, node: NodeId, engine: &Arc<dyn Engine>, ranges: &BTreeS
     replay_keeping(env, node, engine, ranges.clone())
 }
 
-/// Makes the local replica of `range`, on `node`, its only voter, under `epoch` or a later one. The keys from `end` on
+/// Makes the local replica of `range`, on `node`, its only voter, under `epoch` or a later one. Its keys outside `kept`
 /// belong to ranges from splits that it has missed. Returns false if the range has been subsumed.
 pub fn stand_alone(
     engine: &Arc<dyn Engine>,
     node: NodeId,
     range: RangeId,
     epoch: Epoch,
-    end: Option<&Key>,
+    kept: Option<&SpanSet>,
     batch: &mut Batch,
 ) -> storage::Result<bool> {
     let snapshot = engine.snapshot();
@@ -114,12 +114,13 @@ pub fn stand_alone(
     let applied = state::applied(&*snapshot, range)?;
     let replica = ReplicaDescriptor { node, replica: identity.replica, role: ReplicaRole::Voter };
     identity.members = Members { voters: vec![identity.replica.0], ..Members::default() };
-    let RangeDescriptor { epoch: now, span, replicas, .. } = &mut identity.descriptor;
+    let RangeDescriptor { epoch: now, spans, replicas, .. } = &mut identity.descriptor;
     *replicas = vec![replica];
     *now = Epoch { config: epoch.config.max(now.config + 1), span: epoch.span.max(now.span + 1) };
-    if let Some(end) = end.filter(|end| **end < span.end) {
-        mvcc::clear_span(&Span::new(end.clone(), span.end.clone()), batch);
-        span.end = end.clone();
+    if let Some(kept) = kept {
+        assert!(kept.contains(spans.start()), "a range keeps its lowest key");
+        state::clear_data(batch, &spans.difference(kept));
+        *spans = spans.intersection(kept);
     }
     // The new epoch prevents the merge that it was frozen for.
     identity.merging = identity.merging.filter(|merging| !merging.is_frozen());
@@ -134,7 +135,7 @@ pub fn stand_alone(
 pub fn remove(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) -> storage::Result<bool> {
     let Some(identity) = state::identity(&*engine.snapshot(), range)? else { return Ok(false) };
     if identity.has_state() {
-        mvcc::clear_span(&identity.descriptor.span, batch);
+        state::clear_data(batch, &identity.descriptor.spans);
     }
     state::destroy(batch, range, identity.replica);
     RaftLog::erase(range.0, batch);
@@ -145,14 +146,14 @@ pub fn remove(engine: &Arc<dyn Engine>, range: RangeId, batch: &mut Batch) -> st
 pub fn begin_empty(
     engine: &Arc<dyn Engine>,
     node: NodeId,
-    (range, span, epoch): (RangeId, Span, Epoch),
+    (range, spans, epoch): (RangeId, SpanSet, Epoch),
     batch: &mut Batch,
 ) -> storage::Result<()> {
     let replica = ReplicaId(1);
     let replicas = vec![ReplicaDescriptor { node, replica, role: ReplicaRole::Voter }];
     let members = Members { voters: vec![replica.0], ..Members::default() };
-    mvcc::clear_span(&span, batch);
-    let descriptor = RangeDescriptor { id: range, epoch, span, replicas };
+    state::clear_data(batch, &spans);
+    let descriptor = RangeDescriptor { id: range, epoch, spans, replicas };
     let identity = Identity { replica, descriptor, members, gc_threshold: Timestamp::ZERO, merging: None };
     state::put_identity(batch, &identity);
     let applied = Applied { index: INITIAL_INDEX, term: INITIAL_TERM, ..Applied::default() };

@@ -9,7 +9,7 @@ use env::{Env, Mono, PinnedMemory};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::cluster_version::FLOOR;
-use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, TxnId};
+use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, TxnId};
 use rpc::cluster::TimestampReply;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvResult, Network};
@@ -107,8 +107,20 @@ pub struct Shared {
 #[derive(Default)]
 struct ReplicaIndex {
     by_id: HashMap<RangeId, Arc<Replica>, FixedState>,
-    /// The initialized replicas by their start key.
+    /// The initialized replicas, by the start of each of their spans.
     by_start: BTreeMap<Key, RangeId>,
+    /// The spans under which each replica is in `by_start`.
+    indexed: HashMap<RangeId, SpanSet, FixedState>,
+}
+
+impl ReplicaIndex {
+    fn unindex(&mut self, range: RangeId) {
+        for span in &self.indexed.remove(&range).unwrap_or_default() {
+            if self.by_start.get(&span.start) == Some(&range) {
+                self.by_start.remove(&span.start);
+            }
+        }
+    }
 }
 
 impl Shared {
@@ -163,17 +175,15 @@ impl Shared {
         replicas.by_id.get(range).filter(|replica| replica.contains(key)).cloned()
     }
 
-    /// The local descriptors that overlap `span`, for a sender with a stale one.
-    pub fn descriptors_in(&self, span: &keyspace::Span) -> Vec<RangeDescriptor> {
-        let replicas = self.replicas.read();
-        let first =
-            replicas.by_start.range::<Key, _>(..=&span.start).next_back().map_or(&span.start, |(start, _)| start);
-        let near = replicas.by_start.range::<Key, _>(first..).take_while(|(start, _)| **start < span.end);
-        let all = near.filter_map(|(_, range)| replicas.by_id.get(range));
-        all.map(|replica| replica.descriptor())
-            .filter(|descriptor| descriptor.span.overlaps(span))
-            .map(|descriptor| (*descriptor).clone())
-            .collect()
+    /// The descriptors of up to `count_max` local ranges that hold some of `keys`, for a sender with a stale one.
+    pub fn descriptors_at<'k>(&self, keys: impl Iterator<Item = &'k Key>, count_max: usize) -> Vec<RangeDescriptor> {
+        let mut found: Vec<RangeDescriptor> = Vec::new();
+        for replica in keys.take(count_max).filter_map(|key| self.replica_of(key)) {
+            if found.iter().all(|known| known.id != replica.range) {
+                found.push((*replica.descriptor()).clone());
+            }
+        }
+        found
     }
 
     pub fn send(&self, input: Input) -> KvResult<()> {
@@ -206,10 +216,13 @@ impl Shared {
         self.replicas.read().by_id.values().cloned().collect()
     }
 
-    /// The initialized replicas, in key order.
+    /// The initialized replicas, by their lowest keys.
     pub fn replicas_by_key(&self) -> Vec<Arc<Replica>> {
         let replicas = self.replicas.read();
-        replicas.by_start.values().filter_map(|range| replicas.by_id.get(range).cloned()).collect()
+        let is_lowest =
+            |start: &Key, range: &RangeId| replicas.indexed.get(range).is_some_and(|it| it.start() == start);
+        let lowest = replicas.by_start.iter().filter(|(start, range)| is_lowest(start, range));
+        lowest.filter_map(|(_, range)| replicas.by_id.get(range).cloned()).collect()
     }
 
     /// The cluster version as far as this node knows it. Formats that are newer must not be written or sent.
@@ -241,18 +254,20 @@ impl Shared {
         replica
     }
 
-    /// Indexes a replica by its start key, which never changes.
+    /// Indexes a replica by its current spans.
     pub(crate) fn reindex(&self, replica: &Replica) {
-        let start = replica.descriptor().span.start.clone();
-        self.replicas.write().by_start.insert(start, replica.range);
+        let spans = replica.descriptor().spans.clone();
+        let mut replicas = self.replicas.write();
+        replicas.unindex(replica.range);
+        replicas.by_start.extend(spans.iter().map(|span| (span.start.clone(), replica.range)));
+        replicas.indexed.insert(replica.range, spans);
     }
 
     pub(crate) fn remove_replica(&self, range: RangeId) {
         let mut replicas = self.replicas.write();
-        let Some(descriptor) = replicas.by_id.remove(&range).map(|replica| replica.descriptor()) else { return };
-        self.statuses.invalidate(range);
-        if replicas.by_start.get(&descriptor.span.start) == Some(&range) {
-            replicas.by_start.remove(&descriptor.span.start);
+        if replicas.by_id.remove(&range).is_some() {
+            self.statuses.invalidate(range);
+            replicas.unindex(range);
         }
     }
 }

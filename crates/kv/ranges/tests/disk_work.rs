@@ -57,7 +57,7 @@ async fn the_log_loop_of_a_leader_never_waits_for_the_disk() {
     for (range, node) in [(20, leader), (30, follower)] {
         let mut descriptor = cluster.store(leader).status(RangeId(FIRST)).unwrap().descriptor;
         (descriptor.id, descriptor.replicas) = (RangeId(range), vec![replica(node, range, ReplicaRole::Voter)]);
-        descriptor.span = Span::new(Key::from(&*key(range)), Key::from(&*key(range + 1)));
+        descriptor.spans = Span::new(Key::from(&*key(range)), Key::from(&*key(range + 1))).into();
         cluster.store(node).bootstrap(vec![descriptor]).await.unwrap();
         client.put(&key(range), "value").await.unwrap();
     }

@@ -27,23 +27,23 @@ impl Merge {
 
     async fn ask(&self, range: &RangeDescriptor, step: MergeStep) -> KvResult<AdminReply> {
         let body = RangeBody::Admin(AdminRequest::Merge(step));
-        match self.client.0.ask(&range.span.start, body).await? {
+        match self.client.0.ask(range.spans.start(), body).await? {
             RangeReply::Admin(reply) => Ok(reply),
             other => panic!("{other:?}"),
         }
     }
 
     async fn begin(&self) -> KvResult<()> {
-        let (right, right_epoch) = (self.right.span.start.clone(), self.right.epoch);
+        let (right, right_epoch) = (self.right.spans.start().clone(), self.right.epoch);
         self.ask(&self.left, MergeStep::Begin { right, right_epoch, attempt: ATTEMPT }).await.map(drop)
     }
 
     /// The right range as it is frozen.
     async fn freeze(&self) -> KvResult<RangeDescriptor> {
-        let RangeDescriptor { id: left, span, .. } = &self.left;
+        let RangeDescriptor { id: left, spans, .. } = &self.left;
         let freeze = MergeStep::Freeze {
             left: *left,
-            left_start: span.start.clone(),
+            left_start: spans.start().clone(),
             epoch: self.right.epoch,
             quiet: None,
             attempt: ATTEMPT,
@@ -213,7 +213,7 @@ async fn delayed_requests_do_not_restart_an_attempt() {
     let frozen = merge.freeze().await.unwrap();
     merge.settle(&frozen).await;
     assert!(merge.end().await);
-    let (right, right_epoch) = (merge.right.span.start.clone(), merge.right.epoch);
+    let (right, right_epoch) = (merge.right.spans.start().clone(), merge.right.epoch);
     let begin = MergeStep::Begin { right, right_epoch, attempt: ATTEMPT };
     let subsume = MergeStep::Subsume { right: frozen, low_water: client.0.now(), attempt: ATTEMPT };
     for step in [begin, subsume] {

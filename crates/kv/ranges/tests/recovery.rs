@@ -136,8 +136,9 @@ async fn spans_of_other_ranges_are_released_and_lost_spans_start_empty() {
     change(&cluster, 1, |env, engine, batch| {
         recovery::settle(env, NodeId(1), engine, &BTreeSet::from([RANGE])).unwrap();
         let (epoch, end) = (Epoch { config: 5, span: 5 }, Key::from("k30"));
-        assert!(recovery::stand_alone(engine, NodeId(1), RANGE, epoch, Some(&end), batch).unwrap());
-        let rest = (RangeId(77), Span::new(end, Key::MAX), Epoch { config: 1, span: 6 });
+        let kept = Span::new(Key::MIN, end.clone()).into();
+        assert!(recovery::stand_alone(engine, NodeId(1), RANGE, epoch, Some(&kept), batch).unwrap());
+        let rest = (RangeId(77), Span::new(end, Key::MAX).into(), Epoch { config: 1, span: 6 });
         recovery::begin_empty(engine, NodeId(1), rest, batch).unwrap();
     });
     cluster.start(1);

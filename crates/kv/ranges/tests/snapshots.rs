@@ -109,7 +109,8 @@ async fn a_later_replica_of_the_right_side_waits_for_the_split() {
     until("creating the later one", || cluster.replica(2, RIGHT) == Some((ReplicaId(377), 0))).await;
     // The left side's snapshot precedes the split, so the split is applied here.
     cluster.lose_snapshots(LEFT, false);
-    let is_split = || cluster.store(2).lookup(&"k".into()).is_some_and(|(range, _)| range.span.end == Key::from("k5"));
+    let is_split =
+        || cluster.store(2).lookup(&"k".into()).is_some_and(|(range, _)| *range.spans.end() == Key::from("k5"));
     until("splitting", is_split).await;
     cluster.lose_snapshots(RIGHT, false);
     until_both_are_there(&cluster).await;

@@ -8,10 +8,10 @@ use rpc::range::*;
 async fn check_tiling(cluster: &Cluster, node: u64, ranges: usize) {
     let all = cluster.store(node).local_descriptors();
     assert_eq!(all.len(), ranges);
-    assert_eq!(all[0].0.span.start, Key::MIN);
-    assert_eq!(all[ranges - 1].0.span.end, Key::MAX);
+    assert_eq!(*all[0].0.spans.start(), Key::MIN);
+    assert_eq!(*all[ranges - 1].0.spans.end(), Key::MAX);
     for pair in all.windows(2) {
-        assert_eq!(pair[0].0.span.end, pair[1].0.span.start);
+        assert_eq!(pair[0].0.spans.end(), pair[1].0.spans.start());
     }
 }
 
@@ -73,7 +73,7 @@ async fn a_request_under_the_old_descriptor_is_refused_with_the_new_ones() {
         let Err(KvError::StaleEpoch { current }) = cluster.store(1).handle(cluster::CLIENT, request).await else {
             panic!()
         };
-        let spans: Vec<_> = current.iter().map(|descriptor| descriptor.span.to_string()).collect();
+        let spans: Vec<_> = current.iter().map(|descriptor| descriptor.spans.to_string()).collect();
         assert_eq!(spans, ["[Min, m)", "[m, Max)"]);
     }
     // A key of the other side under the right epoch is refused as well.

@@ -1,10 +1,10 @@
-//! Administrative requests: splits, membership changes, leader transfers, checksums and clearing spans.
+//! Administrative requests: membership changes, leader transfers, checksums and clearing spans.
 
-use keyspace::{Key, RangeId, ReplicaId, SPLIT_KEY_BYTES_MAX, SYSTEM_RANGE};
+use keyspace::ReplicaId;
 use rpc::range::{AdminReply, AdminRequest, RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, clear, consistency, engine_error, merge, run_intent, sequence, size};
+use super::{Evaluation, clear, consistency, engine_error, merge, sequence, size, split};
 use crate::consensus::MemberStep;
 use crate::format::command::Body;
 use crate::format::state;
@@ -15,7 +15,10 @@ use crate::replica::checksums::Checksum;
 pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<AdminReply> {
     match admin {
         AdminRequest::Describe => describe(request).await,
-        AdminRequest::Split { at, right, right_replicas } => split(request, at, right, right_replicas).await,
+        AdminRequest::Split { at, right, right_replicas } => split::split_at(request, at, right, right_replicas).await,
+        AdminRequest::SplitOff { spans, right, right_replicas } => {
+            split::split_off(request, &spans, right, right_replicas).await
+        }
         AdminRequest::ChangeReplicas { add, remove } => change_replicas(request, add, remove).await,
         AdminRequest::TransferLeader { to } => {
             request.admit().await?;
@@ -70,37 +73,6 @@ async fn describe(request: &Evaluation<'_>) -> KvResult<AdminReply> {
             return Ok(AdminReply::Descriptors(vec![descriptor]));
         }
     }
-}
-
-async fn split(
-    request: &Evaluation<'_>,
-    at: Key,
-    right: RangeId,
-    right_replicas: Vec<ReplicaId>,
-) -> KvResult<AdminReply> {
-    let ticket = request.admit().await?;
-    let descriptor = request.replica.descriptor();
-    if descriptor.id == SYSTEM_RANGE {
-        return Err(KvError::NotSupported { what: "a split of the system range".to_owned() });
-    }
-    if at == descriptor.span.start {
-        return Ok(AdminReply::Descriptors(vec![(*descriptor).clone()]));
-    }
-    if !descriptor.span.contains(&at) {
-        return Err(request.stale_epoch());
-    }
-    if at.len() > SPLIT_KEY_BYTES_MAX {
-        return Err(KvError::Refused { why: format!("a split key may have at most {SPLIT_KEY_BYTES_MAX} bytes") });
-    }
-    if right_replicas.len() != descriptor.replicas.len() {
-        return Err(refused(request, "a split names one new replica for each of the range's"));
-    }
-    sequence::write_back_all(request.shared, &request.replica).await;
-    let held = run_intent::keep_clear(request, &at).await?;
-    let encoded = Body::Split { at, right, right_replicas }.encode(ticket.term, ticket.epoch);
-    request.send_proposal(&ticket, encoded, held, Input::ProposeSplit).await?;
-    let descriptors = request.shared.descriptors_in(&descriptor.span);
-    Ok(AdminReply::Descriptors(descriptors))
 }
 
 /// One step of a membership change. A replica is added as a learner, and promoted once it has caught up. It is
@@ -179,9 +151,9 @@ fn addition(
 fn checksum(request: &Evaluation<'_>) -> KvResult<AdminReply> {
     let snapshot = request.shared.engine.snapshot();
     let applied = state::applied(&*snapshot, request.replica.range).map_err(engine_error)?;
-    let span = request.replica.descriptor().span.clone();
+    let spans = request.replica.descriptor().spans.clone();
     let threshold = request.replica.gc_threshold();
-    let hash = mvcc::checksum(&*snapshot, &span, threshold).map_err(engine_error)?;
+    let hash = mvcc::checksum(&*snapshot, &spans, threshold).map_err(engine_error)?;
     Ok(AdminReply::Checksum { applied: applied.index, hash })
 }
 

@@ -22,8 +22,7 @@ pub async fn changes(request: &Evaluation<'_>, wanted: ChangesRequest) -> KvResu
     let (replica, interval) = (&request.replica, Interval { after: wanted.after, at: wanted.at });
     loop {
         let ticket = request.admit().await?;
-        request.check_keys_inside([&first.start])?;
-        let hull = Span::new(first.start.clone(), last.end.clone()).intersection(&replica.descriptor().span);
+        let hull = Span::new(first.start.clone(), last.end.clone()).intersection(&request.span_at(&first.start)?);
         let hull = replica.intents.limit_span(hull, false, PAGE_INTENTS_MAX);
         let mut spans = within(&wanted.spans, &hull);
         replica.recent_writes.follow(wanted.stream, wanted.after, wanted.at);

@@ -30,7 +30,7 @@ const SMALL_SPAN_BYTES: u64 = 1 << 20;
 
 pub async fn clear(request: &Evaluation<'_>, span: &Span, threshold: Timestamp) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
-    let span = span.intersection(&request.replica.descriptor().span);
+    let span = span.intersection(&request.span_at(&span.start)?);
     if span.is_empty() {
         return Err(request.stale_epoch());
     }

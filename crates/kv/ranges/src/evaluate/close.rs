@@ -23,7 +23,8 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
     let until = env.now() + BRIEF_WAIT;
     loop {
         let ticket = request.admit().await?;
-        let span = replica.descriptor().span.clone();
+        // A replica knows only the writers of its own keys.
+        let span = replica.descriptor().spans.hull();
         let conflicting = |at: Timestamp| request.obstacle(&span, at, None);
         let up_to = if conflicting(further).is_none() { at.max(further) } else { at };
         let fenced = request.fence(Read { at: up_to, reader: None }, [Covered::Range], || unless(conflicting(up_to)));

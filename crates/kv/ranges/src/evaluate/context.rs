@@ -51,6 +51,9 @@ pub enum WaitPolicy {
     None,
 }
 
+/// The most other ranges that are described to a sender with a stale descriptor.
+const NEIGHBOURS_MAX: usize = 4;
+
 /// How long a request waits for a new leader on this node to be ready.
 const READY_WAIT: Duration = Duration::from_secs(1);
 
@@ -117,20 +120,29 @@ impl<'a> Evaluation<'a> {
         Err(self.stale_epoch())
     }
 
-    /// The error for an old epoch, with our descriptor and that of the next range, which may hold the rest of the
-    /// sender's span.
+    /// The error for an old epoch, with our descriptor and those of the ranges that follow our first spans, which may hold the rest
+    /// of the sender's keys.
     pub fn stale_epoch(&self) -> KvError {
         let ours = self.replica.descriptor();
-        let after = Span::new(ours.span.end.clone(), ours.span.end.successor());
         let mut current: Vec<RangeDescriptor> = vec![(*ours).clone()];
-        current.extend(self.shared.descriptors_in(&after));
+        current.extend(self.shared.descriptors_at(ours.spans.iter().map(|span| &span.end), NEIGHBOURS_MAX));
         KvError::StaleEpoch { current }
+    }
+
+    /// The span of the range that contains `key`. It fails like [`Evaluation::check_keys_inside`].
+    pub fn span_at(&self, key: &Key) -> KvResult<Span> {
+        self.replica.descriptor().spans.span_at(key).cloned().ok_or_else(|| self.stale_epoch())
+    }
+
+    /// Fails unless one span of the range contains all of `span` (rule 64).
+    pub fn check_span_inside(&self, span: &Span) -> KvResult<()> {
+        if self.replica.descriptor().spans.contains_span(span) { Ok(()) } else { Err(self.stale_epoch()) }
     }
 
     /// Fails if a key is outside the range, which means that the sender has a stale descriptor.
     pub fn check_keys_inside<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
         let descriptor = self.replica.descriptor();
-        if keys.into_iter().all(|key| descriptor.span.contains(key)) { Ok(()) } else { Err(self.stale_epoch()) }
+        if keys.into_iter().all(|key| descriptor.spans.contains(key)) { Ok(()) } else { Err(self.stale_epoch()) }
     }
 
     /// After a read, checks that the ticket is still valid and that no other leader can exist, by the lease or else by

@@ -20,8 +20,7 @@ pub async fn export(request: &Evaluation<'_>, export: ExportRequest) -> KvResult
     }
     loop {
         let ticket = request.admit().await?;
-        request.check_keys_inside([&export.span.start])?;
-        let span = export.span.intersection(&request.replica.descriptor().span);
+        let span = export.span.intersection(&request.span_at(&export.span.start)?);
         let span = request.replica.intents.limit_span(span, false, PAGE_INTENTS_MAX);
         let fenced = match request.fence_history(std::slice::from_ref(&span), at) {
             Ok(fenced) => fenced,

@@ -87,7 +87,7 @@ fn check_state(replica: &Replica, read: &ReadRequest, snapshot: &dyn Snapshot) -
         is_whole
             && identity.replica == replica.id
             && is_closed(replica, read.at, descriptor.epoch)
-            && read.reads.iter().all(|op| is_within(op, &descriptor.span))
+            && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
     };
     let identity = state::identity(snapshot, replica.range).map_err(engine_error)?.filter(is_fit);
     let Some(Identity { gc_threshold: threshold, .. }) = identity else { return Err(replica.not_leader()) };

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::Priority;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, Span, SpanSet, Timestamp, TxnId};
 use mvcc::{Pins, Record};
 use rpc::{KvError, KvResult};
 use storage::{Batch, Operation, Snapshot};
@@ -83,54 +83,71 @@ impl Forecast {
 /// The future garbage of the range, or `None` if it has some at `threshold`. It writes nothing, so a sleeping range stays
 /// asleep.
 pub async fn forecast(request: &Evaluation<'_>, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Option<Forecast>> {
-    let span = request.replica.descriptor().span.clone();
-    let (mut forecast, mut left) = (Forecast::default(), Some(span.clone()));
-    while let Some(todo) = left {
-        let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
-        let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, 1, VISITED_PER_COMMAND);
-        let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
-        if found.versions > 0 {
-            return Ok(None);
+    let (spans, mut forecast) = (request.replica.descriptor().spans.clone(), Forecast::default());
+    for span in &spans {
+        let mut left = Some(span.clone());
+        while let Some(todo) = left {
+            let (snapshot, pins) = (request.shared.engine.snapshot(), pins.clone());
+            let search = move || mvcc::collect_versions(&*snapshot, &todo, threshold, &pins, 1, VISITED_PER_COMMAND);
+            let found = request.shared.env.blocking_at(Priority::Background, search).await.map_err(engine_error)?;
+            if found.versions > 0 {
+                return Ok(None);
+            }
+            forecast.add(&found);
+            left = found.resume;
         }
-        forecast.add(&found);
-        left = found.resume;
     }
-    let mut from = Some(span.start.to_vec());
-    while let Some(start) = from {
-        let snapshot = request.shared.engine.snapshot();
-        let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
-        let found = found.map_err(engine_error)?;
+    let mut chunks = RecordChunks::new(spans, threshold);
+    while let Some(found) = chunks.next_chunk(request)? {
         if !found.batch.is_empty() {
             return Ok(None);
         }
         forecast.begins_at(found.next_threshold);
-        from = found.resume;
     }
     Ok(Some(forecast))
+}
+
+/// Visits the records of a range in chunks, each from a snapshot of its own.
+struct RecordChunks {
+    spans: SpanSet,
+    threshold: Timestamp,
+    /// The position of the current span, and the key at which it is resumed.
+    position: usize,
+    resume: Option<Vec<u8>>,
+}
+
+impl RecordChunks {
+    fn new(spans: SpanSet, threshold: Timestamp) -> RecordChunks {
+        RecordChunks { spans, threshold, position: 0, resume: None }
+    }
+
+    fn next_chunk(&mut self, request: &Evaluation<'_>) -> KvResult<Option<mvcc::CollectedRecords>> {
+        let Some(span) = self.spans.as_slice().get(self.position) else { return Ok(None) };
+        let (snapshot, from) = (request.shared.engine.snapshot(), self.resume.as_deref().unwrap_or(&span.start[..]));
+        let found = mvcc::collect_records(&*snapshot, span, from, self.threshold, RECORDS_PER_COMMAND);
+        let mut found = found.map_err(engine_error)?;
+        self.resume = found.resume.take();
+        self.position += usize::from(self.resume.is_none());
+        Ok(Some(found))
+    }
 }
 
 /// Raises the GC threshold and removes the garbage below it.
 pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp, pins: &Arc<Pins>) -> KvResult<Collected> {
     let ticket = request.admit().await?;
     raise_gc_threshold(request, &ticket, threshold).await?;
-    let mut collected = Collected::default();
-    let mut left = Some(request.replica.descriptor().span.clone());
-    while let Some(span) = left {
-        left = collect_some(request, &ticket, &span, threshold, pins.clone(), &mut collected).await?;
+    let (spans, mut collected) = (request.replica.descriptor().spans.clone(), Collected::default());
+    for span in &spans {
+        let mut left = Some(span.clone());
+        while let Some(span) = left {
+            left = collect_some(request, &ticket, &span, threshold, pins.clone(), &mut collected).await?;
+        }
     }
-    let span = request.replica.descriptor().span.clone();
-    let mut from = Some(span.start.to_vec());
-    while let Some(start) = from {
-        let batch = {
-            let snapshot = request.shared.engine.snapshot();
-            let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
-            let found = found.map_err(engine_error)?;
-            collected.left.begins_at(found.next_threshold);
-            from = found.resume;
-            found.batch
-        };
-        collected.records += batch.operations().len() as u64;
-        propose(request, &ticket, batch).await?;
+    let mut chunks = RecordChunks::new(spans, threshold);
+    while let Some(found) = chunks.next_chunk(request)? {
+        collected.left.begins_at(found.next_threshold);
+        collected.records += found.batch.operations().len() as u64;
+        propose(request, &ticket, found.batch).await?;
     }
     if collected.records > 0 {
         env::probe!("records_collected");
@@ -140,14 +157,12 @@ pub async fn collect_garbage(request: &Evaluation<'_>, threshold: Timestamp, pin
 
 /// Some of the transactions at or below `threshold` whose records cannot be collected yet. It recovers the undecided ones.
 pub async fn abandoned(request: &Evaluation<'_>, threshold: Timestamp) -> KvResult<Vec<Abandoned>> {
-    let span = request.replica.descriptor().span.clone();
-    let (mut unfinished, mut from) = (Vec::new(), Some(span.start.to_vec()));
-    while let Some(start) = from.filter(|_| unfinished.len() < ABANDONED_PER_PASS) {
-        let snapshot = request.shared.engine.snapshot();
-        let found = mvcc::collect_records(&*snapshot, &span, &start, threshold, RECORDS_PER_COMMAND);
-        let found = found.map_err(engine_error)?;
+    let mut chunks = RecordChunks::new(request.replica.descriptor().spans.clone(), threshold);
+    let mut unfinished = Vec::new();
+    while unfinished.len() < ABANDONED_PER_PASS
+        && let Some(found) = chunks.next_chunk(request)?
+    {
         unfinished.extend(found.abandoned);
-        from = found.resume;
     }
     unfinished.truncate(ABANDONED_PER_PASS);
     let recoveries = unfinished.iter().map(|(anchor, txn)| recovery::recover_if_expired(request, *txn, anchor));
@@ -178,7 +193,7 @@ pub async fn raise_gc_threshold(request: &Evaluation<'_>, ticket: &Ticket, thres
 pub async fn raise_within(request: &Evaluation<'_>, within: &Span, threshold: Timestamp) -> KvResult<()> {
     let ticket = request.admit().await?;
     // The command is a no-op if the span changes after the ticket was issued.
-    if request.replica.merging().is_some() || !within.contains_span(&request.replica.descriptor().span) {
+    if request.replica.merging().is_some() || !within.contains_span(&request.replica.descriptor().spans.hull()) {
         return Err(KvError::Refused { why: "the range may have keys with a lower GC threshold".to_owned() });
     }
     raise_gc_threshold(request, &ticket, threshold).await

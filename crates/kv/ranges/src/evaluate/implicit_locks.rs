@@ -30,7 +30,7 @@ pub async fn intend(request: &Evaluation<'_>, txn: TxnId, keys: Vec<Key>) -> KvR
     };
     let replica = &request.replica;
     let is_span_free = replica.locks.intend(InsertIntention { index: index.clone(), txn, node: request.from })?;
-    let span = Span::prefix(index).intersection(&replica.descriptor().span);
+    let span = Span::prefix(index).intersection(&request.span_at(&keys[0])?);
     let inquiries = inquiries_for(replica, replica.locks.intentions(), txn, keys.iter());
     make_explicit(request, inquiries).await;
     Ok(Intention { span, are_keys_free: is_span_free || replica.locks.are_free_for(txn, &keys), is_span_free })
@@ -94,7 +94,7 @@ pub async fn make_explicit(request: &Evaluation<'_>, inquiries: Vec<ImplicitLock
             return replica.locks.release_intentions(intention.txn);
         };
         let descriptor = replica.descriptor();
-        locked.retain(|key| descriptor.span.contains(key));
+        locked.retain(|key| descriptor.spans.contains(key));
         replica.locks.make_explicit(&intention, &locked);
     };
     futures::future::join_all(inquiries.into_iter().map(settle)).await;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::probe;
-use keyspace::{Epoch, Key, SYSTEM_RANGE, Timestamp};
+use keyspace::{Epoch, Key, RangeId, SYSTEM_RANGE, Timestamp};
 use rpc::range::{AdminReply, MergeStep, RangeDescriptor};
 use rpc::{KvError, KvResult};
 
-use super::{Evaluation, engine_error};
+use super::{Evaluation, engine_error, sequence, split};
 use crate::format::command::{Body, MetadataChange};
 use crate::format::merging::{KEPT_APART, Merging, Step, are_colocated};
 use crate::format::state;
@@ -26,7 +26,7 @@ pub async fn carry_out(request: &Evaluation<'_>, step: MergeStep) -> KvResult<Ad
         }
         MergeStep::Begin { right, right_epoch, attempt } => begin(request, right, right_epoch, attempt).await,
         MergeStep::Freeze { left, left_start, epoch, quiet, attempt } => {
-            freeze(request, Step::Freeze { left, left_start, attempt }, attempt, epoch, quiet).await
+            freeze(request, left, left_start, attempt, epoch, quiet).await
         }
         MergeStep::Settle { epoch } => settle(request, epoch).await,
         MergeStep::Subsume { right, low_water, attempt } => subsume(request, right, low_water, attempt).await,
@@ -80,7 +80,8 @@ fn must_be_quiet(request: &Evaluation<'_>, quiet: Duration) -> KvResult<()> {
 
 async fn freeze(
     request: &Evaluation<'_>,
-    step: Step,
+    left: RangeId,
+    left_start: Key,
     attempt: u64,
     epoch: Epoch,
     quiet: Option<Duration>,
@@ -93,7 +94,9 @@ async fn freeze(
             return Err(refused("the right range has changed meanwhile"));
         }
         quiet.map_or(Ok(()), |quiet| must_be_quiet(request, quiet))?;
-        propose(request, &ticket, step, Input::ProposeFreeze).await?;
+        sequence::write_back_all(request.shared, replica).await;
+        let (step, locks_to) = (Step::Freeze { left, left_start, attempt }, quiet.is_none().then_some(left));
+        propose(request, &ticket, step, move |proposal| Input::ProposeFreeze { proposal, locks_to }).await?;
     }
     Ok(AdminReply::Descriptors(vec![(*replica.descriptor()).clone()]))
 }
@@ -122,11 +125,12 @@ async fn subsume(
 ) -> KvResult<AdminReply> {
     let ticket = request.admit().await?;
     let before = request.replica.descriptor();
-    let is_done = |now: &RangeDescriptor| now.span.contains(&right.span.start);
+    let is_done = |now: &RangeDescriptor| now.spans.contains(right.spans.start());
     if !is_done(&before) {
         if !are_colocated(&before, &right) {
             return Err(refused("the replicas of the two ranges are not on the same nodes"));
         }
+        split::check_spans(request, &before.spans.union(&right.spans))?;
         let step = Step::Subsume { right: right.clone(), low_water, attempt };
         propose(request, &ticket, step, Input::ProposeSplit).await?;
     }

@@ -46,6 +46,7 @@ mod run_locks;
 pub mod sequence;
 pub mod size;
 mod skip_locked;
+mod split;
 mod store_locks;
 mod writes;
 

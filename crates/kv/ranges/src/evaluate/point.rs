@@ -36,7 +36,7 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
         let version = layer::get(&fenced.latest(), read, key)?;
         let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
         if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
-            reply.lock_table = replica.locks.table();
+            reply.lock_table = replica.locks.table_ids(txn).at(key);
             if (row.is_some() || lock.absent_too) && !lock_unchanged(request, read, key, txn, lock.mode)? {
                 return Ok(None);
             }

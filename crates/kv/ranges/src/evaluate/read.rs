@@ -2,7 +2,7 @@
 //! The order of the steps is that of `fence.rs`.
 
 use env::{Mono, probe};
-use keyspace::{Span, TxnId};
+use keyspace::{Span, SpanSet, TxnId};
 use mvcc::{Limits, Row, Visit};
 use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ScanOp, Waits};
 use rpc::{KvError, KvResult};
@@ -43,12 +43,13 @@ pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadR
         let ticket = request.admit().await?;
         prefetch(request, &read).await;
         let mut reads = within_range(request, &ticket, &read, &mut programs)?;
+        // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
+        let lock_table =
+            read.lock.and(read.txn).map_or(LockTableId::NONE, |txn| within_table(request, txn, &mut reads));
         let runs = match read.lock.is_none() && request.replica.intents.has_runs() {
             true => Box::pin(CommittedRuns::load(request, &read, &mut reads)).await?,
             false => CommittedRuns::default(),
         };
-        // Taken before the first lock, so that the commit notices if the table is lost meanwhile.
-        let lock_table = read.lock.map_or(LockTableId::NONE, |_| request.replica.locks.table());
         let fenced = request.fence(
             Read { at: read.at, reader: read.txn },
             reads.iter().map(|read| Covered::Span(&read.span)),
@@ -128,7 +129,7 @@ fn within_range<'r>(
         if visited >= VISITED_BYTES_MAX {
             break;
         }
-        if !is_within(op, &descriptor.span) {
+        if !is_within(op, &descriptor.spans) {
             return Err(request.stale_epoch());
         }
         let span = match op {
@@ -146,10 +147,25 @@ fn within_range<'r>(
     Ok(reads)
 }
 
-pub fn is_within(op: &ReadOp, span: &Span) -> bool {
+/// Returns the id of the lock table for the response. After a merge a transaction may have several, and the reads under the others
+/// are left to later requests.
+fn within_table(request: &Evaluation<'_>, txn: TxnId, reads: &mut Vec<Narrowed<'_>>) -> LockTableId {
+    let ids = request.replica.locks.table_ids(txn);
+    for Narrowed { op, span } in reads.iter_mut() {
+        if let ReadOp::Scan(scan) = op {
+            *span = ids.limit_span(std::mem::take(span), scan.reverse);
+        }
+    }
+    let table = reads.first().map_or(ids.current, |read| ids.at(&read.span.start));
+    let count = reads.iter().take_while(|read| ids.at(&read.span.start) == table).count();
+    reads.truncate(count);
+    table
+}
+
+pub fn is_within(op: &ReadOp, spans: &SpanSet) -> bool {
     match op {
-        ReadOp::Get { key, .. } | ReadOp::Writer { key } => span.contains(key),
-        ReadOp::Scan(scan) => scan.span.is_empty() || span.contains_span(&scan.span),
+        ReadOp::Get { key, .. } | ReadOp::Writer { key } => spans.contains(key),
+        ReadOp::Scan(scan) => scan.span.is_empty() || spans.contains_span(&scan.span),
     }
 }
 

@@ -339,8 +339,8 @@ async fn clean(
     txn: TxnId,
     commit_at: Option<Timestamp>,
 ) -> KvResult<()> {
-    let span = Span::new(key.clone(), until.clone()).intersection(&request.replica.descriptor().span);
-    let keys = request.replica.intents.of_txn(&span, txn, RESOLVE_BATCH_MAX);
+    let mut keys = request.replica.intents.of_txn(&Span::new(key.clone(), until.clone()), txn, RESOLVE_BATCH_MAX);
+    keys.retain(|key| request.replica.contains(key));
     let resolve = ResolveRequest { txn, commit_at, keys: ResolveKeys::These(keys) };
     super::resolve::resolve(request, resolve, Urgency::Now).await
 }

@@ -90,5 +90,5 @@ async fn wait_or_die(request: &Evaluation<'_>, obstacle: Obstacle, txn: TxnId) -
 
 fn check_inside(request: &Evaluation<'_>, spans: &[Span]) -> KvResult<()> {
     let descriptor = request.replica.descriptor();
-    if spans.iter().all(|span| descriptor.span.contains_span(span)) { Ok(()) } else { Err(request.stale_epoch()) }
+    if spans.iter().all(|span| descriptor.spans.contains_span(span)) { Ok(()) } else { Err(request.stale_epoch()) }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{hesitate, moment};
-use keyspace::{Key, Timestamp, TxnId};
+use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::range::{ResolveKeys, ResolveRequest};
 use storage::{Batch, Snapshot};
@@ -41,7 +41,6 @@ pub async fn resolve(request: &Evaluation<'_>, resolve: ResolveRequest, urgency:
         }
         ResolveKeys::Within(span) => loop {
             let ticket = request.admit().await?;
-            let span = span.intersection(&request.replica.descriptor().span);
             release_locks(request, txn, commit_at).await?;
             // Runs first, because one may be expanded meanwhile.
             if let Some(run) = request.replica.intents.run_of_txn(&span, txn) {
@@ -91,7 +90,7 @@ pub fn resolve_in_background(request: &Evaluation<'_>, txn: TxnId, commit_at: Ti
     let (shared, replica) = (Arc::downgrade(request.shared), request.replica.clone());
     let env = request.shared.env.clone();
     request.shared.env.spawn("resolve leftover intents", async move {
-        let span = replica.descriptor().span.clone();
+        let span = Span::all();
         let first_left = || (replica.intents.run_of_txn(&span, txn), replica.intents.of_txn(&span, txn, 1).pop());
         let mut first = first_left();
         while first != (None, None) {

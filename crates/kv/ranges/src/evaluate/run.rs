@@ -33,7 +33,7 @@ pub async fn ingest(request: &Evaluation<'_>, IngestRequest { at, run, is_inheri
     let _no_removal = if is_inherited { Some(request.replica.counting.lock().await) } else { None };
     loop {
         let ticket = request.admit().await?;
-        request.check_keys_inside([&first, &last])?;
+        request.check_span_inside(&rows.span())?;
         let in_flight_write = match request.replica.in_flight.register_span(writer, at, &first, &last) {
             Ok(in_flight_write) => in_flight_write,
             Err(waiting) => {
@@ -96,7 +96,7 @@ pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) ->
     let (first, last, replica) = (rows.first_key(), rows.last_key(), &request.replica);
     for _ in 0..=WAITS_MAX {
         let ticket = request.admit().await?;
-        request.check_keys_inside([&first, &last])?;
+        request.check_span_inside(&rows.span())?;
         hesitate!(&request.shared.env, "hesitated_before_registering", 0.01);
         let in_flight_write = match replica.in_flight.register_span(txn, at, &first, &last) {
             Ok(in_flight_write) => in_flight_write,

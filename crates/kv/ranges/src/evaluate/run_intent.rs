@@ -2,7 +2,7 @@
 //! key when a request needs to know which keys it has.
 
 use env::probe;
-use keyspace::{Block, Key, Timestamp, TxnId};
+use keyspace::{Block, Key, Span, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::{KvError, KvResult};
 use storage::Batch;
@@ -49,13 +49,16 @@ pub async fn expand(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<()> {
     request.propose(&ticket, batch, holding(in_flight_write)).await
 }
 
-/// Makes sure that no run extends over a split key, until the result is dropped.
-pub async fn keep_clear(request: &Evaluation<'_>, key: &Key) -> KvResult<Held> {
+/// Makes sure that no run extends over one of these split keys, until the result is dropped.
+pub async fn keep_clear(request: &Evaluation<'_>, keys: &[Key]) -> KvResult<Held> {
+    let replica = &request.replica;
     loop {
-        match request.replica.in_flight.register_span(TxnId(0), Timestamp::MAX, key, key) {
+        let written = keys.iter().map(|key| (key.clone(), true)).collect();
+        match replica.in_flight.register_write(TxnId(0), Timestamp::MAX, written, usize::MAX) {
             Err(waiting) => request.await_writer(waiting).await,
             Ok(in_flight_write) => {
-                let Some(run) = request.replica.intents.run_at(key) else { return Ok(holding(in_flight_write)) };
+                let run = keys.iter().find_map(|key| replica.intents.run_at(key));
+                let Some(run) = run else { return Ok(holding(in_flight_write)) };
                 drop(in_flight_write);
                 expand(request, &run).await?;
             }
@@ -67,7 +70,7 @@ pub async fn keep_clear(request: &Evaluation<'_>, key: &Key) -> KvResult<Held> {
 /// again. The registration has the highest timestamp, and so blocks no reader.
 async fn seize(request: &Evaluation<'_>, run: &RunIntent) -> KvResult<Option<LatchedIntent>> {
     let ticket = request.admit().await?;
-    request.check_keys_inside([&run.first, &run.last])?;
+    request.check_span_inside(&Span::new(run.first.clone(), run.last.successor()))?;
     let in_flight_write = match request.replica.in_flight.register_span(run.txn, Timestamp::MAX, &run.first, &run.last)
     {
         Ok(in_flight_write) => in_flight_write,

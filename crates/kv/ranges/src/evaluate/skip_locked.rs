@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use env::probe;
 use keyspace::branch::INHERITED;
-use keyspace::{Key, Timestamp};
+use keyspace::{Key, Span, Timestamp};
 use mvcc::{Limits, Row, Visit};
 use rpc::KvResult;
 use rpc::branch::LayerRow;
@@ -26,23 +26,26 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
     let oldest = wanted.layer.as_ref().map_or(wanted.at, |layer| wanted.at.min(Timestamp(layer.linked_at)));
     loop {
         let ticket = request.admit().await?;
-        // Read before the first lock is taken, so that the commit notices if the table is lost meanwhile.
-        let lock_table = request.replica.locks.table();
         let inherited: BTreeSet<&[u8]> = below.iter().map(|row| &row.key[..]).collect();
         let locker = Locker { request, wanted: &wanted, inherited };
-        let results = match &wanted.candidates {
+        // The id is read before the first lock is taken, so that the commit notices if the table is lost meanwhile.
+        let (lock_table, results) = match &wanted.candidates {
             Candidates::Keys { keys, rows_max } => {
                 request.check_keys_inside(keys)?;
-                locker.lock_keys(keys, *rows_max)?
+                (request.replica.locks.common_table_id(wanted.txn, keys), locker.lock_keys(keys, *rows_max)?)
             }
             Candidates::Scan(scan) => {
-                if !request.replica.descriptor().span.contains_span(&scan.span) {
-                    return Err(request.stale_epoch());
-                }
+                request.check_span_inside(&scan.span)?;
+                let ids = request.replica.locks.table_ids(wanted.txn);
+                let part = ScanOp { span: ids.limit_span(scan.span.clone(), scan.reverse), ..scan.clone() };
                 if !env::sabotage("skip_committed_intents") {
-                    locker.settle_intents(scan).await?;
+                    locker.settle_intents(&part).await?;
                 }
-                vec![locker.scan_between(&ticket, scan, below)?]
+                let mut result = locker.scan_between(&ticket, &part, below)?;
+                if part.span != scan.span {
+                    result.resume = Some(rest_after(scan, &part.span, result.resume));
+                }
+                (ids.at(&part.span.start), vec![result])
             }
         };
         let overwritten_at = layer::overwritten_at(request, wanted.layer.as_deref(), wanted.at)?;
@@ -50,6 +53,14 @@ pub async fn lock_available(request: &Evaluation<'_>, wanted: SkipLockedRequest)
         if request.confirm(&ticket).await {
             return Ok(ReadReply { results, lock_table, overwritten_at, ..ReadReply::default() });
         }
+    }
+}
+
+/// The rest of a scan that was limited to `part`, of which `unread` is left.
+fn rest_after(scan: &ScanOp, part: &Span, unread: Option<Span>) -> Span {
+    match scan.reverse {
+        true => Span::new(scan.span.start.clone(), unread.map_or_else(|| part.start.clone(), |unread| unread.end)),
+        false => Span::new(unread.map_or_else(|| part.end.clone(), |unread| unread.start), scan.span.end.clone()),
     }
 }
 

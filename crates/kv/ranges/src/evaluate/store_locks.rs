@@ -30,11 +30,11 @@ pub async fn store_locks(request: &Evaluation<'_>, locks: StoreLocks) -> KvResul
         }
         let (range, anchor, mut batch) = (request.replica.descriptor(), decision_key(txn), Batch::new());
         for span in &spans {
-            if !range.span.contains_span(span) {
+            if !range.spans.contains_span(span) {
                 return Err(request.stale_epoch());
             }
-            if let Some((key, intent)) =
-                (DurableLock { span: span.clone(), mode }).intent_within(&range.span, txn, &anchor)
+            if let Some(own) = range.spans.span_at(&span.start)
+                && let Some((key, intent)) = (DurableLock { span: span.clone(), mode }).intent_within(own, txn, &anchor)
             {
                 mvcc::put_intent(&mut batch, &key, &intent);
             }

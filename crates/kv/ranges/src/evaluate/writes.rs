@@ -180,7 +180,7 @@ impl Evaluation<'_> {
         };
         // After the first prewrite, the intent blocks other writers.
         let is_prewritten = || self.replica.intents.get(key).is_some_and(|intent| intent.txn == writes.txn);
-        if (is_there && locks.table() == table) || is_prewritten() {
+        if (is_there && locks.table_ids(writes.txn).at(key) == table) || is_prewritten() {
             return Ok(());
         }
         // A committed transaction has released its locks too.

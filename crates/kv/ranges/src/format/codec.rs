@@ -2,7 +2,7 @@
 //! never panics: invalid input is [`Malformed`].
 
 use bytes::{Buf, Bytes};
-use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use thiserror::Error;
 
@@ -52,12 +52,24 @@ pub fn put_list<T>(out: &mut Vec<u8>, items: &[T], mut put: impl FnMut(&mut Vec<
     }
 }
 
+fn put_span(out: &mut Vec<u8>, span: &Span) {
+    put_bytes(out, &span.start);
+    put_bytes(out, &span.end);
+}
+
+pub fn put_spans(out: &mut Vec<u8>, spans: &SpanSet) {
+    let (first, list) = spans.encoded_parts();
+    put_span(out, &first);
+    if let Some(list) = list {
+        put_list(out, list, put_span);
+    }
+}
+
 pub fn put_descriptor(out: &mut Vec<u8>, descriptor: &RangeDescriptor) {
     put_varint(out, descriptor.id.0);
     put_varint(out, descriptor.epoch.config);
     put_varint(out, descriptor.epoch.span);
-    put_bytes(out, &descriptor.span.start);
-    put_bytes(out, &descriptor.span.end);
+    put_spans(out, &descriptor.spans);
     put_list(out, &descriptor.replicas, |out, replica| {
         put_varint(out, replica.node.0);
         put_varint(out, replica.replica.0);
@@ -131,16 +143,28 @@ impl Reader {
         (0..len).map(|_| read(self)).collect()
     }
 
+    fn span(&mut self) -> Result<Span> {
+        Ok(Span::new(self.key()?, self.key()?))
+    }
+
+    pub fn spans(&mut self) -> Result<SpanSet> {
+        let first = self.span()?;
+        if !SpanSet::is_list_marker(&first) {
+            return Ok(first.into());
+        }
+        SpanSet::from_encoded_list(self.list(Reader::span)?).ok_or_else(|| self.malformed("has spans out of order"))
+    }
+
     pub fn descriptor(&mut self) -> Result<RangeDescriptor> {
         let id = RangeId(self.varint()?);
         let epoch = Epoch { config: self.varint()?, span: self.varint()? };
-        let span = Span::new(self.key()?, self.key()?);
+        let spans = self.spans()?;
         let replicas = self.list(|reader| {
             let (node, replica) = (NodeId(reader.varint()?), ReplicaId(reader.varint()?));
             let role = if reader.bool()? { ReplicaRole::Learner } else { ReplicaRole::Voter };
             Ok(ReplicaDescriptor { node, replica, role })
         })?;
-        Ok(RangeDescriptor { id, epoch, span, replicas })
+        Ok(RangeDescriptor { id, epoch, spans, replicas })
     }
 
     /// Checks the version byte that each format begins with.
@@ -186,7 +210,7 @@ mod tests {
         let descriptor = RangeDescriptor {
             id: RangeId(7),
             epoch: Epoch { config: 3, span: 4 },
-            span: Span::new("a".into(), "z".into()),
+            spans: [Span::new("a".into(), "f".into()), Span::new("m".into(), "z".into())].into_iter().collect(),
             replicas: vec![replica(1, ReplicaRole::Voter), replica(2, ReplicaRole::Learner)],
         };
         let mut out = Vec::new();
@@ -198,5 +222,13 @@ mod tests {
         let mut reader = Reader::new("a descriptor", bytes);
         assert_eq!(reader.descriptor(), Ok(descriptor));
         reader.end().unwrap();
+    }
+
+    #[test]
+    fn a_descriptor_of_one_span_has_the_bytes_of_the_previous_release() {
+        let (epoch, spans) = (Epoch { config: 3, span: 4 }, Span::new("a".into(), "z".into()).into());
+        let mut out = Vec::new();
+        put_descriptor(&mut out, &RangeDescriptor { id: RangeId(7), epoch, spans, replicas: Vec::new() });
+        assert_eq!(out, [7, 3, 4, 1, b'a', 1, b'z', 0]);
     }
 }

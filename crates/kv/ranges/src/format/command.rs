@@ -3,6 +3,8 @@
 //! ```text
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
 //!   writes:  (family and kind 1, key, value or end of a span)*
+//!   split:   the first key that is split off │ right range │ its replicas
+//!            or, from cluster version 9: the spans that are split off │ …
 //!   run:     timestamp 8 │ writer 8 │ resolves an intent 1 │ block
 //!            or, compressed: … │ length of the block 8 │ the block in LZ4
 //! ```
@@ -13,11 +15,13 @@
 //! proposals ([`merge`]).
 
 use bytes::{Buf, Bytes};
-use keyspace::{Block, Epoch, Key, RangeId, ReplicaId, Timestamp, TxnId};
+use keyspace::{Block, Epoch, Key, RangeId, ReplicaId, Span, SpanSet, Timestamp, TxnId};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Family, Operation};
 
-use crate::format::codec::{Malformed, Reader, Result, put_bytes, put_descriptor, put_list, put_u64, put_varint};
+use crate::format::codec::{
+    Malformed, Reader, Result, put_bytes, put_descriptor, put_list, put_spans, put_u64, put_varint,
+};
 use crate::format::merging::Step;
 
 const VERSION: u8 = 1;
@@ -44,9 +48,10 @@ pub enum Body {
         name: Bytes,
         change: MetadataChange,
     },
-    /// The keys from `at` on become the range `right`. `right_replicas` is in the order of the descriptor's replicas.
+    /// The range's keys in `spans` become the range `right`. `right_replicas` is in the order of the descriptor's replicas.
+    /// Before cluster version 9, `spans` is one span that ends at [`Key::MAX`].
     Split {
-        at: Key,
+        spans: SpanSet,
         right: RangeId,
         right_replicas: Vec<ReplicaId>,
     },
@@ -90,6 +95,7 @@ const MERGE: u8 = 7;
 /// A run without compression. It is never written, but the entries that a log already has cannot be converted.
 const RUN: u8 = 8;
 const COMPRESSED_RUN: u8 = 9;
+const SPLIT_OFF: u8 = 10;
 
 /// The offset of the block's length in a compressed run.
 const BLOCK_LEN_AT: usize = HEADER_LEN + 8 + 8 + 1;
@@ -124,9 +130,14 @@ impl Body {
                     }
                 }
             }
-            Body::Split { at, right, right_replicas } => {
-                out.push(SPLIT);
-                put_bytes(&mut out, at);
+            Body::Split { spans, right, right_replicas } => {
+                if spans.len() == 1 && *spans.end() == Key::MAX {
+                    out.push(SPLIT);
+                    put_bytes(&mut out, spans.start());
+                } else {
+                    out.push(SPLIT_OFF);
+                    put_spans(&mut out, spans);
+                }
                 put_varint(&mut out, right.0);
                 put_list(&mut out, right_replicas, |out, replica| put_varint(out, replica.0));
             }
@@ -212,7 +223,7 @@ pub fn is_run(encoded: &[u8]) -> bool {
 
 /// The range that the encoded command splits off or subsumes.
 pub fn right_range(encoded: &Bytes) -> Option<RangeId> {
-    encoded.get(HEADER_LEN - 1).filter(|kind| [SPLIT, MERGE].contains(kind))?;
+    encoded.get(HEADER_LEN - 1).filter(|kind| [SPLIT, SPLIT_OFF, MERGE].contains(kind))?;
     match Command::decode(encoded.clone()).ok()?.body {
         Body::Split { right, .. } => Some(right),
         Body::Merge(Step::Subsume { right, .. }) => Some(right.id),
@@ -235,8 +246,8 @@ impl Command {
         let body = match reader.u8()? {
             WRITES => Body::Writes(read_writes(&mut reader)?),
             METADATA => Body::Metadata { name: reader.bytes()?, change: read_metadata_change(&mut reader)? },
-            SPLIT => Body::Split {
-                at: reader.key()?,
+            kind @ (SPLIT | SPLIT_OFF) => Body::Split {
+                spans: if kind == SPLIT { Span::new(reader.key()?, Key::MAX).into() } else { reader.spans()? },
                 right: RangeId(reader.varint()?),
                 right_replicas: reader.list(|reader| Ok(ReplicaId(reader.varint()?)))?,
             },
@@ -324,7 +335,7 @@ fn read_metadata_change(reader: &mut Reader) -> std::result::Result<MetadataChan
 
 #[cfg(test)]
 mod tests {
-    use keyspace::{NodeId, Span};
+    use keyspace::NodeId;
     use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
     use super::*;
@@ -335,19 +346,35 @@ mod tests {
         batch.delete(Family::Intents, &b"key"[..]);
         batch.put(Family::Txns, &b""[..], vec![7; 300]);
         let replica = ReplicaDescriptor { node: NodeId(1), replica: ReplicaId(2), role: ReplicaRole::Voter };
-        let descriptor =
-            RangeDescriptor { id: RangeId(1), epoch: Epoch::default(), span: Span::all(), replicas: vec![replica] };
+        let descriptor = RangeDescriptor {
+            id: RangeId(1),
+            epoch: Epoch::default(),
+            spans: Span::all().into(),
+            replicas: vec![replica],
+        };
         vec![
             Body::Writes(batch),
             Body::Writes(Batch::new()),
             Body::Metadata { name: "window".into(), change: MetadataChange::Maximum(u64::MAX) },
             Body::Metadata { name: "nodes".into(), change: MetadataChange::Put("…".into()) },
-            Body::Split { at: "m".into(), right: RangeId(9), right_replicas: vec![ReplicaId(3), ReplicaId(300)] },
+            split(&[Span::new("m".into(), Key::MAX)]),
+            split(&[Span::new("m".into(), "p".into())]),
+            split(&[Span::new("m".into(), "p".into()), Span::new("t".into(), Key::MAX)]),
             Body::GcThreshold(Timestamp(12)),
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
             run(),
         ]
+    }
+
+    fn split(spans: &[Span]) -> Body {
+        Body::Split { spans: spans.iter().cloned().collect(), right: RangeId(9), right_replicas: vec![ReplicaId(3)] }
+    }
+
+    #[test]
+    fn a_split_at_a_key_has_the_bytes_of_the_previous_release() {
+        let encoded = split(&[Span::new("m".into(), Key::MAX)]).encode(4, Epoch::default());
+        assert_eq!(encoded[HEADER_LEN - 1..], [3, 1, b'm', 9, 1, 3]);
     }
 
     fn run() -> Body {

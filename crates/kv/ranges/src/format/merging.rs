@@ -1,4 +1,5 @@
-//! Range merges: a range subsumes the adjacent range on its right.
+//! Range merges: the *left* range subsumes the *right* one, whose lowest key is higher. Before cluster version 9 they are
+//! adjacent.
 //!
 //! ```text
 //!   coordinator (node/maintenance/merges) the left range                 the right range
@@ -16,7 +17,7 @@
 //! * **The right range's leases are over.** The leader that proposes the freeze serves nothing afterwards, and earlier
 //!   leaders have lost their leases.
 //! * **The low-water mark is a fresh timestamp**, so that nothing is written below a read that the right range served.
-//! * **The right range has no locks.** Otherwise it is not frozen.
+//! * **No lock is lost.** A range with locks is frozen only if one node leads both ranges (`log_loop/merge_locks.rs`).
 //!
 //! If the coordinating node dies, another node ends the attempt. It first cancels it in the *left* log, which rejects
 //! `Subsume` from then on, then unfreezes the right range, and last clears the left range's state. So if the right range
@@ -82,7 +83,7 @@ impl Merging {
     pub fn allows(&self, frozen: &RangeDescriptor, wanted: u64) -> bool {
         let Merging::Left { right, right_epoch, .. } = self else { return false };
         let epoch = Epoch { span: right_epoch.span + 1, ..*right_epoch };
-        self.is_open(wanted) && frozen.span.start == *right && frozen.epoch == epoch
+        self.is_open(wanted) && frozen.spans.start() == right && frozen.epoch == epoch
     }
 
     /// True if this is the left range's current attempt, and it is not cancelled.
@@ -231,8 +232,12 @@ mod tests {
 
     fn steps(attempt: u64) -> Vec<Step> {
         let epoch = Epoch { config: 3, span: 300 };
-        let right =
-            RangeDescriptor { id: RangeId(9), epoch, span: Span::new("m".into(), "z".into()), replicas: vec![] };
+        let right = RangeDescriptor {
+            id: RangeId(9),
+            epoch,
+            spans: Span::new("m".into(), "z".into()).into(),
+            replicas: vec![],
+        };
         vec![
             Step::Begin { right: "m".into(), right_epoch: epoch, attempt },
             Step::Cancel { attempt },

@@ -17,7 +17,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use keyspace::{Epoch, NodeId, RangeId, ReplicaId, Timestamp};
+use keyspace::{Epoch, NodeId, RangeId, ReplicaId, SpanSet, Timestamp};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Engine, Family, Snapshot};
 
@@ -306,6 +306,14 @@ pub fn destroy(batch: &mut Batch, range: RangeId, replica: ReplicaId) {
     batch.put(Family::Local, key(range, GONE), value);
 }
 
+/// Removes the versions, intents and records of `spans`. The keys between them belong to other ranges (rule 64).
+pub fn clear_data(batch: &mut Batch, spans: &SpanSet) {
+    if env::sabotage("clear_between_spans") && !spans.is_empty() {
+        return mvcc::clear_span(&spans.hull(), batch);
+    }
+    spans.iter().for_each(|span| mvcc::clear_span(span, batch));
+}
+
 /// Records that the range was subsumed, and keeps its data. The stored [`gone_descriptor`] is sent to replicas that
 /// missed the merge.
 pub fn subsume(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
@@ -318,7 +326,7 @@ pub fn subsume(batch: &mut Batch, replica: ReplicaId, gone: &RangeDescriptor) {
 /// A descriptor without replicas. It means that the range was subsumed by one whose span has reached `version`.
 pub fn gone_descriptor(descriptor: &RangeDescriptor, version: u64) -> RangeDescriptor {
     let epoch = Epoch { span: version, ..descriptor.epoch };
-    RangeDescriptor { id: descriptor.id, epoch, span: descriptor.span.clone(), replicas: Vec::new() }
+    RangeDescriptor { id: descriptor.id, epoch, spans: descriptor.spans.clone(), replicas: Vec::new() }
 }
 
 /// The ranges that were subsumed on this node.

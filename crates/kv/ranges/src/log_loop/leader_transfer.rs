@@ -102,6 +102,8 @@ impl Peer {
         let has_stalled = |since_tick: u64, limit: u64| now > since_tick.max(applied_at_tick) + limit;
         self.leader_transfer = match step {
             LeaderTransfer::Waiting { since_tick, .. } if now > since_tick + timeout => None,
+            // The locks wait here for the merge (`merge_locks.rs`).
+            LeaderTransfer::Draining { .. } if self.replica.is_frozen() && !self.replica.locks.is_empty() => None,
             LeaderTransfer::Draining { to, .. } if is_drained => {
                 Some(self.log_locks(to, knobs.lock_part_bytes, cluster_version))
             }

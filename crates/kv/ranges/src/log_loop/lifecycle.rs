@@ -8,12 +8,14 @@ use rpc::range::RangeDescriptor;
 use rpc::{KvError, KvResult};
 use storage::{Batch, Durability, RaftLog};
 
+use super::merge_locks;
 use super::peer::{Halt, Peer};
 use super::removals::RemovalNotices;
 use super::replicas::Replicas;
 use crate::consensus::{Defect, begin_log};
 use crate::format::state::{self, Applied, INITIAL_INDEX, Identity, Members};
 use crate::peer_message::PeerMessage;
+use crate::replica::timestamp_cache::Read;
 
 #[derive(Default)]
 pub struct Lifecycle {
@@ -183,9 +185,9 @@ pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
             }
             Some(installing) => {
                 probe!("snapshot_reinstalled_after_crash");
-                // The span in an uninitialized replica's descriptor may belong to other ranges by now.
-                let old_span = identity.has_state().then_some(&identity.descriptor.span);
-                super::snapshot::install_chunks(&replicas.shared, &installing, old_span)?;
+                // The spans in an uninitialized replica's descriptor may belong to other ranges by now.
+                let old_spans = identity.has_state().then_some(&identity.descriptor.spans);
+                super::snapshot::install_chunks(&replicas.shared, &installing, old_spans)?;
                 replicas.flushes.request();
                 installing.identity
             }
@@ -231,7 +233,7 @@ fn open(replicas: &mut Replicas, identity: Identity) -> storage::Result<()> {
         replicas.shared.engine.write(&forget, Durability::Logged)?;
     }
     if !env::sabotage("forget_intents") {
-        peer.replica.intents.replace(crate::replica::intents::load(&*snapshot, &peer.identity.descriptor.span)?);
+        peer.replica.intents.replace(crate::replica::intents::load(&*snapshot, &peer.identity.descriptor.spans)?);
     }
     if !peer.replica.intents.is_empty() {
         probe!("replica_opened_with_intents");
@@ -260,7 +262,6 @@ pub fn split(
         replicas.shared.remove_replica(range);
         replicas.syncs.reset_numbers(range);
     }
-    let at = right.span.start.clone();
     let snapshot = replicas.shared.engine.snapshot();
     let identity =
         state::identity(&*snapshot, range)?.expect("the right-hand side was written together with the split");
@@ -272,7 +273,7 @@ pub fn split(
     let now = replicas.shared.env.now();
     let peer = replicas.touch(range).expect("it was just added");
     if !env::sabotage("split_without_intents") {
-        peer.replica.intents.replace(left_replica.intents.split_off(&at));
+        peer.replica.intents.replace(left_replica.intents.split_off(&right.spans));
     }
     if !peer.replica.intents.is_empty() {
         probe!("split_with_intents");
@@ -282,7 +283,7 @@ pub fn split(
     }
     // Locks move along if the leader stays the same, and otherwise fail validation at commit. Earlier reads are
     // covered by the new leader's low-water mark.
-    left_replica.locks.split_into(&at, &peer.replica.locks);
+    left_replica.locks.split_into(&left_replica.descriptor().spans, &right.spans, &peer.replica.locks);
     if !peer.replica.locks.is_empty() {
         probe!("locks_moved_with_a_split");
     }
@@ -300,13 +301,14 @@ pub fn merge(
     right: &RangeDescriptor,
     low_water: Timestamp,
 ) -> storage::Result<()> {
+    merge_locks::move_to(replicas, left, right.id, &right.spans);
     replicas.unload(right.id);
     replicas.subsumed.insert(right.id, right.clone());
     // Its log is needed until the merge is flushed.
     replicas.flushes.erase_after_flush(right.id);
     let Some(peer) = replicas.peers.get(&left) else { return Ok(()) };
     let snapshot = replicas.shared.engine.snapshot();
-    let intents = crate::replica::intents::load(&*snapshot, &right.span)?;
+    let intents = crate::replica::intents::load(&*snapshot, &right.spans)?;
     if !intents.is_empty() {
         probe!("merged_with_intents");
     }
@@ -314,7 +316,8 @@ pub fn merge(
         peer.replica.intents.extend(intents);
     }
     if !env::sabotage("forget_reads_of_the_right_range") {
-        peer.replica.cache.raise_low_water(low_water);
+        // Writers of the left range's keys are not pushed.
+        right.spans.iter().for_each(|span| peer.replica.cache.raise(span, Read { at: low_water, reader: None }));
     }
     peer.replica.recent_writes.raise_horizon(low_water);
     probe!("ranges_merged");
@@ -390,7 +393,7 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
     if peer.is_initialized() {
         // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
         // stays until the next flush, and the state is deleted atomically with that flush.
-        mvcc::clear_span(&peer.identity.descriptor.span, &mut batch);
+        state::clear_data(&mut batch, &peer.identity.descriptor.spans);
         let erase_log = move |replicas: &mut Replicas| replicas.flushes.erase_after_flush(range);
         replicas.writer.write(vec![range], batch, Durability::Unlogged, erase_log);
     } else {
@@ -405,7 +408,7 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
     replicas.shared.remove_replica(range);
     let mut batch = Batch::new();
     if identity.has_state() {
-        mvcc::clear_span(&identity.descriptor.span, &mut batch);
+        state::clear_data(&mut batch, &identity.descriptor.spans);
     }
     state::destroy(&mut batch, range, identity.replica);
     RaftLog::erase(range.0, &mut batch);

@@ -56,6 +56,7 @@ mod leader_transfer;
 mod lease_renewal;
 mod lifecycle;
 mod log_size;
+mod merge_locks;
 mod messages;
 mod node_heartbeats;
 mod node_ranking;
@@ -364,7 +365,10 @@ impl LogLoop {
     fn take(&mut self, input: Input) {
         match input {
             Input::ProposeSplit(proposal) => self.replicas.propose(proposal, Peer::propose_and_pause),
-            Input::ProposeFreeze(proposal) => self.replicas.propose(proposal, Peer::propose_freeze),
+            Input::ProposeFreeze { proposal, locks_to } => {
+                let may_move = locks_to.is_some_and(|left| merge_locks::may_move_to(&self.replicas, left));
+                self.replicas.propose(proposal, |peer, proposal| peer.propose_freeze(proposal, may_move))
+            }
             Input::ProposeMembers { proposal, steps } => {
                 self.replicas.propose(proposal, |peer, proposal| peer.propose_members(proposal, &steps))
             }
@@ -379,7 +383,9 @@ impl LogLoop {
             Input::LinkChanged { node, health } => self.replicas.link_changed(node, health),
             Input::Transfer { range, to } => {
                 self.replicas.mark_active(range);
-                if let Some(peer) = self.replicas.touch(range) {
+                if !merge_locks::are_expected(&self.replicas, range)
+                    && let Some(peer) = self.replicas.touch(range)
+                {
                     peer.begin_transfer(to);
                 }
             }

@@ -380,11 +380,11 @@ impl Peer {
         }
     }
 
-    /// Proposes to freeze the range for a merge. It fails if the range has locks.
-    pub fn propose_freeze(&mut self, proposal: Proposal) {
+    /// Proposes to freeze the range for a merge. It fails if the range has locks that would be lost.
+    pub fn propose_freeze(&mut self, proposal: Proposal, may_move_locks: bool) {
         // From here on, no granted lock reaches its client.
         self.replica.leadership.pause();
-        if self.replica.locks.is_empty() {
+        if may_move_locks || self.replica.locks.is_empty() {
             self.propose_and_pause(proposal);
         } else {
             proposal.completion.failed(KvError::Refused { why: "rows of it are locked".to_owned() });

@@ -237,20 +237,26 @@ impl Replicas {
         }
     }
 
-    /// The local ranges that overlap `descriptor` only because this node has missed their merge: it contains their
-    /// start key under a later epoch. `None` if any other range overlaps it.
+    /// The local ranges that overlap `descriptor` only because this node has missed their merge: it has a later epoch,
+    /// and contains their lowest key or has subsumed them itself. `None` if any other range overlaps it.
     pub fn outlived_by(&self, descriptor: &RangeDescriptor) -> Option<Vec<RangeId>> {
         let peers = self.peers.values().flat_map(Peer::holdings);
         let broken = self.broken.values().filter(|identity| identity.has_state());
         let broken = broken.map(|identity| (&identity.descriptor, false));
-        let conflicting =
-            peers.chain(broken).filter(|(other, _)| other.id != descriptor.id && other.span.overlaps(&descriptor.span));
+        let conflicting = peers
+            .chain(broken)
+            .filter(|(other, _)| other.id != descriptor.id && other.spans.overlaps_set(&descriptor.spans));
         let is_outlived = |other: &RangeDescriptor| {
             let heir = self.heir(other.id, descriptor.epoch.span);
             // The heir does not need the frozen range if the snapshot replaces the heir too.
             let is_needed =
-                heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.span.contains(&heir.span.start));
-            descriptor.span.contains(&other.span.start) && other.epoch.span < descriptor.epoch.span && !is_needed
+                heir.is_some_and(|heir| heir.id != descriptor.id && !descriptor.spans.contains(heir.spans.start()));
+            // The heir may have split off that lowest key again. While it has a replica here, it can gain keys only from a range that
+            // is frozen here.
+            let is_heir = heir.is_some_and(|heir| heir.id == descriptor.id)
+                && self.identity(descriptor.id).is_some_and(Identity::has_state);
+            let is_subsumed = is_heir || descriptor.spans.contains(other.spans.start());
+            is_subsumed && other.epoch.span < descriptor.epoch.span && !is_needed
         };
         conflicting.map(|(other, is_busy)| (is_outlived(other) && !is_busy).then_some(other.id)).collect()
     }
@@ -262,7 +268,7 @@ impl Replicas {
         let Some(Merging::Right { left_start, .. }) = &self.identity(frozen)?.merging else { return None };
         let identities = self.peers.values().map(|peer| &peer.identity).chain(self.broken.values());
         let mut others = identities.map(|identity| &identity.descriptor).filter(|other| other.id != frozen);
-        others.find(|other| other.span.contains(left_start) && other.epoch.span < version)
+        others.find(|other| other.spans.contains(left_start) && other.epoch.span < version)
     }
 
     /// Removes ranges that an incoming snapshot covers, whose span has this `version`. `log` must be synced before the

@@ -8,7 +8,7 @@
 //!     ── Chunk 1 … n-1 ───────────────────►  several at a time
 //!     ── Finish (head, raft's message) ───►  flush; if raft accepts it, in one synced batch:
 //!                                             log reset + marker "installing"
-//!     ◄─────────────────────── Received ∞ ──  clear the span, copy the chunks   (not on the loop)
+//!     ◄─────────────────────── Received ∞ ──  clear the spans, copy the chunks   (not on the loop)
 //! ```
 //!
 //! * The old state stays valid until all chunks have arrived. An interrupted transfer resumes at the missing chunk. It
@@ -26,7 +26,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use env::{Mono, hesitate, moment, probe};
-use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE};
+use keyspace::{RangeId, ReplicaId, SYSTEM_RANGE, SpanSet};
 use storage::{Batch, Durability, Engine, Family, Operation};
 use tokio::sync::oneshot;
 
@@ -234,15 +234,15 @@ pub fn accept_snapshot(replicas: &mut Replicas, range: RangeId, at: SnapshotAt, 
 
 /// Installs the snapshot in the background, once the marker is durable.
 pub fn install(replicas: &mut Replicas, range: RangeId, installing: Box<Installing>) {
-    let old_span =
-        replicas.peers.get(&range).filter(|peer| peer.is_initialized()).map(|peer| peer.descriptor().span.clone());
+    let old_spans =
+        replicas.peers.get(&range).filter(|peer| peer.is_initialized()).map(|peer| peer.descriptor().spans.clone());
     let (shared, env) = (replicas.shared.clone(), replicas.shared.env.clone());
     replicas.shared.env.spawn("install snapshot", async move {
         moment!(&env, "snapshot_accepted");
         hesitate!(&env, "hesitated_with_a_snapshot", 0.1);
         let inbox = shared.inbox.clone();
         let outcome =
-            env.blocking(move || install_chunks(&shared, &installing, old_span.as_ref()).map(|()| installing));
+            env.blocking(move || install_chunks(&shared, &installing, old_spans.as_ref()).map(|()| installing));
         let outcome = outcome.await;
         let _stopped = inbox.send(Input::Installed { range, outcome });
     });
@@ -252,7 +252,7 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     let Some(peer) = replicas.peers.get_mut(&range) else { return };
     let loaded = outcome.and_then(|installing| {
         let snapshot = replicas.shared.engine.snapshot();
-        let intents = crate::replica::intents::load(&*snapshot, &installing.identity.descriptor.span)?;
+        let intents = crate::replica::intents::load(&*snapshot, &installing.identity.descriptor.spans)?;
         Ok((installing, intents))
     });
     let (installing, intents) = match loaded {
@@ -289,11 +289,11 @@ pub fn installed(replicas: &mut Replicas, range: RangeId, outcome: storage::Resu
     replicas.mark_dirty(range);
 }
 
-/// Skips the families in which the span is empty. A range deletion would slow their reads down, and cost a file at the next flush.
-fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<()> {
-    let Some(span) = span.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(()) };
+/// Skips the families in which a span is empty. A range deletion would slow their reads down, and cost a file at the next flush.
+fn clear(engine: &dyn Engine, spans: Option<&SpanSet>) -> storage::Result<()> {
+    let Some(spans) = spans.filter(|_| !env::sabotage("keep_what_a_snapshot_replaces")) else { return Ok(()) };
     let (mut all, mut batch, snapshot) = (Batch::new(), Batch::new(), engine.snapshot());
-    mvcc::clear_span(span, &mut all);
+    state::clear_data(&mut all, spans);
     for operation in all.operations() {
         let Operation::DeleteRange { family, start, end } = operation else {
             unreachable!("a span is cleared by ranges")
@@ -306,17 +306,12 @@ fn clear(engine: &dyn Engine, span: Option<&keyspace::Span>) -> storage::Result<
     engine.write(&batch, Durability::Unlogged)
 }
 
-/// Clears the old and the new span, and copies the chunks into place. After an interruption it is repeated from the
+/// Clears the old and the new spans, and copies the chunks into place. After an interruption it is repeated from the
 /// start.
-pub fn install_chunks(
-    shared: &Shared,
-    installing: &Installing,
-    old_span: Option<&keyspace::Span>,
-) -> storage::Result<()> {
+pub fn install_chunks(shared: &Shared, installing: &Installing, old_spans: Option<&SpanSet>) -> storage::Result<()> {
     let (engine, range) = (&*shared.engine, installing.identity.descriptor.id);
-    let span = &installing.identity.descriptor.span;
-    clear(engine, old_span)?;
-    clear(engine, Some(span))?;
+    clear(engine, old_spans)?;
+    clear(engine, Some(&installing.identity.descriptor.spans))?;
     copy_chunks(shared, installing)?;
     let mut batch = Batch::new();
     state::put_identity(&mut batch, &installing.identity);
@@ -331,13 +326,13 @@ pub fn install_chunks(
 /// Chunks have the versions first and in order, so these are ingested as runs.
 fn copy_chunks(shared: &Shared, installing: &Installing) -> storage::Result<()> {
     let engine = &*shared.engine;
-    let (range, span) = (installing.identity.descriptor.id, &installing.identity.descriptor.span);
+    let (range, spans) = (installing.identity.descriptor.id, &installing.identity.descriptor.spans);
     let (mut run, mut is_flushed) = (Batch::new(), false);
     for number in 0..installing.chunks {
         let missing = || storage::Error::Corrupt(format!("part {number} of a snapshot of {range} is missing"));
         let chunk = state::chunk(engine, range, number)?.ok_or_else(missing)?;
         let mut batch = Batch::new();
-        mvcc::import_chunk(&chunk, span, &mut batch)?;
+        mvcc::import_chunk(&chunk, spans, &mut batch)?;
         if batch.operations().iter().all(|operation| operation.family() == Family::Data) {
             run.append(batch);
         } else {

@@ -199,12 +199,12 @@ impl Transfer {
 
     async fn send_all(&mut self, state: Arc<dyn storage::Snapshot>, accept: RaftMessage) -> bool {
         let Ok(stream) = self.streams.clone().acquire_owned().await else { return false };
-        let span = self.head.identity.descriptor.span.clone();
-        let mut cursor = Some(mvcc::Cursor::start(&span));
+        let spans = self.head.identity.descriptor.spans.clone();
+        let mut cursor = Some(mvcc::Cursor::start());
         let (mut number, part_bytes) = (0, self.shared.env.knobs().snapshot_part_bytes.min(self.bytes_a_second()));
         while let Some(at) = cursor {
-            let (state, span) = (state.clone(), span.clone());
-            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &span, &at, part_bytes)).await;
+            let (state, spans) = (state.clone(), spans.clone());
+            let exported = self.shared.env.blocking(move || mvcc::export_chunk(&*state, &spans, &at, part_bytes)).await;
             let Ok((data, next)) = exported else { return false };
             self.take_turn(data.len()).await;
             self.send(&PeerMessage::Chunk { id: self.id, number, data }, number + 1);

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use env::PinnedCharge;
 use env::sync::{Mutex, RwLock};
-use keyspace::{Key, LockMode, Span, Timestamp, TxnId};
+use keyspace::{Key, LockMode, Span, SpanSet, Timestamp, TxnId};
 use mvcc::DurableLock;
 
 /// An intent without its value.
@@ -287,9 +287,15 @@ impl IntentIndex {
         self.change(|intents| more.into_iter().for_each(|(key, intent)| intents.insert(key, intent)));
     }
 
-    /// The intents at and above `at`, for the right-hand side of a split. No run or lock extends over `at`.
-    pub fn split_off(&self, at: &Key) -> BTreeMap<Key, IntentHead> {
-        self.change(|intents| intents.maps().into_iter().flat_map(|map| map.split_off(at)).collect())
+    /// Takes the intents in `spans`, for the right-hand side of a split. No run or lock extends over a bound of those.
+    pub fn split_off(&self, spans: &SpanSet) -> BTreeMap<Key, IntentHead> {
+        let mut taken = BTreeMap::new();
+        self.change(|intents| {
+            for map in intents.maps() {
+                taken.extend(map.extract_if(.., |key, _| spans.contains(key)));
+            }
+        });
+        taken
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Intents) -> T) -> T {
@@ -324,12 +330,14 @@ impl From<&mvcc::Intent> for IntentHead {
     }
 }
 
-/// Reads the index of a span from the engine.
-pub fn load(snapshot: &dyn storage::Snapshot, span: &Span) -> storage::Result<BTreeMap<Key, IntentHead>> {
+/// Reads the index of a range from the engine.
+pub fn load(snapshot: &dyn storage::Snapshot, spans: &SpanSet) -> storage::Result<BTreeMap<Key, IntentHead>> {
     let mut all = BTreeMap::new();
-    let mut intents = mvcc::Intents::new(snapshot, span)?;
-    while let Some((key, intent)) = intents.next()? {
-        all.insert(key, IntentHead::from(&intent));
+    for span in spans {
+        let mut intents = mvcc::Intents::new(snapshot, span)?;
+        while let Some((key, intent)) = intents.next()? {
+            all.insert(key, IntentHead::from(&intent));
+        }
     }
     Ok(all)
 }

@@ -147,9 +147,9 @@ impl Replica {
         self.descriptor.read().clone()
     }
 
-    /// True if `key` is in the range's span.
+    /// True if `key` is in the range's spans.
     pub fn contains(&self, key: &Key) -> bool {
-        self.descriptor.read().span.contains(key)
+        self.descriptor.read().spans.contains(key)
     }
 
     pub fn gc_threshold(&self) -> Timestamp {

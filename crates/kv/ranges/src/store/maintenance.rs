@@ -98,11 +98,11 @@ impl Store {
         window
     }
 
-    /// The first row at or above `at` in a local range, if it is a valid split key.
+    /// The first row at or above `at` in one span of a local range, if it is a valid split key.
     pub fn row_at(&self, range: RangeId, at: &Key) -> KvResult<Option<Key>> {
         let replica = self.shared.replica(range).ok_or(KvError::RangeNotFound { range })?;
-        let snapshot = self.shared.engine.snapshot();
-        mvcc::row_at(&*snapshot, &replica.descriptor().span, at).map_err(engine_error)
+        let Some(span) = replica.descriptor().spans.spans_from(at).first().cloned() else { return Ok(None) };
+        mvcc::row_at(&*self.shared.engine.snapshot(), &span, at).map_err(engine_error)
     }
 
     /// Runs a consistency check, which reads the whole range on every replica. See [`Checker::compare_replicas`].

@@ -511,7 +511,7 @@ impl Cluster {
         let describe = |(id, span): &(u64, Span)| RangeDescriptor {
             id: RangeId(*id),
             epoch: Epoch { config: 1, span: 1 },
-            span: span.clone(),
+            spans: span.clone().into(),
             replicas: (1..=replicas).map(|node| replica(node, id * 100 + node, ReplicaRole::Voter)).collect(),
         };
         for (_, store) in self.world.live().iter().take(replicas as usize) {

@@ -12,12 +12,12 @@ use crate::shared::Shared;
 /// Takes a snapshot of the engine now, and computes the replica's checksum in the background.
 pub fn take_checksum(shared: &Arc<Shared>, replica: &Arc<Replica>, identity: &Identity, request: ChecksumRequest) {
     let snapshot = shared.engine.snapshot();
-    let (span, comparison) = (identity.descriptor.span.clone(), request.id);
+    let (spans, comparison) = (identity.descriptor.spans.clone(), request.id);
     // Garbage is removed through the log, so the replicas have the same at this entry.
     let (shared, replica) = (shared.clone(), replica.clone());
     replica.checksum.set(comparison, Checksum::Running);
     shared.env.clone().spawn("checksum", async move {
-        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &span, Timestamp::ZERO)).await;
+        let hash = shared.env.blocking(move || mvcc::checksum(&*snapshot, &spans, Timestamp::ZERO)).await;
         match hash {
             Ok(hash) => replica.checksum.set(comparison, Checksum::Is(hash)),
             // A random checksum makes this replica differ from the others.

@@ -46,7 +46,7 @@ fn subsume(
 ) -> Result<ApplyResult, Defect> {
     let left = peer.descriptor();
     let is_allowed = peer.identity.merging.as_ref().is_some_and(|merging| merging.allows(&right, attempt));
-    let fits = left.span.end == right.span.start && are_colocated(left, &right);
+    let fits = left.spans.start() < right.spans.start() && are_colocated(left, &right);
     // An earlier entry of this turn has removed this replica, so it must not grow.
     let is_member = left.replicas.iter().any(|replica| replica.replica == peer.replica.id);
     if !is_allowed || !fits || !is_member || peer.consensus.is_joint() {
@@ -73,7 +73,8 @@ fn subsume(
     peer.replica.set_gc_threshold(threshold);
     peer.identity.merging = None;
     let descriptor = &mut peer.identity.descriptor;
-    descriptor.span.end = right.span.end.clone();
+    assert!(!descriptor.spans.overlaps_set(&right.spans), "the replicas of a node share no key");
+    descriptor.spans = descriptor.spans.union(&right.spans);
     // Of two ranges that have held a key, the later one has the higher epoch.
     descriptor.epoch.span = descriptor.epoch.span.max(right.epoch.span) + 1;
     let gone = state::gone_descriptor(&right, descriptor.epoch.span);

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{Mono, buggify, cork, moment, probe};
-use keyspace::{Epoch, Key, RangeId, ReplicaId, SYSTEM_RANGE, Span, Timestamp, TxnId};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
@@ -480,8 +480,8 @@ fn apply_entry(
         Body::Run(_) => unreachable!("a run that takes effect is ingested first"),
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
-        Body::Split { at, right, right_replicas } => {
-            return apply_split(engine, peer, entry, at, right, &right_replicas, changes);
+        Body::Split { spans, right, right_replicas } => {
+            return apply_split(engine, peer, entry, &spans, right, &right_replicas, changes);
         }
         Body::GcThreshold(threshold) => {
             // Set in memory before any version is removed. Readers check it after reading.
@@ -533,9 +533,9 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
     let range = peer.replica.range;
     for operation in writes.operations() {
         // A command that was evaluated under another span has been rejected by its epoch.
-        if !peer.identity.descriptor.span.contains(written_key(operation)?) {
+        let Some(span) = peer.identity.descriptor.spans.span_at(written_key(operation)?) else {
             return Err(Defect::Unreadable("a command writes outside of its range".to_owned()));
-        }
+        };
         match operation {
             Operation::Put { family: Family::Intents, key, value } => {
                 let intent =
@@ -569,7 +569,7 @@ fn apply_writes(peer: &mut Peer, writes: Batch, changes: &mut Changes) -> Result
             Operation::DeleteRange { family: Family::Data, end, .. } => {
                 // The end is the successor of the last entry.
                 let last_key = end.split_last_chunk::<{ SUFFIX_LEN + 1 }>().map(|(key, _)| key);
-                if !last_key.is_some_and(|key| peer.identity.descriptor.span.contains(key)) {
+                if !last_key.is_some_and(|key| span.contains(key)) {
                     return Err(Defect::Unreadable("a command deletes outside of its range".to_owned()));
                 }
             }
@@ -662,7 +662,7 @@ fn apply_members(
         peer.identity.members = members;
         if let Some(Command { body: Body::Members { descriptor }, .. }) = command {
             assert!(
-                descriptor.id == peer.replica.range && descriptor.span == peer.descriptor().span,
+                descriptor.id == peer.replica.range && descriptor.spans == peer.descriptor().spans,
                 "members change, nothing else"
             );
             peer.identity.descriptor = descriptor;
@@ -680,14 +680,15 @@ fn apply_split(
     engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
     entry: &Committed,
-    at: Key,
+    spans: &SpanSet,
     right: RangeId,
     right_replicas: &[ReplicaId],
     changes: &mut Changes,
 ) -> Result<ApplyResult, Defect> {
     let left = peer.descriptor().clone();
-    let fits = left.span.contains(&at)
-        && at > left.span.start
+    let (kept, given) = (left.spans.difference(spans), left.spans.intersection(spans));
+    let fits = !given.is_empty()
+        && given.start() > left.spans.start()
         && left.replicas.len() == right_replicas.len()
         && !peer.consensus.is_joint();
     if !fits {
@@ -695,16 +696,16 @@ fn apply_split(
         return Ok(ApplyResult::NoOp(KvError::NotSupported { what: why }));
     }
     peer.replica.leadership.pause();
-    divide_locks(&peer.replica, &left.span, &at, changes);
+    divide_locks(&peer.replica, &kept, &given, changes);
     let mut right_side = left.clone();
     right_side.id = right;
-    right_side.span.start = at.clone();
+    right_side.spans = given;
     right_side.epoch.span += 1;
     for (replica, id) in right_side.replicas.iter_mut().zip(right_replicas) {
         replica.replica = *id;
     }
     let place = left.replicas.iter().position(|replica| replica.replica == peer.replica.id);
-    peer.identity.descriptor.span.end = at;
+    peer.identity.descriptor.spans = kept;
     peer.identity.descriptor.epoch.span += 1;
     // Each side gets half of the size until its leader measures it (`format/size.rs`).
     peer.applied.bytes /= 2;
@@ -718,22 +719,23 @@ fn apply_split(
         changes.effects.push(Effect::Split { left: peer.replica.range, right: right_side, right_replica });
     } else {
         // This node's replica was removed from either range before the split was applied here.
-        mvcc::clear_span(&right_side.span, &mut changes.batch);
+        state::clear_data(&mut changes.batch, &right_side.spans);
     }
     Ok(ApplyResult::Applied)
 }
 
-/// Replaces each durable lock that extends over a split key by one for each side. The index is current, because a split is the
-/// first entry of its turn.
-fn divide_locks(replica: &Replica, span: &Span, at: &Key, changes: &mut Changes) {
-    let (range, sides) =
-        (replica.range, [Span::new(span.start.clone(), at.clone()), Span::new(at.clone(), span.end.clone())]);
-    for (txn, lock) in replica.intents.locks(usize::MAX, |_, lock| lock.span.start < *at && *at < lock.span.end) {
+/// Replaces each durable lock that has keys on both sides of a split by one for each span. The index is current, because a split is
+/// the first entry of its turn.
+fn divide_locks(replica: &Replica, kept: &SpanSet, given: &SpanSet, changes: &mut Changes) {
+    let range = replica.range;
+    for (txn, lock) in
+        replica.intents.locks(usize::MAX, |_, lock| kept.overlaps(&lock.span) && given.overlaps(&lock.span))
+    {
         probe!("durable_lock_split");
         let (key, anchor) = (lock.key(txn), rpc::prepared::decision_key(txn));
         mvcc::remove_intent(&mut changes.batch, &key);
         changes.effects.push(Effect::Intent { range, key, head: None });
-        for (key, intent) in sides.iter().filter_map(|side| lock.intent_within(side, txn, &anchor)) {
+        for (key, intent) in kept.iter().chain(given).filter_map(|span| lock.intent_within(span, txn, &anchor)) {
             mvcc::put_intent(&mut changes.batch, &key, &intent);
             changes.effects.push(Effect::Intent { range, key, head: Some(IntentHead::from(&intent)) });
         }

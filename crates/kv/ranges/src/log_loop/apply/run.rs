@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use keyspace::{Key, Span};
+use keyspace::{Key, SpanSet};
 
 use crate::consensus::{Committed, Defect};
 use crate::format::command::{Body, Command, Run};
@@ -29,13 +29,13 @@ pub(super) fn begin(
     peer.ingestion = Some(Ingestion::Running);
     peer.replica.last_run.store(entry.index, Ordering::SeqCst);
     let prepared = peer.take_prepared_run(entry.index, entry.term);
-    let (replica, span, leads) = (peer.replica.clone(), peer.descriptor().span.clone(), peer.consensus.is_leader());
+    let (replica, spans, leads) = (peer.replica.clone(), peer.descriptor().spans.clone(), peer.consensus.is_leader());
     move || {
         let (run, versions, _permit) = match prepared.map(|prepared| *prepared) {
             Some(PreparedRun { run, versions, _permit: permit }) => (Ok(run), Some(versions), Some(permit)),
             None => (decode(command), None, None),
         };
-        let outcome = match run.and_then(|run| check_inside(run, &span)) {
+        let outcome = match run.and_then(|run| check_inside(run, &spans)) {
             Ok(run) => {
                 if leads {
                     replica.recent_writes.note_run(&run.rows, run.at);
@@ -59,8 +59,8 @@ fn decode(command: Bytes) -> Result<Run, Defect> {
     }
 }
 
-fn check_inside(run: Run, span: &Span) -> Result<Run, Defect> {
-    let is_inside = span.contains(&run.rows.first_key()) && span.contains(&run.rows.last_key());
+fn check_inside(run: Run, spans: &SpanSet) -> Result<Run, Defect> {
+    let is_inside = spans.contains_span(&run.rows.span());
     if is_inside { Ok(run) } else { Err(Defect::Unreadable("a command writes outside of its range".to_owned())) }
 }
 

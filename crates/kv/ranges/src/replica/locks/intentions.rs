@@ -2,7 +2,7 @@
 //!
 //! An intention blocks no request. It tells the leader which gateways to ask before another transaction inserts a key.
 
-use keyspace::{Key, NodeId, TxnId, index_prefix};
+use keyspace::{Key, NodeId, Span, SpanSet, TxnId, index_prefix};
 use rpc::range::LockMode;
 
 /// In a transferred lock table, an intention is a lock of this mode on the prefix of its index.
@@ -43,10 +43,8 @@ impl Intentions {
         self.0.retain(|intention| intention.txn != txn);
     }
 
-    /// Each side keeps the intentions of the indexes that reach into it.
-    pub fn split_off(&mut self, at: &Key) -> Intentions {
-        let right = self.0.iter().filter(|intention| intention.index.prefix_end() > *at).cloned().collect();
-        self.0.retain(|intention| intention.index < *at);
-        Intentions(right)
+    /// The intentions of the indexes that reach into `spans`.
+    pub fn within(&self, spans: &SpanSet) -> Intentions {
+        Intentions(self.0.iter().filter(|it| spans.overlaps(&Span::prefix(it.index.clone()))).cloned().collect())
     }
 }

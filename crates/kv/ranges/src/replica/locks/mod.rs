@@ -9,7 +9,9 @@ mod deadlocks;
 mod intentions;
 mod leader_transfer;
 mod packed;
+mod split_merge;
 mod table;
+mod table_ids;
 mod waits_for;
 
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use env::sync::Mutex;
 use env::{Env, Mono, PinnedCharge, probe};
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
-use keyspace::{Block, Key, NodeId, RangeId, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, NodeId, RangeId, Span, SpanSet, Timestamp, TxnId};
 use rpc::KvError;
 use rpc::range::{LockMode, LockTableId, LockWait};
 
@@ -28,6 +30,8 @@ pub use deadlocks::{Deadlocks, Wait};
 use deadlocks::{Outcome, SessionsOver, Signals};
 pub use intentions::InsertIntention;
 pub use table::{Acquired, Changes, LockTable, WaitId};
+use table_ids::TableIds;
+pub use table_ids::TxnTableIds;
 
 /// The least count of ended transactions that a range remembers, to reject their late lock requests.
 const ENDED_MIN: usize = 16_384;
@@ -100,7 +104,7 @@ struct State {
     table: LockTable,
     /// The size of `table`.
     memory: PinnedCharge,
-    id: LockTableId,
+    ids: TableIds,
     ended: Ended,
     sessions_over: SessionsOver,
     /// The last round of [`Locks::keep_only`] for each transaction, by which delayed requests are ignored.
@@ -135,6 +139,13 @@ impl Ended {
         self.young.insert(txn);
     }
 
+    /// Takes over the transactions that have ended in a subsumed range. The youngest stay if there are too many.
+    fn absorb(&mut self, other: Ended) {
+        let mut all: Vec<TxnId> = self.old.drain().chain(other.old).chain(other.young).collect();
+        all.sort_unstable();
+        self.old.extend(all.into_iter().rev().take(2 * ENDED_MIN));
+    }
+
     fn contains(&self, txn: TxnId) -> bool {
         self.young.contains(&txn) || self.old.contains(&txn)
     }
@@ -143,9 +154,9 @@ impl Ended {
 impl Locks {
     pub fn new(env: Env, range: RangeId, deadlocks: Arc<Deadlocks>, memory: PinnedCharge) -> Locks {
         let sessions_over = deadlocks.sessions_over.lock().clone();
-        let id = another_table(&env);
+        let ids = TableIds::new(another_table(&env));
         let (table, ended, rounds, checked_holders) = Default::default();
-        let state = Mutex::new(State { table, memory, id, ended, sessions_over, rounds, checked_holders });
+        let state = Mutex::new(State { table, memory, ids, ended, sessions_over, rounds, checked_holders });
         Locks { env, range, deadlocks, state, revocations: AtomicU64::new(0) }
     }
 
@@ -154,9 +165,24 @@ impl Locks {
         self.revocations.load(Ordering::SeqCst)
     }
 
-    /// The table's id. A lock that is found in the table that granted it has been held continuously.
-    pub fn table(&self) -> LockTableId {
-        self.state.lock().id
+    /// The table's ids for `txn`. A lock that is found under the id that granted it has been held continuously.
+    pub fn table_ids(&self, txn: TxnId) -> TxnTableIds {
+        self.state.lock().ids.of(txn)
+    }
+
+    /// One id for a request that cannot be divided. If its keys differ, those that `txn` does not hold get the current id, and
+    /// the others count as lost.
+    pub fn common_table_id(&self, txn: TxnId, keys: &[Key]) -> LockTableId {
+        let state = &mut *self.state.lock();
+        let ids = state.ids.of(txn);
+        let first = keys.first().map_or(ids.current, |key| ids.at(key));
+        if keys.iter().all(|key| ids.at(key) == first) {
+            return first;
+        }
+        let free = keys.iter().filter(|key| state.table.held(txn, key).is_none());
+        let free: SpanSet = free.cloned().map(Span::point).collect();
+        state.ids.renew(txn, &free);
+        ids.current
     }
 
     /// Locks `key` for `txn`. Returns true if it had to wait.
@@ -229,7 +255,9 @@ impl Locks {
     /// keys.
     pub fn may_write_run(&self, txn: TxnId, node: NodeId, table: LockTableId, writes: &Block) -> bool {
         let state = self.state.lock();
-        let is_same_table = table == LockTableId::NONE || table == state.id;
+        let (ids, span) = (state.ids.of(txn), writes.span());
+        let is_same_table =
+            table == LockTableId::NONE || table == ids.at(&span.start) && ids.limit_span(span.clone(), false) == span;
         is_same_table && !state.is_over(txn, node) && state.table.may_write_run(txn, writes)
     }
 
@@ -350,6 +378,7 @@ impl Locks {
         if !state.rounds.is_empty() {
             state.rounds.remove(&txn);
         }
+        state.ids.inherited.remove(&txn);
         let changes = state.table.release(txn, None);
         self.publish(&mut state, changes);
     }
@@ -372,6 +401,7 @@ impl Locks {
             probe!("locks_of_a_dead_session_released");
             state.ended.insert(txn);
             state.rounds.remove(&txn);
+            state.ids.inherited.remove(&txn);
             let changes = state.table.release(txn, None);
             self.publish(state, changes);
         }
@@ -382,28 +412,16 @@ impl Locks {
         self.revocations.fetch_add(1, Ordering::SeqCst);
         let waits = {
             let mut state = self.state.lock();
-            state.id = another_table(&self.env);
+            state.ids = TableIds::new(another_table(&self.env));
             state.rounds.clear();
             state.memory.set(0);
             state.table.clear()
         };
-        for id in waits {
-            self.deadlocks.end(id, Outcome::Gone);
-        }
+        self.send_away(waits);
     }
 
-    /// Moves the locks at and above `at` to `right`. Their waiters retry at the new range.
-    pub fn split_into(&self, at: &Key, right: &Locks) {
-        let (waits, table, id, ended) = {
-            let mut state = self.state.lock();
-            let (table, waits) = state.table.split_off(at);
-            state.charge();
-            (waits, table, state.id, state.ended.clone())
-        };
-        let mut moved = right.state.lock();
-        (moved.table, moved.id, moved.ended) = (table, id, ended);
-        moved.charge();
-        drop(moved);
+    /// Ends waits that the table no longer has. Their requests are routed again.
+    fn send_away(&self, waits: Vec<WaitId>) {
         for id in waits {
             self.deadlocks.end(id, Outcome::Gone);
         }

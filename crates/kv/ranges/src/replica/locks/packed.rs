@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use keyspace::{Block, NodeId, PackedMap, TxnId};
+use keyspace::{Block, Key, NodeId, PackedMap, Span, SpanSet, TxnId};
 use rpc::range::LockMode;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -65,9 +65,17 @@ impl PackedLocks {
         }
     }
 
-    /// Splits off the locks at and above `at`.
-    pub fn split_off(&mut self, at: &[u8]) -> PackedLocks {
-        let mut right = PackedLocks { by_key: self.by_key.split_off(at), owners: self.owners.clone() };
+    /// Splits off the locks in `spans`.
+    pub fn split_off(&mut self, spans: &SpanSet) -> PackedLocks {
+        let mut right = PackedLocks { by_key: self.by_key.split_off(spans.start()), owners: self.owners.clone() };
+        for gap in &SpanSet::from(Span::all()).difference(spans) {
+            let kept: Vec<(Key, PackedLock)> =
+                right.by_key.within(gap).map(|(key, lock)| (key.into(), *lock)).collect();
+            for (key, lock) in kept {
+                right.by_key.remove(&key);
+                self.by_key.insert(&key, &lock);
+            }
+        }
         for PackedLocks { by_key, owners } in [self, &mut right] {
             owners.retain(|txn, _| by_key.with_values(|lock| lock.txn == *txn).next().is_some());
         }

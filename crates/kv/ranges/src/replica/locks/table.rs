@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::{Block, Key, NodeId, PackedWrite, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, NodeId, PackedWrite, Span, SpanSet, Timestamp, TxnId};
 use rpc::range::LockMode;
 use smallvec::SmallVec;
 
@@ -351,6 +351,11 @@ impl LockTable {
         txns
     }
 
+    /// The transactions that may hold an explicit lock. One may occur twice.
+    pub fn owners(&self) -> impl Iterator<Item = TxnId> {
+        self.owners.keys().chain(self.packed.owners().keys()).copied()
+    }
+
     /// All keys with their holders.
     pub fn holders(&self) -> Vec<(Key, Vec<super::leader_transfer::Held>)> {
         let with_node = |holder: &Holder| {
@@ -374,12 +379,13 @@ impl LockTable {
         waits
     }
 
-    /// Splits off the locks at and above `at`. The waits for those keys are returned, and retry at the new range.
-    pub fn split_off(&mut self, at: &Key) -> (LockTable, Vec<WaitId>) {
-        let (packed, intentions) = (self.packed.split_off(at), self.intentions.split_off(at));
+    /// Splits off the locks in `spans`, and copies the intentions that concern those. The waits for those keys are returned, and
+    /// retry at the new range.
+    pub fn split_off(&mut self, spans: &SpanSet) -> (LockTable, Vec<WaitId>) {
+        let (packed, intentions) = (self.packed.split_off(spans), self.intentions.within(spans));
         let mut right = LockTable { packed, intentions, ..LockTable::default() };
         let mut waits = Vec::new();
-        for (key, locks) in self.keys.split_off(at) {
+        for (key, locks) in self.keys.extract_if(.., |key, _| spans.contains(key)) {
             waits.extend(locks.queue.iter().map(|waiter| waiter.id));
             for holder in &locks.holders {
                 let node = self.owners.get(&holder.txn).map_or(NodeId(0), |owner| owner.node);
@@ -393,7 +399,7 @@ impl LockTable {
             self.waits.remove(id);
         }
         self.owners.retain(|_, owner| {
-            owner.keys.retain(|key| key < at);
+            owner.keys.retain(|key| !spans.contains(key));
             owner.waits.retain(|id| !waits.contains(id));
             !owner.keys.is_empty() || !owner.waits.is_empty()
         });

@@ -117,7 +117,8 @@ impl goldenscript::Runner for Fixture {
                 self.publish(changes, &mut out);
             }
             "split" => {
-                let (right, waits) = self.table.split_off(&Key::from(args.next_pos().ok_or("KEY")?));
+                let at = Key::from(args.next_pos().ok_or("KEY")?);
+                let (right, waits) = self.table.split_off(&Span::new(at, Key::MAX).into());
                 let waits: Vec<String> = waits.iter().map(|id| format!("#{}", id.0)).collect();
                 writeln!(
                     out,
@@ -209,6 +210,34 @@ async fn an_ended_session_takes_no_lock() {
     assert!(!lock(11, 1).await.unwrap(), "the node's next life");
 }
 
+fn id_at(locks: &Locks, txn: u64, key: &str) -> LockTableId {
+    locks.table_ids(TxnId(txn)).at(&key.into())
+}
+
+fn split_at(left: &Locks, at: &Key, right: &Locks) {
+    left.split_into(&Span::new(Key::MIN, at.clone()).into(), &Span::new(at.clone(), Key::MAX).into(), right);
+}
+
+#[tokio::test]
+async fn a_holder_keeps_the_ids_of_both_sides_through_a_merge_and_a_transfer() {
+    let [left, right, next] =
+        [(); 3].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge()));
+    let span = |start: &str, end: &str| Span::new(start.into(), end.into());
+    for (locks, txn, key) in [(&left, 7, "a"), (&right, 7, "m"), (&left, 8, "b")] {
+        locks.acquire_now(TxnId(txn), NodeId(1), &key.into(), LockMode::Update).unwrap();
+    }
+    let before = [id_at(&left, 7, "a"), id_at(&right, 7, "m")];
+    left.merge(&span("a", "m").into(), &span("m", "z").into(), Some(&right));
+    assert!(next.adopt(left.encode(0, 0)).unwrap());
+    assert!(next.holds(TxnId(7), b"m", LockMode::Update));
+    assert_eq!([id_at(&next, 7, "a"), id_at(&next, 7, "m")], before);
+    assert!(!before.contains(&id_at(&next, 8, "m")), "it may have lost a lock there under either id");
+    let limited = [false, true].map(|reverse| next.table_ids(TxnId(7)).limit_span(span("c", "x"), reverse));
+    assert_eq!(limited, [span("c", "m"), span("m", "x")]);
+    let common = next.common_table_id(TxnId(7), &["c".into(), "x".into()]);
+    assert_eq!(["a", "c", "x"].map(|key| id_at(&next, 7, key)), [before[0], common, common]);
+}
+
 #[tokio::test]
 async fn a_table_is_adopted_whole_or_not_at_all() {
     let [old, new] =
@@ -220,10 +249,10 @@ async fn a_table_is_adopted_whole_or_not_at_all() {
     // The old leader crashed while logging the table, or the new one restarted in the middle of it.
     for some in [&parts[..2], &parts[1..]] {
         assert!(!new.adopt(some.to_vec()).unwrap());
-        assert!(new.is_empty() && new.table() != old.table());
+        assert!(new.is_empty() && id_at(&new, 7, "a") != id_at(&old, 7, "a"));
     }
     assert!(new.adopt(parts).unwrap());
-    assert_eq!((new.len(), new.table()), (3, old.table()));
+    assert_eq!((new.len(), id_at(&new, 7, "a")), (3, id_at(&old, 7, "a")));
 }
 
 #[tokio::test]
@@ -255,7 +284,7 @@ async fn memory_is_charged_while_a_table_has_the_locks() {
     let run = Block::of_monotonic_keys(keys.iter()).unwrap();
     assert!(left.acquire_run(TxnId(7), NodeId(1), &run, LockMode::Update).unwrap());
     assert_eq!(megabytes(), [3, 0, 0]);
-    left.split_into(&keys[1000], &right);
+    split_at(&left, &keys[1000], &right);
     assert_eq!(megabytes(), [1, 2, 0]);
     assert!(next.adopt(right.encode(1 << 20, 0)).unwrap());
     right.clear();
@@ -271,8 +300,8 @@ async fn an_intention_follows_its_index_through_splits_and_transfers() {
     let row = index.start.successor();
     let of = |txn| InsertIntention { index: index.start.clone(), txn: TxnId(txn), node: NodeId(1) };
     assert_eq!(left.intend(of(7)), Ok(true));
-    left.split_into(&index.end, &beyond);
-    left.split_into(&row, &right);
+    split_at(&left, &index.end, &beyond);
+    split_at(&left, &row, &right);
     assert!(next.adopt(right.encode(0, 0)).unwrap());
     assert_eq!([&left, &next, &beyond].map(Locks::intentions), [vec![of(7)], vec![of(7)], vec![]]);
     assert_eq!(left.intend(of(8)), Ok(false));

@@ -40,7 +40,7 @@ proptest! {
                             9 => table.weaken(txn, &modes).granted,
                             10 => table.keep_only(txn, &[Span::new(key(first), key(first + 9))], &modes).granted,
                             _ => {
-                                let (right, waits) = table.split_off(&keys[0]);
+                                let (right, waits) = table.split_off(&Span::new(keys[0].clone(), key(first + 9)).into());
                                 if stride == 1 {
                                     *table = right;
                                 }
