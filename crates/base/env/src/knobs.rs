@@ -147,9 +147,10 @@ pub struct Knobs {
     pub repair_after: Duration,
     /// The size at which a range is split in the middle.
     pub range_bytes_max: Reloadable,
-    /// The keys per second at which a replicated range is split to halve its load. The default keeps about one core busy.
+    /// The keys per second at which a replicated range is split even if its node is not overloaded. The load below which no node
+    /// counts as overloaded is proportional to it, and by default a fiftieth of a core.
     pub range_load_max: Reloadable,
-    /// The consecutive seconds for which the load must exceed `range_load_max`.
+    /// The consecutive seconds for which a load must last before a range is split for it.
     pub range_load_seconds: usize,
     /// The idle time after which small adjacent ranges are merged. 0 disables merging.
     pub merge_after: Duration,

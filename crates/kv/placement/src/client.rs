@@ -9,6 +9,7 @@ use env::{Env, Mono};
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE, Timestamp};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, Protection};
 use rpc::leader::{Backoff, Failure, LeaderSearch, Next, call_leader, call_once};
+use rpc::load::{ClusterLoads, NodeShare, WorkReport};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Retention, RetentionRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
@@ -125,12 +126,26 @@ impl LeaderClient {
         }
     }
 
-    /// Sends a request once and ignores the result.
-    pub async fn tell(&self, request: ClusterRequest) {
-        if let Some(leader) = self.leader() {
-            let mut search = self.search(|| request.clone());
-            let _may_be_lost = call_once(&self.0.env, &*self.0.network, &mut search, leader).await;
+    /// See [`ClusterRequest::ListLoads`].
+    pub async fn loads(&self, limit: Duration) -> KvResult<ClusterLoads> {
+        match self.ask_within(limit, || ClusterRequest::ListLoads).await? {
+            ClusterReply::Loads(loads) => Ok(loads),
+            _ => Err(KvError::NotSupported { what: "unexpected kind of response".into() }),
         }
+    }
+
+    /// See [`ClusterRequest::Work`]. A lost report is not repeated.
+    pub async fn report_work(&self, reports: Vec<WorkReport>) -> Option<NodeShare> {
+        match self.tell(ClusterRequest::Work { reports }).await? {
+            ClusterReply::Share(share) => share,
+            _ => None,
+        }
+    }
+
+    /// Sends a request once. `None` if it has failed.
+    pub async fn tell(&self, request: ClusterRequest) -> Option<ClusterReply> {
+        let mut search = self.search(|| request.clone());
+        call_once(&self.0.env, &*self.0.network, &mut search, self.leader()?).await.ok()?.ok()
     }
 }
 

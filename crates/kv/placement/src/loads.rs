@@ -1,123 +1,276 @@
-//! The recent load of each range, from the reports of its leaders.
+//! The recent load of each range, from the reports of its leaders. [`rpc::load`] has the units.
 //!
-//! Counts decay exponentially, so a short burst weighs little and an unreported range falls to zero. The load belongs
-//! to the range and follows its leader. Nothing is persisted.
-//!
-//! Load counts keys and not processor time, because all ranges of a node share its threads, and the simulator has none.
+//! A load is the mean over the reported time, in which the past counts exponentially less. So a short burst weighs little,
+//! and the load of a new range is known after a few reports. The load follows the range's leader. Nothing is persisted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use env::Mono;
-use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
+use keyspace::{Key, NodeId, RangeId};
 use rpc::cluster::Demand;
+use rpc::load::{ClusterLoads, HOP, NodeShare, RangeLoad, Work, WorkReport};
 
-/// The age at which a count has decayed to 1/e.
-const DECAY_TIME: Duration = Duration::from_secs(15);
-/// The keys per second below which a range is forgotten.
-const RATE_MIN: f64 = 0.01;
+use crate::directory::Directory;
 
-/// The keys per second from which a gateway attracts a leader.
-pub const FOLLOWED_RATE_MIN: u64 = 20;
-/// The keys per second below which a gateway does not keep a leader. A transfer loses a second or two of counts, so with one
-/// threshold for both, a leader near it would move to its gateway and away again indefinitely.
-const KEPT_RATE_MIN: u64 = FOLLOWED_RATE_MIN / 2;
+/// The age at which a report's weight has decayed to 1/e.
+const DECAY_TIME: Duration = Duration::from_secs(10);
+/// The silence after which a range counts as idle. A new leader takes two seconds to send its first report.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// The load below which a range is forgotten.
+const LOAD_MIN: f64 = 0.1;
+/// The most gateways, and the most partners, that are kept for a range.
+const SHARES_MAX: usize = 16;
+/// The share of a range's joint commits from which another range counts as its partner.
+const PARTNER_SHARE_MIN: f64 = 0.2;
+
+/// The load of a range. The parts are those of [`Work`], per second.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Load {
+    pub leader: f64,
+    pub follower: f64,
+    pub timestamps: f64,
+    /// The sum over all gateways.
+    pub requests: f64,
+    /// The busiest gateways, in descending order.
+    pub gateways: Vec<(NodeId, f64)>,
+    /// The ranges that have the anchors of this range's transactions, each with the commits per second.
+    pub partners: Vec<(RangeId, f64)>,
+    /// For how long the current leader has measured the range's current keys.
+    pub observed: Duration,
+}
+
+impl Load {
+    pub fn of_gateway(&self, node: NodeId) -> f64 {
+        self.gateways.iter().find(|(gateway, _)| *gateway == node).map_or(0.0, |(_, load)| *load)
+    }
+
+    fn scale(&mut self, factor: f64) {
+        let parts = [&mut self.leader, &mut self.follower, &mut self.timestamps, &mut self.requests];
+        let gateways = self.gateways.iter_mut().map(|(_, load)| load);
+        let partners = self.partners.iter_mut().map(|(_, commits)| commits);
+        parts.into_iter().chain(gateways).chain(partners).for_each(|part| *part *= factor);
+    }
+
+    fn add(&mut self, work: &Work, partners: impl Iterator<Item = (RangeId, u64)>, factor: f64) {
+        self.leader += factor * work.leader as f64;
+        self.follower += factor * work.follower as f64;
+        self.timestamps += factor * work.timestamps as f64;
+        self.requests += factor * work.gateways.iter().map(|(_, work)| *work as f64).sum::<f64>();
+        add_shares(&mut self.gateways, work.gateways.iter().copied(), factor);
+        add_shares(&mut self.partners, partners, factor);
+    }
+}
+
+fn add_shares<T: PartialEq>(shares: &mut Vec<(T, f64)>, more: impl Iterator<Item = (T, u64)>, factor: f64) {
+    for (owner, amount) in more {
+        match shares.iter_mut().find(|(known, _)| *known == owner) {
+            Some((_, share)) => *share += factor * amount as f64,
+            None => shares.push((owner, factor * amount as f64)),
+        }
+    }
+    shares.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+    shares.truncate(SHARES_MAX);
+}
+
+/// The loads of the nodes, as the planner estimates them.
+#[derive(Clone, Debug, Default)]
+pub struct NodeLoads {
+    pub nodes: BTreeMap<NodeId, u64>,
+    /// The count of nodes that can take load, and their mean.
+    pub sharing: u64,
+    pub mean: u64,
+    /// See [`Limits::load_floor`](crate::Limits::load_floor).
+    pub floor: u64,
+}
 
 #[derive(Debug, Default)]
 pub struct Loads {
-    ranges: BTreeMap<RangeId, Rate>,
-    /// By range and gateway. Every request needs the oracle, so the system range has the sums over all ranges.
-    demand: BTreeMap<(RangeId, NodeId), Rate>,
+    ranges: BTreeMap<RangeId, Average>,
+    nodes: NodeLoads,
+    /// Since when some node has been above the floor.
+    busy_since: Option<Mono>,
 }
 
-/// The gateway that sends more than half of a range's requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MainGateway {
-    pub node: NodeId,
-    pub percent: u64,
-    pub keys_per_second: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Rate {
-    per_second: f64,
+#[derive(Debug, Default)]
+struct Average {
+    load: Load,
+    /// The sum of the reports' weights, which approaches 1.
+    weight: f64,
     as_of: Mono,
+    leader: NodeId,
+    span_version: u64,
+    ascending: Option<Key>,
+}
+
+impl Average {
+    /// The factor by which the load has faded, if the range was idle from the last report until `until` before `now`.
+    fn fading(&self, now: Mono, until: Duration) -> f64 {
+        decay(now.since(self.as_of).saturating_sub(until + SILENCE_MAX))
+    }
+}
+
+fn decay(age: Duration) -> f64 {
+    (-age.div_duration_f64(DECAY_TIME)).exp()
 }
 
 impl Loads {
-    /// Adds the keys that were requested from each range since its last report.
-    pub fn add(&mut self, counted: &[(RangeId, u64)], now: Mono) {
-        for (range, keys) in counted {
-            self.ranges.entry(*range).or_default().add(*keys, now);
-        }
-    }
-
-    pub fn add_demand(&mut self, counted: &[Demand], now: Mono) {
-        for Demand { range, gateway, keys } in counted {
-            for range in [*range, SYSTEM_RANGE] {
-                self.demand.entry((range, *gateway)).or_default().add(*keys, now);
+    pub fn add(&mut self, leader: NodeId, reports: Vec<WorkReport>, directory: &Directory, now: Mono) {
+        for WorkReport { range, span_version, during, work, anchors, ascending } in reports {
+            let average = self.ranges.entry(range).or_default();
+            if span_version < average.span_version || during.is_zero() {
+                continue;
             }
+            if span_version > average.span_version {
+                *average = Average::default();
+            }
+            let kept = average.weight * decay(during);
+            let weight = kept + 1.0 - decay(during);
+            let faded = average.fading(now, during);
+            average.load.scale(faded * kept / weight);
+            let partner = |(anchor, commits): &(Key, u64)| Some((directory.locate(anchor)?.descriptor.id, *commits));
+            let partners = anchors.iter().filter_map(partner).filter(|(partner, _)| *partner != range);
+            average.load.add(&work, partners, (1.0 - kept / weight) / during.as_secs_f64());
+            let earlier = if average.leader == leader { average.load.observed } else { Duration::ZERO };
+            let load = Load { observed: earlier.saturating_add(during), ..std::mem::take(&mut average.load) };
+            *average = Average { load, weight, as_of: now, leader, span_version, ascending };
         }
     }
 
-    pub fn main_gateways(&self, now: Mono) -> BTreeMap<RangeId, MainGateway> {
-        let mut totals = BTreeMap::<RangeId, f64>::new();
-        self.demand.iter().for_each(|((range, _), rate)| *totals.entry(*range).or_default() += rate.at(now));
-        let main = |((range, node), rate): (&(RangeId, NodeId), &Rate)| {
-            let percent = (100.0 * rate.at(now) / totals[range]).round() as u64;
-            let gateway = MainGateway { node: *node, percent, keys_per_second: rate.at(now) as u64 };
-            (percent > 50 && gateway.keys_per_second >= KEPT_RATE_MIN).then_some((*range, gateway))
+    /// Adds the keys of one second, which leaders report before cluster version 9. Each counts as a small read.
+    pub fn add_demand(&mut self, leader: NodeId, counted: &[Demand], directory: &Directory, now: Mono) {
+        let report = |of_range: &[Demand]| {
+            let range = of_range[0].range;
+            let gateways = Vec::from_iter(of_range.iter().map(|it| (it.gateway, it.keys.saturating_mul(HOP))));
+            Some(WorkReport {
+                range,
+                span_version: directory.get(range)?.descriptor.epoch.span,
+                during: Duration::from_secs(1),
+                work: Work { gateways, ..Work::default() },
+                ..WorkReport::default()
+            })
         };
-        self.demand.iter().filter_map(main).collect()
+        self.add(leader, counted.chunk_by(|a, b| a.range == b.range).filter_map(report).collect(), directory, now);
     }
 
     pub fn forget_the_idle(&mut self, now: Mono) {
-        self.ranges.retain(|_, rate| rate.at(now) >= RATE_MIN);
-        self.demand.retain(|_, rate| rate.at(now) >= RATE_MIN);
+        self.ranges.retain(|_, it| (it.load.leader + it.load.requests) * it.fading(now, Duration::ZERO) >= LOAD_MIN);
     }
 
-    /// The keys per second of the ranges in use.
-    pub fn rates(&self, now: Mono) -> BTreeMap<RangeId, u64> {
-        self.ranges.iter().map(|(range, rate)| (*range, rate.at(now) as u64)).collect()
+    /// The loads of the ranges in use.
+    pub fn current(&self, directory: &Directory, now: Mono) -> BTreeMap<RangeId, Load> {
+        let current = |(range, average): (&RangeId, &Average)| {
+            let (entry, mut load) = (directory.get(*range)?, average.load.clone());
+            load.scale(average.fading(now, Duration::ZERO));
+            let joint: f64 = load.partners.iter().map(|(_, commits)| commits).sum();
+            load.partners.retain(|(_, commits)| *commits >= PARTNER_SHARE_MIN * joint);
+            let has_same_leader = entry.leader.is_some_and(|(_, leader)| leader == average.leader);
+            if !has_same_leader || entry.descriptor.epoch.span != average.span_version {
+                load.observed = Duration::ZERO;
+            }
+            Some((*range, load))
+        };
+        self.ranges.iter().filter_map(current).collect()
     }
-}
 
-impl Rate {
-    fn add(&mut self, keys: u64, now: Mono) {
-        *self = Rate { per_second: self.at(now) + keys as f64 / DECAY_TIME.as_secs_f64(), as_of: now };
+    pub fn set_nodes(&mut self, nodes: NodeLoads, now: Mono) {
+        let is_busy = nodes.nodes.values().any(|load| *load > nodes.floor);
+        self.busy_since = is_busy.then(|| self.busy_since.unwrap_or(now));
+        self.nodes = nodes;
     }
 
-    fn at(self, now: Mono) -> f64 {
-        self.per_second * (-now.since(self.as_of).div_duration_f64(DECAY_TIME)).exp()
+    /// The node's share of the load, if it is above the floor and the cluster has been busy for `lasting`.
+    pub fn share(&self, node: NodeId, lasting: Duration, now: Mono) -> Option<NodeShare> {
+        let NodeLoads { nodes, sharing, mean, floor } = &self.nodes;
+        let load = *nodes.get(&node).filter(|load| *load > floor)?;
+        (now.since(self.busy_since?) >= lasting).then_some(NodeShare { load, mean: *mean, nodes: *sharing })
+    }
+
+    pub fn list(&self, directory: &Directory, now: Mono) -> ClusterLoads {
+        let of_range = |(range, average): (&RangeId, &Average)| {
+            let followers = directory.get(*range)?.descriptor.replicas.len().saturating_sub(1);
+            let load = average.load.leader + followers as f64 * average.load.follower;
+            Some(RangeLoad {
+                range: *range,
+                load: (load * average.fading(now, Duration::ZERO)) as u64,
+                ascending: average.ascending.clone().filter(|_| now.since(average.as_of) <= SILENCE_MAX),
+            })
+        };
+        let ranges = self.ranges.iter().filter_map(of_range).collect();
+        ClusterLoads { nodes: self.nodes.nodes.clone().into_iter().collect(), ranges }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use keyspace::{Epoch, Span};
+    use rpc::range::RangeDescriptor;
+
     use super::*;
 
-    #[test]
-    fn the_oracle_has_the_main_gateway_of_all_ranges_together() {
-        let (mut loads, now) = (Loads::default(), Mono::default());
-        let counted = [(2, 1, 9_000), (2, 2, 1_000), (3, 1, 5_000), (3, 2, 5_000), (4, 3, 10)];
-        let demand = |(range, gateway, keys)| Demand { range: RangeId(range), gateway: NodeId(gateway), keys };
-        loads.add_demand(&counted.map(demand), now);
-        let main = |percent, keys_per_second| MainGateway { node: NodeId(1), percent, keys_per_second };
-        let expected = [(SYSTEM_RANGE, main(70, 933)), (RangeId(2), main(90, 600))];
-        assert_eq!(loads.main_gateways(now), BTreeMap::from(expected));
+    const RANGE: RangeId = RangeId(2);
+
+    fn directory() -> Directory {
+        let mut directory = Directory::default();
+        for (id, start, end) in [(2, "a", "m"), (3, "m", "t"), (4, "t", "z")] {
+            let (epoch, spans) = (Epoch { config: 1, span: 1 }, Span::new(start.into(), end.into()).into());
+            directory.observe_descriptor(&RangeDescriptor { id: RangeId(id), epoch, spans, replicas: Vec::new() });
+        }
+        directory
+    }
+
+    fn second(number: u64) -> Mono {
+        Mono::default() + Duration::from_secs(number)
+    }
+
+    fn report(span_version: u64, seconds: u64, leader: u64) -> WorkReport {
+        let (during, work) = (Duration::from_secs(seconds), Work { leader, ..Work::default() });
+        WorkReport { range: RANGE, span_version, during, work, ..WorkReport::default() }
     }
 
     #[test]
-    fn a_steady_load_is_seen_as_it_is_and_fades_when_it_ends() {
-        let (mut loads, range) = (Loads::default(), RangeId(2));
-        let second = |second| Mono::default() + Duration::from_secs(second);
-        loads.add(&[(range, 1_000)], second(1));
-        assert_eq!(loads.rates(second(1))[&range], 66, "a burst");
-        (2..=100).for_each(|at| loads.add(&[(range, 1_000)], second(at)));
-        assert!((950..1_050).contains(&loads.rates(second(100))[&range]));
-        loads.forget_the_idle(second(160));
-        assert_eq!(loads.rates(second(160))[&range], 18);
+    fn a_steady_load_survives_a_transfer_follows_a_split_and_fades_when_it_ends() {
+        let (mut loads, directory) = (Loads::default(), directory());
+        let mut seen = |node, report, at| {
+            loads.add(NodeId(node), vec![report], &directory, second(at));
+            loads.current(&directory, second(at))[&RANGE].leader.round()
+        };
+        assert_eq!(seen(1, report(1, 100, 1_000), 100), 10.0, "a burst");
+        assert_eq!((101..=200).map(|at| seen(1, report(1, 1, 1_000), at)).fold(0.0, f64::max), 1_000.0);
+        assert_eq!(seen(2, report(1, 1, 1_000), 203), 1_000.0);
+        assert_eq!(seen(2, report(2, 1, 500), 205), 500.0);
+        assert_eq!(seen(1, report(1, 1, 1_000), 205), 500.0, "a late report");
+        assert_eq!(loads.current(&directory, second(218))[&RANGE].leader.round(), 184.0);
         loads.forget_the_idle(second(300));
-        assert!(loads.rates(second(300)).is_empty());
+        assert!(loads.current(&directory, second(300)).is_empty());
+    }
+
+    #[test]
+    fn the_ranges_of_frequent_anchors_are_partners() {
+        let (mut loads, directory) = (Loads::default(), directory());
+        let anchors = vec![("n".into(), 50), ("o".into(), 40), ("u".into(), 10), ("b".into(), 70)];
+        loads.add(NodeId(1), vec![WorkReport { anchors, ..report(1, 1, 1_000) }], &directory, second(1));
+        assert_eq!(loads.current(&directory, second(1))[&RANGE].partners, [(RangeId(3), 90.0)]);
+    }
+
+    #[test]
+    fn the_keys_that_the_previous_release_reports_count_as_requests() {
+        let (mut loads, directory) = (Loads::default(), directory());
+        let demand = |(gateway, keys)| Demand { range: RANGE, gateway: NodeId(gateway), keys };
+        loads.add_demand(NodeId(1), &[(1, 10), (2, 30)].map(demand), &directory, second(1));
+        let load = &loads.current(&directory, second(1))[&RANGE];
+        assert_eq!((load.requests, load.of_gateway(NodeId(2))), (1_800.0, 1_350.0));
+    }
+
+    #[test]
+    fn a_node_learns_its_share_only_under_a_lasting_load() {
+        let mut loads = Loads::default();
+        let mut share = |node, busiest, at| {
+            let nodes = BTreeMap::from([(NodeId(1), busiest), (NodeId(2), 0)]);
+            loads.set_nodes(NodeLoads { nodes, sharing: 2, mean: busiest / 2, floor: 100 }, second(at));
+            loads.share(NodeId(node), Duration::from_secs(10), second(at)).is_some()
+        };
+        let told = [share(1, 500, 1), share(1, 500, 11), share(2, 500, 12), share(1, 50, 13), share(1, 500, 14)];
+        assert_eq!(told, [false, true, false, false, false]);
     }
 }

@@ -222,12 +222,14 @@ impl Shared {
                 self.must_lead()?.report_waits(from, edges, self.env.now());
                 Ok(ClusterReply::Done)
             }
-            ClusterRequest::Loads { counted } => {
-                self.must_lead()?.note_loads(&counted, self.env.now());
-                Ok(ClusterReply::Done)
+            ClusterRequest::Work { reports } => {
+                Ok(ClusterReply::Share(self.must_lead()?.note_work(self, from, reports)))
             }
+            ClusterRequest::ListLoads => Ok(ClusterReply::Loads(self.must_lead()?.loads(self.env.now()))),
+            // The sender's next request has the same keys by gateway, for all ranges whose leaders can move.
+            ClusterRequest::Loads { .. } => self.must_lead().map(|_| ClusterReply::Done),
             ClusterRequest::Demand { counted } => {
-                self.must_lead()?.note_demand(&counted, self.env.now());
+                self.must_lead()?.note_demand(from, &counted, self.env.now());
                 Ok(ClusterReply::Done)
             }
             ClusterRequest::Damaged { replicas } => {

@@ -13,8 +13,8 @@
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
 //! * A primary region holds the voters, and the nodes elsewhere have non-voting replicas (`primary`).
-//! * Replicas are balanced by count and size (`spread`), as long as no range's placement gets worse. Leaders
-//!   follow their gateways, and are otherwise balanced by load and count (`leaders`).
+//! * Leaders and replicas move for load (`load_model`, `load_moves`), and are otherwise balanced by count and size
+//!   (`leaders`, `spread`), as long as no range's placement gets worse.
 //!
 //! Every action has a reason, for the placement log. A range gets at most one action at a time, and each is derived
 //! from the current reports, so a lost or repeated action is harmless. The planner keeps no state: a leftover learner
@@ -22,6 +22,8 @@
 
 mod colocation;
 mod leaders;
+mod load_model;
+mod load_moves;
 mod node_model;
 mod primary;
 mod spread;
@@ -38,9 +40,8 @@ use rpc::disks::Slowness;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
-use crate::loads::MainGateway;
+use crate::loads::{Load, NodeLoads};
 pub use colocation::colocating_move;
-pub use leaders::FOLLOWED_PERCENT;
 use node_model::NodeModel;
 pub(crate) use primary::rules_in;
 use primary::without_non_voters;
@@ -118,10 +119,8 @@ pub struct Situation<'a> {
     /// `cairn.primary_region`.
     pub primary_region: Option<&'a str>,
     pub directory: &'a Directory,
-    /// The recent keys per second of each range.
-    pub loads: &'a BTreeMap<RangeId, u64>,
-    /// The ranges that have a main gateway.
-    pub gateways: &'a BTreeMap<RangeId, MainGateway>,
+    /// The recent loads of the ranges in use.
+    pub loads: &'a BTreeMap<RangeId, Load>,
     /// The silence after which a node's replicas are replaced.
     pub repair_after: Duration,
     /// Manual replica moves, from the first node to the second.
@@ -152,13 +151,13 @@ pub struct Limits {
     pub leader_moves: usize,
     /// The most leader transfers for draining in one plan. It is higher because an operator is waiting.
     pub drain_moves: usize,
-    /// The keys per second by which a node may exceed the mean without losing a leader.
-    pub load_margin: u64,
+    /// The load, in microseconds per second, below which no node counts as overloaded.
+    pub load_floor: u64,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { arrivals: 4, small_per_arrival: 32, leader_moves: 128, drain_moves: 256, load_margin: 1_000 }
+        Limits { arrivals: 4, small_per_arrival: 32, leader_moves: 128, drain_moves: 256, load_floor: 20_000 }
     }
 }
 
@@ -188,6 +187,7 @@ pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
 
 fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
     let mut model = NodeModel::new(situation);
+    model.resume_load_moves();
     let mut decisions = Vec::new();
     let mut busy = BTreeSet::new();
     for entry in situation.directory.entries() {
@@ -202,6 +202,10 @@ fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
         model.spread_leaders(&busy, &mut decisions);
     }
     decisions
+}
+
+pub fn node_loads(situation: &Situation<'_>) -> NodeLoads {
+    NodeModel::new(situation).loads.summary()
 }
 
 /// Why a decommissioning node's replicas cannot move. `None` if they are moving or gone.
@@ -410,6 +414,9 @@ impl NodeModel<'_> {
             let why = self.why_moved(entry, leaves.node, before, after);
             return self.replace(entry, leader, leaves, learner, why);
         }
+        if after == before && self.leaves_for_load(entry, leaves.node) {
+            return self.replace(entry, leader, leaves, learner, "that lowers the load".to_owned());
+        }
         let is_fuller = self.relief(leaves.node, entry.size_bytes) >= self.relief(learner.node, entry.size_bytes);
         if after == before && is_fuller {
             let why = format!("{} is fuller", leaves.node);
@@ -421,8 +428,8 @@ impl NodeModel<'_> {
         ))
     }
 
-    /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the
-    /// fullest. Also returns the resulting misfit.
+    /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the one
+    /// that the load calls for, or else the fullest whose move would not be undone. Also returns the resulting misfit.
     fn leaver(
         &self,
         entry: &Entry,
@@ -433,7 +440,9 @@ impl NodeModel<'_> {
             |voter: &ReplicaDescriptor| self.topology.penalty(entry.descriptor.id, after_move(voters, voter.node, new));
         let leaves = voters.iter().max_by_key(|voter| {
             let relief = self.relief(voter.node, entry.size_bytes);
-            (Reverse(after(voter)), !leads_all(entry, voter.node), relief)
+            let is_for_load = self.leaves_for_load(entry, voter.node);
+            let lasts = relief >= self.relief(new, entry.size_bytes) && !self.would_undo_move(entry, voter.node, new);
+            (Reverse(after(voter)), is_for_load, !leads_all(entry, voter.node), lasts, relief)
         })?;
         Some((*leaves, after(leaves)))
     }

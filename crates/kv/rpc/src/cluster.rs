@@ -8,6 +8,7 @@ use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use crate::KvResult;
 use crate::disks::{DiskReport, SlowNode};
 use crate::forward::{ForwardRequest, ForwardResponse};
+use crate::load::{ClusterLoads, NodeShare, WorkReport};
 use crate::range::{LockMode, RangeDescriptor};
 use crate::retention::{Retention, RetentionRequest, StepRequest, StepStatus};
 
@@ -64,8 +65,12 @@ pub enum ClusterRequest {
     AcceptSessions,
     /// Reports quarantined replicas of the sender, which must be replaced.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
-    /// Reports the keys requested from the sender's leaders since its last report.
+    /// Reports the keys requested from the sender's leaders since its last report, before cluster version 9.
     Loads { counted: Vec<(RangeId, u64)> },
+    /// Reports the work of the ranges that the sender leads. It needs cluster version 9.
+    Work { reports: Vec<WorkReport> },
+    /// Lists the loads of nodes and ranges. It needs cluster version 9.
+    ListLoads,
     /// Reports a node's locality. The response has those of all nodes.
     Locality { node: NodeId, locality: Locality },
     /// Keeps the GC threshold below `at` for `ttl` (rule 42). It replaces an earlier protection of `owner`, and fails with
@@ -202,6 +207,9 @@ pub enum ClusterReply {
     Protections {
         protections: Vec<Protection>,
     },
+    /// The sender's share of the load, if that is high and lasting enough to split ranges for.
+    Share(Option<NodeShare>),
+    Loads(ClusterLoads),
     Forwarded(ForwardResponse),
     Retention(Box<Retention>),
     CollectionStep(StepStatus),

@@ -6,6 +6,7 @@
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
 //! * [`branch`]: the links of branches, and reads through them.
+//! * [`load`]: the estimated processor time of ranges and nodes.
 //! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
@@ -21,6 +22,7 @@ pub mod branch;
 pub mod cluster;
 pub mod forward;
 pub mod leader;
+pub mod load;
 pub mod prepared;
 pub mod range;
 pub mod retention;

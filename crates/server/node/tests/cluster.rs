@@ -593,7 +593,7 @@ async fn the_leaders_of_busy_ranges_spread_over_nodes() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let busy: Vec<&str> = rows.into_iter().filter(|row| leader(row) == Some(NodeId(2))).take(2).collect();
-        let is_for_load = |line: &rpc::cluster::PlacementLine| line.why.contains("keys a second and");
+        let is_for_load = |line: &rpc::cluster::PlacementLine| line.why.contains("ms a second, and the mean");
         let is_told = || cluster.running().any(|node| node.placement().log().iter().any(is_for_load));
         while leader(busy[0]) == leader(busy[1]) || !is_told() {
             for row in &busy {

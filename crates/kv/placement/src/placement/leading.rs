@@ -15,6 +15,7 @@ use rpc::cluster::{
     NodeInfo, NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
 };
 use rpc::codec::{self, Wire};
+use rpc::load::{ClusterLoads, NodeShare, WorkReport};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{KvError, KvResult};
 
@@ -25,7 +26,7 @@ use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
-use crate::replicas::{first_rules, lacking_voters, rules_for, rules_in, violations, why_it_stays};
+use crate::replicas::{first_rules, lacking_voters, node_loads, rules_for, rules_in, violations, why_it_stays};
 use crate::slow_nodes::SlowNodes;
 use crate::version::{self, VERSION};
 use crate::{
@@ -43,8 +44,8 @@ const RULES: &str = "rules";
 /// The same for the primary region, as a list of at most one name.
 const PRIMARY_REGION: &str = "primary-region";
 
-/// A leader is moved for a load difference of this fraction of the split threshold.
-const LOAD_MARGIN_DIVISOR: u64 = 10;
+/// `Knobs::range_load_max`, in keys per second, divided by this is [`Limits::load_floor`].
+const LOAD_FLOOR_DIVISOR: u64 = 5;
 
 pub struct Leading {
     term: u64,
@@ -108,8 +109,7 @@ impl State {
             rules: &self.rules,
             primary_region: self.primary_region.as_deref(),
             directory: &self.directory,
-            loads: &self.loads.rates(shared.env.now()),
-            gateways: &self.loads.main_gateways(shared.env.now()),
+            loads: &self.loads.current(&self.directory, shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
             manual_moves: &manual_moves,
             pinned: &pinned,
@@ -117,7 +117,7 @@ impl State {
             may_balance: self.registry.have_all_reported(shared.env.now())
                 && !self.directory.awaits_leaders(shared.env.now()),
             limits: Limits {
-                load_margin: shared.env.knobs().range_load_max.get() / LOAD_MARGIN_DIVISOR,
+                load_floor: shared.env.knobs().range_load_max.get() / LOAD_FLOOR_DIVISOR,
                 ..Limits::default()
             },
         })
@@ -457,7 +457,8 @@ impl Leading {
         state.tidy(shared.env.now());
         state.directory.note_leaderless(shared.env.now());
         state.loads.forget_the_idle(shared.env.now());
-        let decisions = state.situation(shared, plan);
+        let (decisions, nodes) = state.situation(shared, |situation| (plan(situation), node_loads(situation)));
+        state.loads.set_nodes(nodes, shared.env.now());
         state.transfers.admit(decisions, shared.env.now())
     }
 
@@ -620,12 +621,20 @@ impl Leading {
         replicas.iter().filter(|(range, replica)| directory.note_damaged(*range, *replica)).count() > 0
     }
 
-    pub fn note_loads(&self, counted: &[(RangeId, u64)], now: Mono) {
-        self.state.lock().loads.add(counted, now);
+    pub fn note_work(&self, shared: &Shared, leader: NodeId, reports: Vec<WorkReport>) -> Option<NodeShare> {
+        let (State { loads, directory, .. }, now) = (&mut *self.state.lock(), shared.env.now());
+        loads.add(leader, reports, directory, now);
+        loads.share(leader, Duration::from_secs(shared.env.knobs().range_load_seconds as u64), now)
     }
 
-    pub fn note_demand(&self, counted: &[Demand], now: Mono) {
-        self.state.lock().loads.add_demand(counted, now);
+    pub fn note_demand(&self, leader: NodeId, counted: &[Demand], now: Mono) {
+        let State { loads, directory, .. } = &mut *self.state.lock();
+        loads.add_demand(leader, counted, directory, now);
+    }
+
+    pub fn loads(&self, now: Mono) -> ClusterLoads {
+        let state = self.state.lock();
+        state.loads.list(&state.directory, now)
     }
 
     pub fn report_waits(&self, node: NodeId, edges: Vec<WaitEdge>, now: Mono) {

@@ -1,43 +1,28 @@
-//! Leader placement: by the tables' preferences first, then by gateway, then by load, and last by count.
+//! Leader transfers that are not for load: to the nodes that a table prefers, of the oracle, and by count.
 //!
-//! A request to a remote leader costs its gateway about as much as evaluating it, and a round trip besides. So a leader moves
-//! to the gateway that sends most of its requests, and stays while that sends more than half. The oracle follows all requests
-//! together. In a small cluster no leader is moved for the count, which would only take the data away from the oracle.
-//! If an election has separated the two, the oracle returns to the data.
-//!
-//! A node is *busy* if the load of its leaders exceeds the mean by a margin. It transfers the leader that best evens
-//! out its load with another node, without making that one busy instead. A transfer by count takes the idlest range,
-//! and keeps the target within half the margin. So each transfer by load lowers the sum of the squared excess loads, no
-//! transfer by count raises it, and small fluctuations move nothing.
+//! The oracle follows the node that fetches most timestamps. That is the main gateway, or the leader of the data in use, which
+//! fetches them for its gateways. In a small cluster no leader is moved for the count, which would only take the data away from the
+//! oracle.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::range::ReplicaRole;
 
-use super::node_model::{NodeModel, has_replica};
+use super::load_model::Shift;
+use super::node_model::NodeModel;
 use super::spread::TOLERANCE;
 use super::{Action, Decision};
 use crate::directory::Entry;
-use crate::loads::FOLLOWED_RATE_MIN;
-
-/// The margin as a percentage of the mean load, unless `Limits::load_margin` is higher.
-const LOAD_MARGIN_PERCENT: u64 = 20;
-
-/// The share of a range's requests from which a gateway attracts its leader.
-pub const FOLLOWED_PERCENT: u64 = 75;
-
-/// The keys per second from which the oracle follows the data.
-const FOLLOWED_LOAD_MIN: u64 = 100;
 
 /// The most ranges of a small cluster.
 const FEW_RANGES: usize = 4;
 
-/// The ranges whose leaders may be moved, by leader, with the idlest first.
-type Led<'a> = BTreeMap<NodeId, Vec<&'a Entry>>;
+/// The ranges whose leaders could move from the first node to the second, with the idlest first.
+type Transfers<'a> = BTreeMap<(NodeId, NodeId), VecDeque<&'a Entry>>;
 
-struct Move<'a> {
+pub(super) struct Move<'a> {
     entry: &'a Entry,
     from: NodeId,
     to: NodeId,
@@ -46,8 +31,7 @@ struct Move<'a> {
 
 impl<'a> NodeModel<'a> {
     pub(super) fn spread_leaders(&mut self, busy: &BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
-        let mut led = Led::new();
-        let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
+        let mut led = Vec::new();
         for entry in self.situation.directory.entries() {
             let id = entry.descriptor.id;
             // During a replica move the leader stays, because it may just have been transferred for that move.
@@ -55,22 +39,16 @@ impl<'a> NodeModel<'a> {
                 || entry.descriptor.replicas.iter().any(|replica| replica.role == ReplicaRole::Learner);
             let stays = busy.contains(&id) || moves || self.situation.pinned.contains(&id);
             let Some(leader) = self.live_leader(entry).filter(|_| !stays) else { continue };
-            let is_at_gateway = self.situation.gateways.get(&id).is_some_and(|gateway| gateway.node == leader);
-            let follows_data = id == SYSTEM_RANGE && is_small && !is_at_gateway;
-            let next = self.move_by_preference(entry, leader).or_else(|| self.move_to_gateway(entry, leader));
-            let next = next.or_else(|| follows_data.then(|| self.move_to_data(entry, leader))?);
+            let next = self.move_by_preference(entry, leader).or_else(|| self.move_of_oracle(entry, leader));
             match next.filter(|_| self.leader_moves_left > 0) {
                 Some(next) => decisions.push(self.decide(next)),
-                None if id == SYSTEM_RANGE || is_at_gateway => {}
-                None => led.entry(leader).or_default().push(entry),
+                None if id == SYSTEM_RANGE => {}
+                None => led.push((entry, leader)),
             }
         }
-        led.values_mut().for_each(|entries| entries.sort_by_cached_key(|entry| self.load(entry)));
-        while self.leader_moves_left > 0 {
-            let by_count = || if is_small { None } else { self.move_by_count(&led) };
-            let Some(next) = self.move_by_load(&led).or_else(by_count) else { return };
-            led.entry(next.from).or_default().retain(|other| other.descriptor.id != next.entry.descriptor.id);
-            decisions.push(self.decide(next));
+        let is_small = self.situation.directory.entries().nth(FEW_RANGES).is_none();
+        if !is_small && self.uneven_pairs().next().is_some() {
+            self.balance_counts(led, decisions);
         }
     }
 
@@ -80,7 +58,7 @@ impl<'a> NodeModel<'a> {
         Decision { range: entry.descriptor.id, leader: from, action, why }
     }
 
-    fn move_by_preference(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
+    pub(super) fn move_by_preference(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
         let id = entry.descriptor.id;
         if self.topology.may_lead(id, from) {
             return None;
@@ -92,79 +70,55 @@ impl<'a> NodeModel<'a> {
         Some(Move { entry, from, to, why })
     }
 
-    fn move_to_gateway(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
-        let gateway = self.situation.gateways.get(&entry.descriptor.id)?;
-        if gateway.percent < FOLLOWED_PERCENT || gateway.keys_per_second < FOLLOWED_RATE_MIN {
+    fn move_of_oracle(&self, entry: &'a Entry, from: NodeId) -> Option<Move<'a>> {
+        if entry.descriptor.id != SYSTEM_RANGE {
             return None;
         }
-        let to = self.takers(entry, from).find(|to| *to == gateway.node)?;
-        Some(Move { entry, from, to, why: format!("{} % of its requests come from {to}", gateway.percent) })
+        let (client, percent) = self.loads.main_oracle_client()?;
+        let to = self.takers(entry, from).find(|to| *to == client)?;
+        Some(Move { entry, from, to, why: format!("{percent} % of its requests come from {to}") })
     }
 
-    /// Moves the oracle to the node whose leaders serve most of the load.
-    fn move_to_data(&self, system: &'a Entry, from: NodeId) -> Option<Move<'a>> {
-        let data = || self.situation.directory.entries().filter(|entry| entry.descriptor.id != SYSTEM_RANGE);
-        let total: u64 = data().map(|entry| self.load(entry)).sum();
-        let led_by = |node| data().filter(move |entry| self.live_leader(entry) == Some(node));
-        let serves_most =
-            |node: &NodeId| 100 * led_by(*node).map(|entry| self.load(entry)).sum::<u64>() >= FOLLOWED_PERCENT * total;
-        let to = self.takers(system, from).find(serves_most).filter(|_| total >= FOLLOWED_LOAD_MIN)?;
-        Some(Move { entry: system, from, to, why: format!("{to} leads the data that is in use") })
+    fn balance_counts(&mut self, mut led: Vec<(&'a Entry, NodeId)>, decisions: &mut Vec<Decision>) {
+        led.sort_by_cached_key(|(entry, _)| self.load(entry));
+        let (mut transfers, mut moved) = (Transfers::new(), BTreeSet::new());
+        for (entry, from) in led {
+            self.takers(entry, from).for_each(|to| transfers.entry((from, to)).or_default().push_back(entry));
+        }
+        while self.leader_moves_left > 0 {
+            let next = self.uneven_pairs().find_map(|((from, most), (to, fewest))| {
+                let entries = transfers.get_mut(&(from, to))?;
+                let entry = std::iter::from_fn(|| entries.pop_front()).find(|entry| {
+                    !moved.contains(&entry.descriptor.id) && !self.loads.would_undo(entry, Shift::led_by(to))
+                })?;
+                Some(Move { entry, from, to, why: format!("{from} leads {most} ranges and {to} {fewest}") })
+            });
+            let Some(next) = next else { return };
+            moved.insert(next.entry.descriptor.id);
+            decisions.push(self.decide(next));
+        }
     }
 
-    fn move_by_load(&self, led: &Led<'a>) -> Option<Move<'a>> {
-        let (mean, margin) = self.mean_load_and_margin();
-        let load = |node: NodeId| self.node_states[&node].load;
-        let mut busy: Vec<NodeId> = led.keys().copied().filter(|node| load(*node) > mean + margin).collect();
-        busy.sort_by_key(|node| Reverse(load(*node)));
-        busy.into_iter().find_map(|from| {
-            let used = led[&from].iter().rev().take_while(|entry| self.load(entry) > 0);
-            let moves = used.flat_map(|entry| self.takers(entry, from).map(move |to| (*entry, to)));
-            let gain = |entry: &Entry, to: NodeId| {
-                let (gap, moved) = (load(from).saturating_sub(load(to)), self.load(entry));
-                (gap > margin && 3 * moved <= 2 * gap).then(|| moved.saturating_mul(gap - moved))
-            };
-            let gains = moves.filter_map(|(entry, to)| Some((gain(entry, to)?, entry, to)));
-            let (_, entry, to) = gains.max_by_key(|(gain, ..)| *gain)?;
-            let why = format!("{from} is asked for {} keys a second and {to} for {}", load(from), load(to));
-            Some(Move { entry, from, to, why })
-        })
-    }
-
-    fn move_by_count(&self, led: &Led<'a>) -> Option<Move<'a>> {
-        let in_use: Vec<(NodeId, usize)> = self
-            .node_states
-            .iter()
-            .filter(|(_, state)| state.is_in_use())
-            .map(|(node, state)| (*node, state.leaders))
-            .collect();
-        let mean = in_use.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / in_use.len().max(1) as f64;
+    /// The pairs of nodes of which the first leads too many more ranges, each with its count. The most uneven come first.
+    fn uneven_pairs(&self) -> impl Iterator<Item = ((NodeId, usize), (NodeId, usize))> + use<> {
+        let in_use = self.node_states.iter().filter(|(_, state)| state.is_in_use());
+        let mut donors: Vec<(NodeId, usize)> = in_use.map(|(node, state)| (*node, state.leaders)).collect();
+        let mean = donors.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / donors.len().max(1) as f64;
         let gap = (TOLERANCE * mean).max(2.0);
-        let (mut donors, mut targets) = (in_use.clone(), in_use);
+        let mut targets = donors.clone();
         donors.sort_by_key(|(node, leaders)| (Reverse(*leaders), *node));
         targets.sort_by_key(|(node, leaders)| (*leaders, *node));
-        let (mean_load, margin) = self.mean_load_and_margin();
-        let pairs = donors.iter().flat_map(|from| targets.iter().map(move |to| (*from, *to)));
-        let mut uneven = pairs.filter(|((_, most), (_, fewest))| *most as f64 - *fewest as f64 >= gap);
-        uneven.find_map(|((from, most), (to, fewest))| {
-            let spare = (mean_load + margin / 2).saturating_sub(self.node_states[&to].load);
-            let mut light = led.get(&from)?.iter().take_while(|entry| self.load(entry) <= spare);
-            let entry = light.find(|entry| has_replica(entry, to) && self.takers(entry, from).any(|it| it == to))?;
-            Some(Move { entry, from, to, why: format!("{from} leads {most} ranges and {to} {fewest}") })
+        donors.into_iter().flat_map(move |from| {
+            let poorer = targets.iter().take_while(|to| from.1 as f64 - to.1 as f64 >= gap);
+            poorer.map(|to| (from, *to)).collect::<Vec<_>>()
         })
     }
 
     /// The nodes that can lead a range instead of `from`, and are at least as preferred.
-    fn takers(&self, entry: &Entry, from: NodeId) -> impl Iterator<Item = NodeId> {
+    pub(super) fn takers(&self, entry: &Entry, from: NodeId) -> impl Iterator<Item = NodeId> {
         let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
         let able = entry.descriptor.replicas.iter().filter(|replica| self.can_lead(entry, replica));
         able.map(|replica| replica.node)
             .filter(move |to| *to != from && self.takes_leaders(*to) && (is_preferred(*to) || !is_preferred(from)))
-    }
-
-    fn mean_load_and_margin(&self) -> (u64, u64) {
-        let leading = self.node_states.values().filter(|state| state.takes_leaders());
-        let mean = leading.clone().map(|state| state.load).sum::<u64>() / leading.count().max(1) as u64;
-        (mean, (mean * LOAD_MARGIN_PERCENT / 100).max(self.situation.limits.load_margin))
     }
 }

@@ -6,6 +6,7 @@ use keyspace::NodeId;
 use rpc::cluster::NodeMode;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
+use super::load_model::{LoadModel, Shift};
 use super::topology::Topology;
 use super::{Action, Situation};
 use crate::directory::Entry;
@@ -16,6 +17,7 @@ const BYTES_MIN: f64 = (64 << 20) as f64;
 pub(super) struct NodeModel<'a> {
     pub situation: &'a Situation<'a>,
     pub topology: Topology<'a>,
+    pub loads: LoadModel<'a>,
     pub node_states: BTreeMap<NodeId, NodeState>,
     /// The count of members, live or not, that are not decommissioning.
     pub members_that_stay: usize,
@@ -40,8 +42,6 @@ pub(super) struct NodeState {
     pub replicas: usize,
     pub bytes: u64,
     pub leaders: usize,
-    /// The keys per second of its leaders.
-    pub load: u64,
     /// The weight of the learners that have not caught up.
     pub arriving: usize,
 }
@@ -80,15 +80,17 @@ impl<'a> NodeModel<'a> {
                 replicas: 0,
                 bytes: 0,
                 leaders: 0,
-                load: 0,
                 arriving: 0,
             };
             (node.node, state)
         };
+        let node_states: BTreeMap<NodeId, NodeState> = situation.nodes.iter().map(state).collect();
+        let sharing = Vec::from_iter(node_states.keys().copied().filter(|node| node_states[node].takes_leaders()));
         let mut node_model = NodeModel {
             situation,
             topology: Topology::new(situation),
-            node_states: situation.nodes.iter().map(state).collect(),
+            loads: LoadModel::new(situation, &sharing),
+            node_states,
             members_that_stay: 0,
             leader_moves_left: situation.limits.leader_moves,
             drain_moves_left: situation.limits.drain_moves,
@@ -110,10 +112,8 @@ impl<'a> NodeModel<'a> {
                 let arrives = replica.role == ReplicaRole::Learner && !entry.caught_up.contains(&replica.replica);
                 state.arriving += usize::from(arrives) * self.situation.limits.weight(entry);
             }
-            let load = self.load(entry);
             if let Some(state) = entry.leader.and_then(|(_, node)| self.node_states.get_mut(&node)) {
                 state.leaders += 1;
-                state.load += load;
             }
         }
         let in_use: Vec<&NodeState> = self.node_states.values().filter(|state| state.is_in_use()).collect();
@@ -132,7 +132,10 @@ impl<'a> NodeModel<'a> {
                     state.arriving += self.situation.limits.weight(entry);
                 }
             }
-            Action::Change { remove, .. } => {
+            Action::Change { promote, remove } => {
+                if let ([new], [old]) = (&promote[..], &remove[..]) {
+                    self.assume_move(entry, old.node, new.node);
+                }
                 for replica in remove {
                     if let Some(state) = self.node_states.get_mut(&replica.node) {
                         state.replicas -= 1;
@@ -146,11 +149,12 @@ impl<'a> NodeModel<'a> {
                     false => &mut self.drain_moves_left,
                 };
                 *left = left.saturating_sub(1);
-                let load = self.load(entry).cast_signed();
+                if self.loads.planned(entry.descriptor.id).is_none() {
+                    self.loads.assume(entry.descriptor.id, Shift::led_by(*to));
+                }
                 for (node, change) in [(leader, -1), (*to, 1)] {
                     if let Some(state) = self.node_states.get_mut(&node) {
                         state.leaders = state.leaders.saturating_add_signed(change);
-                        state.load = state.load.saturating_add_signed(change as i64 * load);
                     }
                 }
             }
@@ -217,9 +221,9 @@ impl<'a> NodeModel<'a> {
 
     // ---- queries about a range ----
 
-    /// The range's load, in keys per second.
+    /// The load of the range's leader, if all gateways are remote.
     pub fn load(&self, entry: &Entry) -> u64 {
-        self.situation.loads.get(&entry.descriptor.id).copied().unwrap_or(0)
+        self.loads.of_range(entry.descriptor.id).map_or(0, |load| (load.leader + load.requests) as u64)
     }
 
     pub fn live_leader(&self, entry: &Entry) -> Option<NodeId> {

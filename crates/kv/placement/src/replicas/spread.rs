@@ -1,4 +1,5 @@
-//! Moves badly placed replicas (`topology`), and then balances replicas by count and size.
+//! Moves badly placed replicas (`topology`), then balances the load (`load_moves`), and last balances replicas by
+//! count and size.
 //!
 //! A balancing move never worsens a range's placement, and every other move improves it, so neither undoes the other.
 //! If localities have different node counts, the nodes of the small ones stay fuller.
@@ -43,17 +44,21 @@ fn pairs(extremes: &[Extremes]) -> impl Iterator<Item = ((NodeId, NodeState), (N
 }
 
 impl<'a> NodeModel<'a> {
-    /// Balances only when no repair is needed and no badly placed replica can be moved.
+    /// Replicas move for balance only when no repair is needed and no badly placed replica can be moved.
     pub(super) fn repair_and_balance(&mut self, busy: &mut BTreeSet<RangeId>, decisions: &mut Vec<Decision>) {
-        let is_repairing = decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }));
-        if is_repairing {
-            return;
+        let is_repairing = |decisions: &[Decision]| {
+            decisions.iter().any(|decision| matches!(decision.action, Action::AddLearner { .. }))
+        };
+        if !is_repairing(decisions) {
+            self.anticipate(busy);
+            self.repair(busy, decisions);
         }
-        self.anticipate(busy);
-        let before = decisions.len();
-        self.repair(busy, decisions);
-        if decisions.len() == before && self.is_uneven() {
-            self.spread_replicas(busy, decisions);
+        self.move_leaders_for_load(busy, decisions);
+        if !is_repairing(decisions) {
+            self.move_replicas_for_load(busy, decisions);
+            if self.is_uneven() {
+                self.spread_replicas(busy, decisions);
+            }
         }
     }
 
@@ -122,7 +127,7 @@ impl<'a> NodeModel<'a> {
     }
 
     /// Adds a learner, and subtracts the replica that it will replace from the plan's counts.
-    fn begin(
+    pub(super) fn begin(
         &mut self,
         entry: &Entry,
         (from, to): Move,
@@ -133,6 +138,7 @@ impl<'a> NodeModel<'a> {
         let Some(leader) = self.live_leader(entry) else { return };
         let action = Action::AddLearner { node: to };
         self.note(entry, leader, &action);
+        self.assume_move(entry, from, to);
         if let Some(state) = self.node_states.get_mut(&from) {
             state.replicas -= 1;
             state.bytes -= entry.size_bytes;
@@ -169,8 +175,9 @@ impl<'a> NodeModel<'a> {
             if voters.len() != self.wanted(entry) {
                 continue;
             }
-            let leaves = self.leaver(entry, &voters, learner.node);
-            if let Some(state) = leaves.and_then(|(voter, _)| self.node_states.get_mut(&voter.node)) {
+            let Some((leaves, _)) = self.leaver(entry, &voters, learner.node) else { continue };
+            self.assume_move(entry, leaves.node, learner.node);
+            if let Some(state) = self.node_states.get_mut(&leaves.node) {
                 state.replicas -= 1;
                 state.bytes -= entry.size_bytes;
             }
@@ -233,7 +240,7 @@ impl<'a> NodeModel<'a> {
     }
 
     /// The leader of the system range is the oracle, and is not moved for balancing.
-    fn is_movable(&self, entry: &Entry) -> bool {
+    pub(super) fn is_movable(&self, entry: &Entry) -> bool {
         entry.descriptor.id != SYSTEM_RANGE && self.is_whole(entry)
     }
 
@@ -254,7 +261,13 @@ impl<'a> NodeModel<'a> {
                 .filter(|entry| !busy.contains(&entry.descriptor.id) && !has_replica(entry, to))
                 .map(|entry| (entry, self.gain(&from_state, &to_state, entry.size_bytes)))
                 .filter(|(entry, gain)| *gain > 0.0 && self.lies_no_worse(entry, from, to));
-            if let Some((entry, _)) = candidates.max_by(|(_, a), (_, b)| a.total_cmp(b)) {
+            let mut best: Option<(&Entry, f64)> = None;
+            for (entry, gain) in candidates.rev() {
+                if best.is_none_or(|(_, most)| gain > most) && !self.would_undo_move(entry, from, to) {
+                    best = Some((entry, gain));
+                }
+            }
+            if let Some((entry, _)) = best {
                 return Some((entry, from, to));
             }
             // The pair is skipped from now on, unless the nodes are uniform. Then there are at most two pairs, and the
@@ -266,12 +279,14 @@ impl<'a> NodeModel<'a> {
         None
     }
 
-    fn lies_no_worse(&self, entry: &Entry, from: NodeId, to: NodeId) -> bool {
+    pub(super) fn lies_no_worse(&self, entry: &Entry, from: NodeId, to: NodeId) -> bool {
         if self.topology.is_flat() {
             return true;
         }
-        let (id, replicas) = (entry.descriptor.id, &entry.descriptor.replicas);
-        let now = self.topology.penalty(id, replicas.iter().map(|replica| replica.node));
-        self.topology.penalty(id, after_move(replicas, from, to)) <= now
+        let id = entry.descriptor.id;
+        let voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
+        let voters = voters.map(|replica| replica.node);
+        let after = voters.clone().filter(|node| *node != from).chain([to]);
+        self.topology.penalty(id, after) <= self.topology.penalty(id, voters)
     }
 }

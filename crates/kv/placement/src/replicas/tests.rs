@@ -1,6 +1,6 @@
 //! Planner tests on a model cluster, which executes the decisions until none is left.
 
-mod leaders;
+mod load;
 mod primary;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use rpc::disks::Slowness;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
 use super::{Action, Decision, Limits, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays};
-use crate::{Directory, MainGateway};
+use crate::{Directory, Load};
 
 const REPAIR: Duration = Duration::from_secs(300);
 const MIB: u64 = 1 << 20;
@@ -30,8 +30,7 @@ struct Cluster {
     manual_moves: BTreeMap<RangeId, (NodeId, NodeId)>,
     pinned: BTreeSet<RangeId>,
     limits: Limits,
-    rates: BTreeMap<RangeId, u64>,
-    gateways: BTreeMap<RangeId, MainGateway>,
+    rates: BTreeMap<RangeId, Load>,
     /// In the order of their ids, from 1 on.
     ranges: Vec<Range>,
     directory: Directory,
@@ -69,7 +68,6 @@ impl Cluster {
             pinned: BTreeSet::new(),
             limits: Limits::default(),
             rates: BTreeMap::new(),
-            gateways: BTreeMap::new(),
             ranges: Vec::new(),
             directory: Directory::default(),
             next_replica: 1_000_000,
@@ -90,7 +88,7 @@ impl Cluster {
         let descriptor = RangeDescriptor {
             id: RangeId(id),
             epoch: Epoch::default(),
-            span: Span::new(key(id), key(id + 1)),
+            spans: Span::new(key(id), key(id + 1)).into(),
             replicas: nodes.iter().map(replica).collect(),
         };
         self.ranges.push(Range { descriptor, leader: NodeId(nodes[0]), bytes });
@@ -122,7 +120,7 @@ impl Cluster {
 
     /// Replaces the rules of a range.
     fn govern(&mut self, range: u64, replicas: Option<u32>, constraints: &str, leader_preference: &str) {
-        let span = self.range(RangeId(range)).descriptor.span.clone();
+        let span = self.range(RangeId(range)).descriptor.spans.hull();
         let (constraints, leader_preference) = (constraints.parse().unwrap(), leader_preference.parse().unwrap());
         self.rules.retain(|(other, _)| *other != span);
         self.rules.push((span, PlacementRules { replicas, constraints, leader_preference }));
@@ -197,7 +195,6 @@ impl Cluster {
             primary_region: self.primary_region,
             directory: &self.directory,
             loads: &self.rates,
-            gateways: &self.gateways,
             repair_after: REPAIR,
             manual_moves: &self.manual_moves,
             pinned: &self.pinned,
@@ -281,21 +278,6 @@ impl Cluster {
             let furthest = values.iter().map(|value| (value - mean).abs()).fold(0.0, f64::max);
             (furthest * 100.0 / mean) as u64
         })
-    }
-
-    /// The load of each node's leaders, in keys per second.
-    fn asked(&self) -> Vec<u64> {
-        let mut asked = vec![0; self.nodes.len()];
-        for (range, rate) in &self.rates {
-            asked[self.ranges[range.0 as usize - 1].leader.0 as usize - 1] += rate;
-        }
-        asked
-    }
-
-    /// Gives these loads to the first ranges that `node` leads.
-    fn heat(&mut self, node: u64, rates: &[u64]) {
-        let led = self.ranges[1..].iter().filter(|range| range.leader.0 == node);
-        self.rates.extend(led.map(|range| range.descriptor.id).zip(rates.iter().copied()));
     }
 
     fn holds(&self, node: u64) -> bool {

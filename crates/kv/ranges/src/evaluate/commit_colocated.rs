@@ -15,7 +15,7 @@ use rpc::{KvError, KvResult};
 use tokio::sync::oneshot;
 
 use super::writes::{Registration, versions};
-use super::{Evaluation, WaitPolicy};
+use super::{Evaluation, WaitPolicy, cost};
 use crate::input::{Input, RaftInput};
 use crate::proposal::{Completion, Held, Proposal};
 use crate::replica::in_flight::InFlightWrite;
@@ -38,11 +38,9 @@ struct Registered {
 pub async fn commit(first: &Evaluation<'_>, commit: ColocatedRequest) -> KvResult<Timestamp> {
     let part = |ColocatedPart { range, epoch, writes }| {
         let replica = first.shared.replica(range).ok_or_else(|| refused(KvError::RangeNotFound { range }))?;
-        writes
-            .mutations
-            .iter()
-            .for_each(|mutation| replica.load.note_key(&first.shared.env, first.from, &mutation.key));
-        Ok(Part { request: Evaluation { replica, epoch, shared: first.shared, from: first.from }, writes })
+        let request = Evaluation { replica, epoch, shared: first.shared, from: first.from };
+        cost::note_writes(&request, &writes, None);
+        Ok(Part { request, writes })
     };
     let parts = commit.parts.into_iter().map(part).collect::<KvResult<Vec<Part<'_>>>>()?;
     let at = parts.first().ok_or_else(|| refused("it has no ranges"))?.writes.at;

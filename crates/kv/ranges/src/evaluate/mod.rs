@@ -20,6 +20,7 @@ mod commit_one_range;
 mod committed_runs;
 pub mod consistency;
 mod context;
+mod cost;
 mod defer;
 mod export;
 mod fence;
@@ -53,10 +54,7 @@ mod writes;
 use std::sync::Arc;
 
 use keyspace::{NodeId, RangeId};
-use rpc::range::{
-    AdminRequest, Candidates, CommitRequest, PrewriteRequest, RangeBody, RangeReply, RangeRequest, RangeResponse,
-    ReadOp,
-};
+use rpc::range::{AdminRequest, RangeBody, RangeReply, RangeRequest, RangeResponse};
 use rpc::{KvError, KvResult};
 use sqlstate::SqlError;
 
@@ -69,7 +67,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     let RangeRequest { range, epoch, body } = request;
     let Some(replica) = shared.replica(range) else { return Err(KvError::RangeNotFound { range }) };
     let request = Evaluation { shared, replica, from, epoch };
-    note_load(&request, &body);
+    let scans = cost::note_request(&request, &body);
     check_lock_memory(&request, &body)?;
     let inquiries = implicit_locks::inquiries(&request, &body);
     if !inquiries.is_empty() {
@@ -85,6 +83,7 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
         Some(response) => response.map(RangeReply::Read),
         None => Box::pin(dispatch(request, body)).await,
     };
+    scans.note_rows(shared, range, from, &response);
     match response {
         Err(KvError::Corrupt { what }) if !is_comparison => Err(Box::pin(damage(shared, range, what)).await),
         response => response,
@@ -120,33 +119,6 @@ fn check_lock_memory(request: &Evaluation<'_>, body: &RangeBody) -> KvResult<()>
     // Gateways of all releases can report an error in this form.
     let error = SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(exceeded.to_string());
     Err(page::evaluation_error(error))
-}
-
-/// Counts client requests towards the range's load. Recovery and administration do not count.
-fn note_load(request: &Evaluation<'_>, body: &RangeBody) {
-    let (env, from, load) = (&request.shared.env, request.from, &request.replica.load);
-    match body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => {
-            for op in &read.reads {
-                match op {
-                    ReadOp::Get { key, .. } | ReadOp::Writer { key } => load.note_key(env, from, key),
-                    ReadOp::Scan(scan) => load.note_span(env, from, &scan.span),
-                }
-            }
-        }
-        RangeBody::SkipLocked(wanted) => match &wanted.candidates {
-            Candidates::Scan(scan) => load.note_span(env, from, &scan.span),
-            Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| load.note_key(env, from, key)),
-        },
-        RangeBody::FreshGet { key } | RangeBody::FreshGetInBranch { key, .. } | RangeBody::FreshLock { key, .. } => {
-            load.note_key(env, from, key)
-        }
-        RangeBody::Sequence(sequence) => load.note_key(env, from, &sequence.key),
-        RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
-            writes.mutations.iter().for_each(|mutation| load.note_key(env, from, &mutation.key));
-        }
-        _ => {}
-    }
 }
 
 async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {

@@ -94,7 +94,7 @@ impl Store {
     pub fn take_load(&self, range: RangeId) -> Window {
         let Some(replica) = self.shared.replica(range) else { return Window::default() };
         let window = replica.load.take();
-        replica.load.note_quiet(window.requests == 0, self.shared.env.now());
+        replica.load.note_quiet(window.samples.is_empty(), self.shared.env.now());
         window
     }
 

@@ -4,6 +4,7 @@ use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
 use crate::disks::{DiskReport, DiskSpeed, SlowNode, Slowness};
 use crate::forward::{ForwardRequest, ForwardResponse};
+use crate::load::{ClusterLoads, NodeShare, RangeLoad, Work, WorkReport};
 use crate::retention::{Hold, Retention, RetentionRequest, StepRequest, StepStatus};
 
 wire_enum!(ClusterRequest {
@@ -36,6 +37,8 @@ wire_enum!(ClusterRequest {
     80 => DiskReport(report),
     25 => PassOn { from, to, request },
     26 => Loads { counted },
+    70 => Work { reports },
+    71 => ListLoads,
     27 => LackingVoters,
     28 => Protect { owner, at, ttl },
     29 => Unprotect { owner },
@@ -76,6 +79,8 @@ wire_enum!(ClusterReply {
     21 => Protections { protections },
     50 => Retention(retention),
     51 => CollectionStep(status),
+    70 => Share(share),
+    71 => Loads(loads),
     22 => Traffic { samples },
     23 => WallClock { unix_ms },
     24 => LaggingVoters { voters },
@@ -95,6 +100,11 @@ wire_struct!(Protection { owner, at, expires });
 wire_protobuf!(ForwardRequest, ForwardResponse);
 wire_protobuf!(Hold, Retention, RetentionRequest, StepRequest, StepStatus);
 wire_struct!(Demand { range, gateway, keys });
+wire_struct!(Work { leader, follower, gateways, timestamps });
+wire_struct!(WorkReport { range, span_version, during, work, anchors, ascending });
+wire_struct!(NodeShare { load, mean, nodes });
+wire_struct!(ClusterLoads { nodes, ranges });
+wire_struct!(RangeLoad { range, load, ascending });
 wire_struct!(Versions { min, max });
 wire_struct!(NodeInfo { node, rpc_address, sql_address, http_address, silent_ms, live });
 wire_struct!(NodeStatus { node, info, replicas, life, oldest_read, versions });

@@ -7,6 +7,7 @@ pub mod collect_now;
 pub mod consistency;
 pub mod garbage;
 pub mod history;
+pub mod loads;
 pub mod merges;
 pub mod slices;
 pub mod splits;

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use keyspace::{Key, encoding};
-use ranges::replica::load::Window;
+use ranges::replica::load::{Sample, Window};
 use rpc::cluster::TrafficSample;
 
 /// Beyond this many segments, adjacent cold ones within one index are counted together.
@@ -30,16 +30,16 @@ pub struct KeyCounts {
 impl KeyCounts {
     /// A scan counts where it starts.
     pub fn add(&mut self, range_start: &Key, window: &Window) {
-        let requests = |samples: usize| (window.requests * samples as u64).div_ceil(window.samples.len() as u64);
-        let mut spans: Vec<_> = window.samples.iter().collect();
-        spans.sort_unstable();
-        for in_index in spans.chunk_by(|a, b| index_prefix(&a.start) == index_prefix(&b.start)) {
-            let start = index_prefix(&in_index[0].start).max(&range_start[..]);
-            count(&mut self.segments, start, requests(in_index.len()));
+        let requests = |samples: &[&Sample]| samples.iter().map(|sample| sample.keys()).sum::<f64>().round() as u64;
+        let mut samples: Vec<&Sample> = window.samples.iter().filter(|sample| sample.cost.keys > 0).collect();
+        samples.sort_unstable_by(|a, b| a.span.cmp(&b.span));
+        for in_index in samples.chunk_by(|a, b| index_prefix(&a.span.start) == index_prefix(&b.span.start)) {
+            let start = index_prefix(&in_index[0].span.start).max(&range_start[..]);
+            count(&mut self.segments, start, requests(in_index));
         }
-        for same in spans.chunk_by(|a, b| a == b).filter(|same| same.len() >= HOT_SAMPLES_MIN) {
-            if let Some(key) = same[0].as_point() {
-                count(&mut self.hot_keys, key, requests(same.len()));
+        for same in samples.chunk_by(|a, b| a.span == b.span).filter(|same| same.len() >= HOT_SAMPLES_MIN) {
+            if let Some(key) = same[0].span.as_point() {
+                count(&mut self.hot_keys, key, requests(same));
             }
         }
     }
@@ -96,7 +96,8 @@ fn hottest(mut counted: Counted, count: usize) -> Counted {
 
 #[cfg(test)]
 mod tests {
-    use keyspace::{IndexId, Span, TableId, index_span};
+    use keyspace::{IndexId, NodeId, Span, TableId, index_span};
+    use ranges::replica::load::Cost;
 
     use super::*;
 
@@ -106,7 +107,10 @@ mod tests {
     }
 
     fn window(requests: u64, keys: impl IntoIterator<Item = Key>) -> Window {
-        Window { requests, samples: keys.into_iter().map(Span::point).collect(), ..Window::default() }
+        let keys = Vec::from_iter(keys);
+        let (cost, weight) = (Cost { leader: 1, keys: 1, ..Cost::default() }, requests as f64 / keys.len() as f64);
+        let sample = |key| Sample { span: Span::point(key), gateway: NodeId(1), cost, commit: None, weight };
+        Window { samples: keys.into_iter().map(sample).collect(), ..Window::default() }
     }
 
     #[test]

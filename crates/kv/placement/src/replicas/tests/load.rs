@@ -1,0 +1,253 @@
+//! Where leaders and replicas move under load.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use keyspace::{NodeId, RangeId};
+use rpc::load::HOP;
+
+use super::{Cluster, MIB, settle_quietly};
+use crate::Load;
+use crate::replicas::node_loads;
+
+/// The load of small updates, of which these gateways send equal parts.
+fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
+    let (gateways, requests) = (Vec::from_iter(gateways), per_second * 3.0 * HOP as f64);
+    Load {
+        leader: per_second * 240.0,
+        follower: per_second * 150.0,
+        timestamps: 0.0,
+        requests,
+        gateways: gateways.iter().map(|node| (NodeId(*node), requests / gateways.len() as f64)).collect(),
+        partners: Vec::new(),
+        observed: Duration::from_secs(60),
+    }
+}
+
+/// Pseudo-random numbers below `sides`.
+fn dice(mut state: u64) -> impl FnMut(u64) -> u64 {
+    move |sides| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) % sides
+    }
+}
+
+impl Cluster {
+    /// The system range and `ranges` others on the first three nodes, as splits leave them.
+    fn after_splits(nodes: u64, ranges: u64) -> Cluster {
+        let mut cluster = Cluster::empty(nodes);
+        (0..=ranges).for_each(|_| cluster.add_range(&[1, 2, 3], MIB));
+        cluster
+    }
+
+    fn load_all(&mut self, load: impl Fn(u64) -> Load) {
+        self.rates = (2..=self.ranges.len() as u64).map(|range| (RangeId(range), load(range))).collect();
+    }
+
+    /// The first `count` ranges that a node leads.
+    fn led_by(&self, node: u64, count: usize) -> Vec<RangeId> {
+        let led = self.ranges[1..].iter().filter(|range| range.leader.0 == node);
+        led.map(|range| range.descriptor.id).take(count).collect()
+    }
+
+    fn leader(&self, range: RangeId) -> u64 {
+        self.ranges[range.0 as usize - 1].leader.0
+    }
+
+    /// The load of the busiest node, as a multiple of the mean.
+    fn excess(&self) -> f64 {
+        let loads = node_loads(&self.situation());
+        loads.nodes.values().copied().max().unwrap() as f64 / loads.mean as f64
+    }
+
+    /// Plans under loads that vary by a tenth. Returns the count of decisions and of replica moves.
+    fn fluctuate(&mut self, rounds: u64) -> (usize, usize) {
+        let (steady, mut roll) = (self.rates.clone(), dice(rounds));
+        let (mut decided, mut moved) = (0, 0);
+        for _ in 0..rounds {
+            for (load, steady) in self.rates.values_mut().zip(steady.values()) {
+                let factor = (90 + roll(21)) as f64 / 100.0;
+                (load.leader, load.follower) = (factor * steady.leader, factor * steady.follower);
+            }
+            for decision in self.plan() {
+                decided += 1;
+                moved += usize::from(matches!(decision.action, crate::Action::AddLearner { .. }));
+                self.carry_out(&decision);
+            }
+        }
+        self.rates = steady;
+        (decided, moved)
+    }
+}
+
+#[test]
+fn busy_leaders_are_spread_and_idle_ones_even_out_the_counts() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    let busy = cluster.led_by(2, 3);
+    cluster.rates = busy.iter().map(|range| (*range, updates(1_000.0, 1..=3))).collect();
+    let done = cluster.settle();
+    assert!(done[0].contains("because n2 works 113"), "{done:?}");
+    let mut leaders: Vec<u64> = busy.iter().map(|range| cluster.leader(*range)).collect();
+    leaders.sort_unstable();
+    assert_eq!(leaders, [1, 2, 3]);
+    assert_eq!(cluster.unevenness(0..3)[0], 0);
+}
+
+#[test]
+fn nothing_moves_for_a_small_load_a_single_hot_range_or_a_new_measurement() {
+    let new = Load { observed: Duration::from_secs(1), ..updates(1_000.0, 1..=3) };
+    for (count, load) in [(3, updates(10.0, 1..=3)), (1, updates(10_000.0, 1..=3)), (3, new)] {
+        let mut cluster = Cluster::new(3, 12);
+        cluster.settle();
+        cluster.rates = cluster.led_by(2, count).into_iter().map(|range| (range, load.clone())).collect();
+        assert_eq!(cluster.settle(), [""; 0], "{load:?}");
+    }
+}
+
+#[test]
+fn leaders_and_the_oracle_follow_their_main_gateway_and_stay_there() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    let mut send_from_n3 = |percent: f64| {
+        let mut load = updates(100.0, [3, 1]);
+        load.gateways[0].1 = load.requests * percent / 100.0;
+        load.gateways[1].1 = load.requests - load.gateways[0].1;
+        cluster.load_all(|_| load.clone());
+        cluster.settle();
+        cluster.ranges.iter().filter(|range| range.leader == NodeId(3)).count()
+    };
+    assert!(send_from_n3(55.0) < 6);
+    assert_eq!([send_from_n3(90.0), send_from_n3(68.0)], [12, 12]);
+}
+
+#[test]
+fn a_light_load_moves_a_leader_to_its_gateway_once_or_never() {
+    for per_second in 1..=12 {
+        let mut cluster = Cluster::new(3, 12);
+        cluster.settle();
+        cluster.limits.load_floor = 1_000_000;
+        let mut moves = 0;
+        for percent in [100, 80, 100, 80] {
+            cluster.load_all(|_| updates(f64::from(per_second * percent) / 100.0, [1]));
+            moves += cluster.settle().len();
+        }
+        assert_eq!(moves, if per_second < 6 { 0 } else { 8 }, "at {per_second} updates a second");
+    }
+}
+
+#[test]
+fn scans_from_one_gateway_are_spread() {
+    let mut cluster = Cluster::after_splits(3, 6);
+    cluster.load_all(|_| Load { leader: 100_000.0, follower: 0.0, ..updates(10.0, [1]) });
+    cluster.settle();
+    assert!(cluster.excess() < 1.1, "{}", cluster.excess());
+}
+
+#[test]
+fn the_data_of_a_small_cluster_stays_beside_the_oracle() {
+    for (per_second, is_pinned, leaders) in [(5.0, false, [1, 2]), (5_000.0, false, [1, 1]), (5_000.0, true, [2, 2])] {
+        let mut cluster = Cluster::new(3, 4);
+        cluster.settle();
+        assert!(cluster.ranges.iter().all(|range| range.leader == NodeId(1) && range.voters() == 3));
+        cluster.ranges[1].leader = NodeId(2);
+        cluster.report(RangeId(2));
+        cluster.pinned.extend(is_pinned.then_some(RangeId(2)));
+        let load = Load { timestamps: per_second * HOP as f64, ..updates(per_second, 1..=3) };
+        cluster.rates = BTreeMap::from([(RangeId(2), load)]);
+        cluster.settle();
+        assert_eq!([1, 2].map(|range| cluster.leader(RangeId(range))), leaders, "at {per_second} updates a second");
+    }
+}
+
+#[test]
+fn replicas_move_to_the_gateways_of_their_tenants() {
+    for zones in [0, 3] {
+        let mut cluster = Cluster::after_splits(7, 21);
+        for node in (1..=7).filter(|_| zones > 0) {
+            cluster.localities.insert(NodeId(node), format!("zone=z{}", node % zones).parse().unwrap());
+        }
+        cluster.load_all(|range| updates(100.0, [1 + range % 7]));
+        cluster.settle();
+        assert!((2..=22).all(|range| cluster.leader(RangeId(range)) == 1 + range % 7), "{zones} zones");
+        assert!(zones == 0 || (2..=22).all(|range| cluster.tier(range, "zone") == ["z0", "z1", "z2"]));
+    }
+}
+
+#[test]
+fn ranges_that_commit_together_share_a_leader_unless_that_overloads_it() {
+    for (per_second, is_shared) in [(50.0, true), (5_000.0, false)] {
+        let mut cluster = Cluster::new(6, 60);
+        cluster.settle();
+        cluster.load_all(|_| updates(100.0, 1..=6));
+        cluster.settle();
+        let (one, other) = (cluster.led_by(2, 1)[0], cluster.led_by(5, 1)[0]);
+        cluster.rates.insert(one, updates(per_second, 1..=6));
+        cluster.rates.insert(other, Load { partners: vec![(one, per_second)], ..updates(per_second, 1..=6) });
+        let done = cluster.settle();
+        assert_eq!(cluster.leader(one) == cluster.leader(other), is_shared, "{done:?}");
+    }
+}
+
+#[test]
+fn new_nodes_relieve_the_busiest_ranges_within_a_few_plans() {
+    let mut cluster = Cluster::after_splits(5, 400);
+    cluster.settle();
+    cluster.rates = (2..=17).map(|range| (RangeId(range), updates(100.0, 1..=5))).collect();
+    cluster.settle();
+    assert!(cluster.excess() < 1.2, "{}", cluster.excess());
+    cluster.grow(2);
+    cluster.rates.values_mut().for_each(|load| *load = updates(100.0, 1..=7));
+    cluster.limits.small_per_arrival = 2;
+    for _plan in 0..6 {
+        cluster.plan().iter().for_each(|decision| cluster.carry_out(decision));
+    }
+    assert!(cluster.excess() < 1.3, "{}", cluster.excess());
+    cluster.settle();
+    cluster.fluctuate(100);
+    assert_eq!(cluster.fluctuate(101), (0, 0));
+    assert!(cluster.excess() < 1.2, "{}", cluster.excess());
+    assert!(cluster.unevenness(0..7)[1] <= 10, "{:?}", cluster.loads());
+}
+
+#[test]
+fn a_skewed_load_is_evened_out_and_then_stays() {
+    even_out(20, 2_000, 60);
+}
+
+#[test]
+#[ignore = "it takes minutes without optimisation"]
+fn a_skewed_load_on_200_nodes_is_evened_out_and_then_stays() {
+    // An hour has 360 independent measurements of each range.
+    even_out(200, 100_000, 360);
+}
+
+/// The loads follow Zipf's law, up to the size at which a leader would split a range. The busiest ranges begin on a tenth of the
+/// nodes.
+fn even_out(nodes: u64, ranges: u64, steady_rounds: u64) {
+    let (mut cluster, mut roll) = (Cluster::empty(nodes), dice(5));
+    cluster.add_range(&[1, 2, 3, 4, 5], MIB);
+    for rank in 1..ranges {
+        let among = if rank <= 2 * nodes { (nodes / 10).max(3) } else { nodes };
+        let first = roll(among);
+        let second = 1 + roll(among - 2);
+        let holders = [0, second, second + 1 + roll(among - 1 - second)].map(|step| 1 + (first + step) % among);
+        cluster.add_range(&holders, (2 + roll(126)) * MIB);
+        let gateways = roll(nodes);
+        let gateways = (0..10).map(|step| 1 + (gateways + step * nodes / 10) % nodes);
+        cluster.rates.insert(RangeId(rank + 1), updates(400.0 * (nodes as f64 / rank as f64).min(1.0), gateways));
+    }
+    let before = cluster.excess();
+    let (rounds, moved) = settle_quietly(&mut cluster);
+    let after = cluster.excess();
+    let (decided, moved_later) = cluster.fluctuate(steady_rounds);
+    let percent = 100.0 * moved_later as f64 / (3 * ranges) as f64;
+    println!(
+        "the busiest of {nodes} nodes: {before:.2} times the mean, and {after:.2} after {rounds} plans and {moved} moves"
+    );
+    println!(
+        "{steady_rounds} steady plans: {decided} decisions, {percent:.3} % of the replicas moved, {:.2} at the end",
+        cluster.excess()
+    );
+    assert!(before > 1.5 && after <= 1.3 && cluster.excess() <= 1.3 && percent < 1.0);
+}

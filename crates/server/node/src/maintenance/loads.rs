@@ -1,0 +1,168 @@
+//! Measures the ranges that this node leads once a second, reports their work, and has them split.
+//!
+//! Placement moves leaders and replicas by these reports, and responds with the node's share of the cluster's load. From that
+//! and its samples, the leader decides when a range is too busy (`busy.rs`). The system range is neither measured nor split.
+
+mod busy;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use env::{Env, Mono};
+use keyspace::cluster_version::V9;
+use keyspace::{Key, RangeId, SYSTEM_RANGE, SpanSet};
+use placement::Placement;
+use ranges::Store;
+use ranges::replica::load::{Sample, Window};
+use rpc::KvResult;
+use rpc::cluster::{ClusterRequest, Demand, ReplicaStatus};
+use rpc::load::{HOP, NodeShare, WorkReport};
+use rpc::range::ReplicaRole;
+use tokio::sync::watch;
+
+use self::busy::{Busy, Circumstances, draw};
+use super::splits::Splitter;
+use crate::timeline::Traffic;
+
+/// The time over which requests are counted.
+const WINDOW: Duration = Duration::from_secs(1);
+/// The most anchors in the report on one range.
+const ANCHORS_MAX: usize = 4;
+
+pub struct Loads {
+    pub env: Env,
+    pub store: Store,
+    pub placement: Placement,
+    pub traffic: Arc<Traffic>,
+    pub splitter: Splitter,
+}
+
+/// The measurement of a range that this node leads.
+struct Meter {
+    span_version: u64,
+    window_began: Mono,
+    reported_at: Mono,
+    busy: Busy,
+}
+
+impl Meter {
+    fn new(span_version: u64, now: Mono) -> Meter {
+        Meter { span_version, window_began: now, reported_at: now, busy: Busy::default() }
+    }
+}
+
+impl Loads {
+    pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
+        let mut meters: BTreeMap<RangeId, Meter> = BTreeMap::new();
+        let mut share = None;
+        loop {
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => return,
+                () = self.env.sleep(WINDOW) => {}
+            }
+            let led = self.store.leading();
+            meters.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
+            self.splitter.retain(&led);
+            let reports: Vec<_> = led.iter().filter_map(|status| self.measure(status, &mut meters, share)).collect();
+            share = self.report(reports).await;
+            for status in &led {
+                let range = status.descriptor.id;
+                let mut outcome = self.splitter.limit_size(status).await;
+                if let (Ok(()), Some(meter)) = (&outcome, meters.get_mut(&range)) {
+                    outcome = self.split_if_busy(status, &mut meter.busy).await;
+                }
+                if let Err(error) = outcome {
+                    tracing::debug!(%range, %error, "the split check failed, and will be retried");
+                }
+            }
+        }
+    }
+
+    /// Ends a range's window. Returns a report unless the range was idle.
+    fn measure(
+        &self,
+        status: &ReplicaStatus,
+        meters: &mut BTreeMap<RangeId, Meter>,
+        share: Option<NodeShare>,
+    ) -> Option<WorkReport> {
+        let (range, span_version) = (status.descriptor.id, status.descriptor.epoch.span);
+        if range == SYSTEM_RANGE {
+            return None;
+        }
+        let (window, now) = (self.store.take_load(range), self.env.now());
+        if meters.contains_key(&range) {
+            self.traffic.record_load(status.descriptor.spans.start(), &window);
+        }
+        let Some(meter) = meters.get_mut(&range).filter(|meter| meter.span_version == span_version) else {
+            // This window has an unknown length, or requests for other keys.
+            meters.insert(range, Meter::new(span_version, now));
+            return None;
+        };
+        let length = now.since(std::mem::replace(&mut meter.window_began, now));
+        let report = (!window.samples.is_empty()).then(|| WorkReport {
+            range,
+            span_version,
+            during: now.since(std::mem::replace(&mut meter.reported_at, now)),
+            work: window.work.clone(),
+            anchors: foreign_anchors(&window, &status.descriptor.spans),
+            ascending: meter.busy.ascending().cloned(),
+        });
+        meter.busy.observe(window, length, self.circumstances(status, share)?);
+        report
+    }
+
+    fn circumstances(&self, status: &ReplicaStatus, share: Option<NodeShare>) -> Option<Circumstances> {
+        let (replicas, knobs) = (&status.descriptor.replicas, self.env.knobs());
+        let node = replicas.iter().find(|replica| replica.replica == status.replica)?.node;
+        Some(Circumstances {
+            node,
+            is_oracle: self.placement.leader().leader() == Some(node),
+            voters: replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count(),
+            share,
+            keys_max: knobs.range_load_max.get(),
+            seconds: knobs.range_load_seconds,
+        })
+    }
+
+    async fn report(&self, reports: Vec<WorkReport>) -> Option<NodeShare> {
+        if reports.is_empty() {
+            return None;
+        }
+        if self.store.cluster_version() >= V9 {
+            return self.placement.leader().report_work(reports).await;
+        }
+        // The previous release counts keys, and a small request has one.
+        let (mut counted, mut demand) = (Vec::new(), Vec::new());
+        for WorkReport { range, work, .. } in reports {
+            counted.push((range, work.gateways.iter().map(|(_, work)| work / HOP).sum()));
+            demand.extend(work.gateways.into_iter().map(|(gateway, work)| Demand { range, gateway, keys: work / HOP }));
+        }
+        self.placement.leader().tell(ClusterRequest::Loads { counted }).await;
+        self.placement.leader().tell(ClusterRequest::Demand { counted: demand }).await;
+        None
+    }
+
+    async fn split_if_busy(&self, status: &ReplicaStatus, busy: &mut Busy) -> KvResult<()> {
+        let Some(split) = busy.take_split() else { return Ok(()) };
+        let (samples, latest) = split.spans();
+        let accept = |half: &SpanSet| split.gains(half);
+        if !self.splitter.halve(&status.descriptor, &samples, &latest, split.why(), &accept).await? {
+            busy.note_indivisible(&split);
+        }
+        Ok(())
+    }
+}
+
+/// See [`WorkReport::anchors`].
+fn foreign_anchors(window: &Window, own: &SpanSet) -> Vec<(Key, u64)> {
+    let foreign = |sample: &Sample| {
+        let anchor = sample.commit.as_ref()?.anchor.as_ref().filter(|anchor| !own.contains(anchor))?;
+        Some((anchor.clone(), sample.requests()))
+    };
+    let anchors: Vec<(Key, f64)> = window.samples.iter().filter_map(foreign).collect();
+    let commits = anchors.iter().map(|(_, commits)| commits).sum::<f64>();
+    let count = ANCHORS_MAX.min(commits.round() as usize);
+    draw(&anchors, count).into_iter().map(|anchor| (anchor, (commits / count as f64).round() as u64)).collect()
+}

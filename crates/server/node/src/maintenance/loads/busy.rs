@@ -1,0 +1,355 @@
+//! Decides when a range is split for its load.
+//!
+//! A split helps only if a half can then be led elsewhere. So a range stays whole if it has one voter, or if its requests come from
+//! its leader's own node, where both halves would be led. A split also adds work: a transaction that writes to both halves needs
+//! intents, two ranges batch their entries less well than one, and a half that leaves the oracle's node needs remote timestamps.
+//! It is refused if that would use up the gain.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use keyspace::{Key, NodeId, Slices, Span, SpanSet};
+use ranges::replica::load::{Sample, Window};
+use rpc::load::NodeShare;
+
+/// The seconds of samples that a split needs, and the most that it uses.
+const WINDOWS_MIN: usize = 3;
+const WINDOWS_MAX: usize = 5;
+/// The multiple of the mean load from which a node splits ranges. Placement first tries moves, at a lower one.
+const OVERLOAD: f64 = 1.15;
+/// The share of an overloaded node's load from which a range is too coarse to balance with.
+const COARSE_SHARE: f64 = 0.25;
+/// The share of a node's load from which the hops to a range are worth saving.
+const HOPS_SHARE: f64 = 0.06;
+/// The share of a range's requests from which they count as coming from one node.
+const LOCAL_SHARE: f64 = 0.75;
+/// The share by which the work of replication grows in two ranges.
+const BATCHING_LOSS: f64 = 0.5;
+/// The fewest samples, or pairs of them, that show a pattern.
+const EVIDENCE_MIN: usize = 16;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Circumstances {
+    /// The range's leader.
+    pub node: NodeId,
+    pub is_oracle: bool,
+    pub voters: usize,
+    pub share: Option<NodeShare>,
+    /// `Knobs::range_load_max` and `Knobs::range_load_seconds`.
+    pub keys_max: u64,
+    pub seconds: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Reason {
+    /// The range exceeds `keys_max`.
+    Keys,
+    /// The range is a large part of an overloaded node.
+    Overload(NodeShare),
+    /// Different parts of the range are used by different gateways, which could lead them.
+    Gateways,
+}
+
+/// The recent windows of a range, as long as it was a candidate for a split in each.
+#[derive(Default)]
+pub struct Busy {
+    windows: VecDeque<(Window, Duration)>,
+    circumstances: Option<Circumstances>,
+    seconds_above_keys_max: usize,
+    ascending: Option<Key>,
+}
+
+/// A split that is wanted, with the windows that it is judged by.
+pub struct Split {
+    reason: Reason,
+    windows: VecDeque<(Window, Duration)>,
+    circumstances: Circumstances,
+}
+
+/// Figures per second.
+#[derive(Default)]
+struct Rates {
+    keys: f64,
+    leader: f64,
+    follower: f64,
+    timestamps: f64,
+    /// The hops from the leader's own node, which it does not make, and from all others.
+    local: f64,
+    remote: f64,
+}
+
+impl Rates {
+    fn of<'w>(windows: impl Iterator<Item = &'w (Window, Duration)> + Clone, leader: NodeId) -> Rates {
+        let (mut rates, seconds) = (Rates::default(), seconds(windows.clone()));
+        for (window, _) in windows {
+            rates.keys += window.keys() as f64 / seconds;
+            rates.leader += window.work.leader as f64 / seconds;
+            rates.follower += window.work.follower as f64 / seconds;
+            rates.timestamps += window.work.timestamps as f64 / seconds;
+            for (gateway, work) in &window.work.gateways {
+                *(if *gateway == leader { &mut rates.local } else { &mut rates.remote }) += *work as f64 / seconds;
+            }
+        }
+        rates
+    }
+
+    /// The load that moves with the range's leader.
+    fn leading(&self) -> f64 {
+        self.leader + self.remote
+    }
+
+    fn overloads(&self, share: NodeShare) -> bool {
+        share.load as f64 > OVERLOAD * share.mean as f64 && self.leading() >= COARSE_SHARE * share.load as f64
+    }
+
+    fn has_many_hops(&self, share: NodeShare) -> bool {
+        self.remote >= HOPS_SHARE * share.load as f64
+    }
+}
+
+fn seconds<'w>(windows: impl Iterator<Item = &'w (Window, Duration)>) -> f64 {
+    windows.map(|(_, length)| length.as_secs_f64()).sum::<f64>().max(1.0)
+}
+
+impl Busy {
+    pub fn observe(&mut self, window: Window, length: Duration, circumstances: Circumstances) {
+        let latest = (window, length);
+        let rates = Rates::of(std::iter::once(&latest), circumstances.node);
+        let may_help = circumstances.voters > 1 && rates.local < LOCAL_SHARE * (rates.local + rates.remote);
+        let has_many_keys = rates.keys > circumstances.keys_max as f64;
+        let is_large = circumstances.share.is_some_and(|share| rates.overloads(share) || rates.has_many_hops(share));
+        if !may_help || !(has_many_keys || is_large) {
+            *self = Busy::default();
+            return;
+        }
+        self.seconds_above_keys_max = if has_many_keys { self.seconds_above_keys_max + 1 } else { 0 };
+        self.circumstances = Some(circumstances);
+        self.windows.push_back(latest);
+        if self.windows.len() > WINDOWS_MAX {
+            self.windows.pop_front();
+        }
+    }
+
+    /// The split that is due. The next one needs new samples.
+    pub fn take_split(&mut self) -> Option<Split> {
+        let circumstances = self.circumstances?;
+        if self.windows.len() < WINDOWS_MIN.min(circumstances.seconds).max(1) {
+            return None;
+        }
+        let rates = Rates::of(self.windows.iter(), circumstances.node);
+        let reason = match circumstances.share {
+            _ if self.seconds_above_keys_max >= circumstances.seconds => Reason::Keys,
+            Some(share) if rates.has_many_hops(share) && is_divided_by_gateway(&self.windows) => Reason::Gateways,
+            Some(share) if rates.overloads(share) => Reason::Overload(share),
+            _ => {
+                self.ascending = None;
+                return None;
+            }
+        };
+        Some(Split { reason, windows: std::mem::take(&mut self.windows), circumstances })
+    }
+
+    /// Records that the range was not split.
+    pub fn note_indivisible(&mut self, split: &Split) {
+        self.ascending = ascending_key(&split.windows);
+    }
+
+    /// See [`rpc::load::RangeLoad::ascending`].
+    pub fn ascending(&self) -> Option<&Key> {
+        self.ascending.as_ref()
+    }
+}
+
+impl Split {
+    fn rates(&self) -> Rates {
+        Rates::of(self.windows.iter(), self.circumstances.node)
+    }
+
+    pub fn why(&self) -> String {
+        match self.reason {
+            Reason::Keys => format!("it serves {:.0} keys a second", self.rates().keys),
+            Reason::Overload(NodeShare { load, mean, .. }) => {
+                let (node, load, mean) = (self.circumstances.node, load / 1_000, mean / 1_000);
+                format!("{node} works {load} ms a second, and the mean is {mean}")
+            }
+            Reason::Gateways => "different nodes use different parts of it".to_owned(),
+        }
+    }
+
+    /// Spans that are drawn in proportion to their cost, from all windows and from the last one.
+    pub fn spans(&self) -> (Vec<Span>, Vec<Span>) {
+        let from = |first: usize| {
+            let samples = self.windows.iter().skip(first).flat_map(|(window, _)| &window.samples);
+            let spans: Vec<(Span, f64)> = samples.map(|sample| (sample.span.clone(), sample.weight)).collect();
+            draw(&spans, spans.len())
+        };
+        (from(0), from(self.windows.len() - 1))
+    }
+
+    /// True if it pays to separate `half` from the range's other keys.
+    pub fn gains(&self, half: &SpanSet) -> bool {
+        let (rates, Circumstances { is_oracle, voters, .. }) = (self.rates(), self.circumstances);
+        let (mut at_leaders, mut in_all) = (0.0, 0.0);
+        for sample in self.windows.iter().flat_map(|(window, _)| &window.samples) {
+            let commits = added_commits(sample, half) / seconds(self.windows.iter());
+            let at_leader = (sample.cost.leader + sample.cost.hop) as f64;
+            at_leaders += commits * at_leader;
+            in_all += commits * (at_leader + (voters - 1) as f64 * sample.cost.follower as f64);
+        }
+        match self.reason {
+            Reason::Keys => true,
+            Reason::Gateways => in_all < rates.remote,
+            Reason::Overload(share) => {
+                let batching = BATCHING_LOSS * voters as f64 * rates.follower;
+                let timestamps = if is_oracle { 2.0 * rates.timestamps } else { 0.0 };
+                let mean = share.mean as f64 + (in_all + batching + timestamps) / share.nodes as f64;
+                at_leaders < rates.leading() / 2.0 && OVERLOAD * mean < share.load as f64
+            }
+        }
+    }
+}
+
+/// The work that a split adds to a sample's commits, as a count of such commits. A commit in one range becomes two prewrites,
+/// each half as costly again, and a prewrite becomes two.
+fn added_commits(sample: &Sample, half: &SpanSet) -> f64 {
+    let Some(commit) = &sample.commit else { return 0.0 };
+    // A row without a key goes where its transaction's other rows are.
+    let sides = || commit.keys.iter().filter(|key| !Slices::holds(key)).map(|key| half.contains(key));
+    match (sides().any(|inside| inside) && sides().any(|inside| !inside), &commit.anchor) {
+        (false, _) => 0.0,
+        (true, Some(_)) => sample.requests(),
+        (true, None) => 2.0 * sample.requests(),
+    }
+}
+
+/// All samples in key order, each with the index of its window. Of equal keys, the latest comes first.
+fn in_key_order(windows: &VecDeque<(Window, Duration)>) -> Vec<(&Sample, usize)> {
+    let numbered = windows.iter().enumerate().rev();
+    let mut samples: Vec<_> =
+        numbered.flat_map(|(number, (window, _))| window.samples.iter().map(move |sample| (sample, number))).collect();
+    samples.retain(|(sample, _)| !Slices::holds(&sample.span.start));
+    samples.sort_by(|(a, _), (b, _)| a.span.start.cmp(&b.span.start));
+    samples
+}
+
+/// True if neighbouring keys come from the same gateway far more often than by chance. Only samples of different seconds are
+/// compared, because others may belong to one request.
+fn is_divided_by_gateway(windows: &VecDeque<(Window, Duration)>) -> bool {
+    let samples = in_key_order(windows);
+    let mut counts = BTreeMap::<NodeId, f64>::new();
+    samples.iter().for_each(|(sample, _)| *counts.entry(sample.gateway).or_default() += 1.0);
+    let chance: f64 = counts.values().map(|count| (count / samples.len() as f64).powi(2)).sum();
+    let pairs = || samples.windows(2).filter(|pair| pair[0].1 != pair[1].1);
+    let alike = pairs().filter(|pair| pair[0].0.gateway == pair[1].0.gateway).count() as f64 / pairs().count() as f64;
+    pairs().count() >= 2 * EVIDENCE_MIN && chance < LOCAL_SHARE * LOCAL_SHARE && alike >= (1.0 + chance) / 2.0
+}
+
+/// The end of the longest run of keys that were all written in the last second, if most of that second's writes are in such runs.
+fn ascending_key(windows: &VecDeque<(Window, Duration)>) -> Option<Key> {
+    let mut writes = in_key_order(windows);
+    writes.retain(|(sample, _)| sample.commit.is_some());
+    let latest = writes.iter().filter(|(_, number)| number + 1 == windows.len()).count();
+    let runs = writes.chunk_by(|(a, one), (b, other)| one == other && a.span != b.span);
+    let runs: Vec<_> = runs.filter(|run| run[0].1 + 1 == windows.len()).collect();
+    let (last, _) = runs.iter().max_by_key(|run| run.len())?.last()?;
+    (windows.len() > 1 && latest >= EVIDENCE_MIN && 4 * runs.len() <= latest).then(|| Key::from(&last.span.start[..]))
+}
+
+/// Draws `count` items at equal distances of their summed weights.
+pub fn draw<T: Clone>(items: &[(T, f64)], count: usize) -> Vec<T> {
+    let step = items.iter().map(|(_, weight)| weight).sum::<f64>() / count as f64;
+    let (mut drawn, mut sum) = (Vec::with_capacity(count), 0.0);
+    for (item, weight) in items {
+        sum += weight;
+        while drawn.len() < count && (drawn.len() as f64 + 0.5) * step < sum {
+            drawn.push(item.clone());
+        }
+    }
+    drawn
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ranges::replica::load::{Commit, Cost};
+    use rpc::load::{HOP, Work};
+
+    use super::*;
+
+    const COMMITS: u64 = 64;
+    const COST: Cost = Cost { leader: 220, follower: 150, hop: 2 * HOP, keys: 1 };
+
+    fn key(number: u64) -> Key {
+        Key::from(&number.to_be_bytes()[..])
+    }
+
+    /// Spreads consecutive numbers over 0..1000.
+    fn scattered(number: u64) -> u64 {
+        number * 617 % 1000
+    }
+
+    /// Three seconds of a cluster's only range, which node 1 leads. `commit` returns the gateway and the keys of each.
+    fn observe(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> Busy {
+        let mut busy = Busy::default();
+        for second in 0..3 {
+            let (mut gateways, mut samples) = (BTreeMap::new(), Vec::new());
+            for (gateway, keys) in (second * COMMITS..(second + 1) * COMMITS).map(&commit) {
+                *gateways.entry(NodeId(gateway)).or_insert(0) += COST.hop;
+                let (span, weight) = (Span::point(key(keys[0])), (COST.leader + 2 * COST.follower + COST.hop) as f64);
+                let commit = Some(Arc::new(Commit { keys: keys.into_iter().map(key).collect(), anchor: None }));
+                samples.push(Sample { span, gateway: NodeId(gateway), cost: COST, commit, weight });
+            }
+            let (leader, follower) = (COMMITS * COST.leader, COMMITS * COST.follower);
+            let work =
+                Work { leader, follower, gateways: gateways.into_iter().collect(), timestamps: COMMITS * HOP / 2 };
+            let hops = COMMITS * COST.hop;
+            let mean = (leader + 2 * follower + hops + 2 * hops * (nodes - 1) / nodes) / nodes;
+            let share = Some(NodeShare { load: leader + hops, mean, nodes });
+            let voters = if nodes < 3 { 1 } else { 3 };
+            let circumstances =
+                Circumstances { node: NodeId(1), is_oracle: true, voters, share, keys_max: 100_000, seconds: 10 };
+            assert!(busy.take_split().is_none());
+            busy.observe(Window { work, samples }, Duration::from_secs(1), circumstances);
+        }
+        busy
+    }
+
+    fn is_split(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> bool {
+        observe(nodes, commit).take_split().is_some_and(|split| split.gains(&Span::new(key(0), key(500)).into()))
+    }
+
+    #[test]
+    fn a_range_is_split_only_for_a_real_gain() {
+        let one_row = |nodes: u64| is_split(nodes, |number| (1 + number % nodes, vec![scattered(number)]));
+        assert_eq!([1, 3, 5, 7].map(one_row), [false, false, true, true]);
+        assert!(!is_split(7, |number| (1, vec![scattered(number)])), "the leader is the only gateway");
+        assert!(
+            !is_split(7, |number| (1 + number % 7, vec![scattered(number) / 2, 900])),
+            "both halves commit together"
+        );
+    }
+
+    #[test]
+    fn a_range_is_split_between_the_tenants_of_different_gateways() {
+        assert!(is_split(3, |number| (1 + scattered(number) / 334, vec![scattered(number)])));
+    }
+
+    #[test]
+    fn ascending_keys_are_told_from_random_ones_and_from_a_hot_key() {
+        let ascending = |row: fn(u64) -> u64| {
+            let mut busy = observe(7, |number| (1 + number % 7, vec![row(number)]));
+            let split = busy.take_split().expect("the node is overloaded");
+            busy.note_indivisible(&split);
+            busy.ascending().cloned()
+        };
+        assert_eq!(ascending(|number| number), Some(key(3 * COMMITS - 1)));
+        assert_eq!((ascending(scattered), ascending(|_| 7)), (None, None));
+    }
+
+    #[test]
+    fn items_are_drawn_by_weight() {
+        assert_eq!(draw(&[('a', 1.0), ('b', 0.1), ('c', 2.9)], 4), ['a', 'c', 'c', 'c']);
+        assert_eq!(draw::<char>(&[], 0), [' '; 0]);
+    }
+}
