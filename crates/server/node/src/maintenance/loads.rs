@@ -93,7 +93,7 @@ impl Loads {
         }
         let (window, now) = (self.store.take_load(range), self.env.now());
         if meters.contains_key(&range) {
-            self.traffic.record_load(status.descriptor.spans.start(), &window);
+            self.traffic.record_load(&status.descriptor.spans, &window);
         }
         let Some(meter) = meters.get_mut(&range).filter(|meter| meter.span_version == span_version) else {
             // This window has an unknown length, or requests for other keys.

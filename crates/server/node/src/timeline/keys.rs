@@ -1,11 +1,11 @@
-//! Counts requests by segment, which is the part of one index that one range holds, and finds the hot keys.
+//! Counts requests by segment, which is the part of one index in one span of a range, and finds the hot keys.
 //!
 //! The input is the sample that each leader keeps for load-based splitting, so a request costs nothing more.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use keyspace::{Key, encoding};
+use keyspace::{Key, SpanSet, encoding};
 use ranges::replica::load::{Sample, Window};
 use rpc::cluster::TrafficSample;
 
@@ -29,13 +29,12 @@ pub struct KeyCounts {
 
 impl KeyCounts {
     /// A scan counts where it starts.
-    pub fn add(&mut self, range_start: &Key, window: &Window) {
+    pub fn add(&mut self, spans: &SpanSet, window: &Window) {
         let requests = |samples: &[&Sample]| samples.iter().map(|sample| sample.keys()).sum::<f64>().round() as u64;
         let mut samples: Vec<&Sample> = window.samples.iter().filter(|sample| sample.cost.keys > 0).collect();
         samples.sort_unstable_by(|a, b| a.span.cmp(&b.span));
-        for in_index in samples.chunk_by(|a, b| index_prefix(&a.span.start) == index_prefix(&b.span.start)) {
-            let start = index_prefix(&in_index[0].span.start).max(&range_start[..]);
-            count(&mut self.segments, start, requests(in_index));
+        for same in samples.chunk_by(|a, b| segment_start(spans, a) == segment_start(spans, b)) {
+            count(&mut self.segments, segment_start(spans, same[0]), requests(same));
         }
         for same in samples.chunk_by(|a, b| a.span == b.span).filter(|same| same.len() >= HOT_SAMPLES_MIN) {
             if let Some(key) = same[0].span.as_point() {
@@ -55,6 +54,12 @@ impl KeyCounts {
         segments.sort_unstable();
         (segments, hottest(self.hot_keys.into_iter().collect(), HOT_KEYS_MAX))
     }
+}
+
+/// A sample that has just left the range counts at the start of its index.
+fn segment_start<'k>(spans: &'k SpanSet, sample: &'k Sample) -> &'k [u8] {
+    let index = index_prefix(&sample.span.start);
+    spans.span_at(&sample.span.start).map_or(index, |span| index.max(&span.start[..]))
 }
 
 /// The key is copied, because it may share its memory with a large request.
@@ -118,8 +123,17 @@ mod tests {
         let (start, hot) = (key(1000, Some(5)), key(1001, Some(7)));
         let samples = (5..15).map(|row| key(1000, Some(row))).chain(vec![hot.clone(); 30]);
         let mut counts = KeyCounts::default();
-        counts.add(&start, &window(400, samples));
+        counts.add(&Span::new(start.clone(), Key::MAX).into(), &window(400, samples));
         assert_eq!(counts.finish(), (vec![(start, 100), (key(1001, None), 300)], vec![(hot, 300)]));
+    }
+
+    #[test]
+    fn each_span_of_a_range_has_its_own_load() {
+        let row = |row: u16| key(1000, Some(row));
+        let spans: SpanSet = [Span::new(row(10), row(20)), Span::new(row(30), row(40))].into_iter().collect();
+        let mut counts = KeyCounts::default();
+        counts.add(&spans, &window(300, [11, 35, 36].map(row)));
+        assert_eq!(counts.finish().0, [(row(10), 100), (row(30), 200)]);
     }
 
     #[test]
@@ -127,7 +141,10 @@ mod tests {
         let mut counts = KeyCounts::default();
         for row in 0..10_000 {
             let start = key(1000, Some(row));
-            counts.add(&start, &window(if row == 4_321 { 5_000 } else { 1 }, [start.clone()]));
+            counts.add(
+                &Span::new(start.clone(), Key::MAX).into(),
+                &window(if row == 4_321 { 5_000 } else { 1 }, [start.clone()]),
+            );
         }
         let (segments, _) = counts.finish();
         assert!(segments.len() <= SEGMENTS_TARGET && segments.contains(&(key(1000, Some(4_321)), 5_000)));

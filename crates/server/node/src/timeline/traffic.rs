@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use env::Env;
 use env::sync::Mutex;
 use futures::future::join_all;
-use keyspace::{Key, NodeId};
+use keyspace::{NodeId, SpanSet};
 use monitor::Totals;
 use ranges::replica::load::Window;
 use rpc::cluster::{ClusterReply, ClusterRequest, TrafficSample};
@@ -51,8 +51,8 @@ impl Traffic {
     }
 
     /// Counts the load of a range that this node leads.
-    pub fn record_load(&self, range_start: &Key, window: &Window) {
-        self.keys.lock().add(range_start, window);
+    pub fn record_load(&self, spans: &SpanSet, window: &Window) {
+        self.keys.lock().add(spans, window);
     }
 
     /// Samples an interval in which this node's totals have grown from `before` to `totals`.
