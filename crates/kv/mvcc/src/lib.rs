@@ -82,7 +82,7 @@ pub use read::{changed_in, get, head_at, is_vacant, key_changed_since, newest, v
 pub use record::{Record, get_record, put_record, records, remove_record};
 pub use run::{admits_run, expand_run, run_versions};
 pub use scan::{Direction, Limits, Row, Visit, scan, scan_parts};
-pub use size::{Measured, approximate_bytes, highest_timestamp, last_commit, measure, row_at};
+pub use size::{Measured, approximate_bytes, highest_timestamp, last_commit, measure, measure_spans, row_at};
 pub use storage::{Error, Result};
 pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};
 pub use version::{Version, VersionHead, put_version, written_rows, written_versions};

@@ -1,7 +1,5 @@
 //! The size of a span, its split keys, and its highest timestamp.
 
-use std::cmp::Reverse;
-
 use keyspace::{Key, SPLIT_KEY_BYTES_MAX, Span, Timestamp, row_boundary};
 use storage::{Engine, Family, Snapshot, entries_end};
 
@@ -10,9 +8,6 @@ use crate::{Intents, Record, Result, records};
 
 /// Samples kept while looking for split keys.
 const SAMPLES_MAX: usize = 512;
-
-/// The most parts that one measurement divides a span into. Each has at least eight samples.
-const PARTS_MAX: u64 = 32;
 
 /// The approximate size of a span's versions and intents. It is cheap, and misses recent writes.
 pub fn approximate_bytes(engine: &dyn Engine, span: &Span) -> Result<u64> {
@@ -27,60 +22,75 @@ pub struct Measured {
     /// The bytes of all versions, including their keys. Intents are not counted.
     pub bytes: u64,
     pub versions: u64,
-    /// A sample of the keys between two rows, each with the bytes before it.
-    boundaries: Vec<(u64, Key)>,
+    /// The key of the first row.
+    first: Option<Key>,
+    /// A sample of the other rows, in key order.
+    samples: Vec<Sample>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Sample {
+    bytes_before: u64,
+    /// The row's key, or a prefix of a long one.
+    row: Key,
+    /// The split key between the previous row and this one.
+    boundary: Key,
 }
 
 impl Measured {
     /// A split key that gives halves of similar size. `None` if no split key separates two rows.
     pub fn middle(&self) -> Option<Key> {
-        self.split_keys(self.bytes / 2).into_iter().next()
+        let nearest = self.samples.iter().min_by_key(|sample| sample.bytes_before.abs_diff(self.bytes / 2));
+        nearest.map(|sample| sample.boundary.clone())
     }
 
-    /// Split keys that divide the span into parts of about `bytes_max` at most. They are in bisection order: the
-    /// middle, then the quarters, and so on.
-    pub fn split_keys(&self, bytes_max: u64) -> Vec<Key> {
-        let parts = self.bytes.div_ceil(bytes_max.max(1)).clamp(1, PARTS_MAX).next_power_of_two();
-        let mut numbers: Vec<u64> = (1..parts).collect();
-        numbers.sort_by_key(|number| Reverse(number.trailing_zeros()));
-        let mut keys = Vec::new();
-        for bytes in numbers.into_iter().map(|number| self.bytes * number / parts) {
-            let nearest = self.boundaries.iter().min_by_key(|(before, _)| before.abs_diff(bytes));
-            keys.extend(nearest.map(|(_, key)| key.clone()).filter(|key| !keys.contains(key)));
-        }
-        keys
+    /// A sample of the rows, in key order. Each has the bytes from it up to the next one, and each is a valid split key.
+    pub fn weighted_rows(&self) -> impl Iterator<Item = (&Key, u64)> {
+        let others = self.samples.iter().map(|sample| (&sample.row, sample.bytes_before));
+        let ends = self.samples.iter().map(|sample| sample.bytes_before).chain([self.bytes]);
+        self.first.iter().map(|row| (row, 0)).chain(others).zip(ends).map(|((row, start), end)| (row, end - start))
     }
 }
 
 /// Reads the whole span.
 pub fn measure(snapshot: &dyn Snapshot, span: &Span) -> Result<Measured> {
+    measure_spans(snapshot, std::slice::from_ref(span))
+}
+
+/// Reads all the spans, which must be disjoint and in key order.
+pub fn measure_spans(snapshot: &dyn Snapshot, spans: &[Span]) -> Result<Measured> {
     let mut samples = Samples { kept: Vec::new(), stride: 1, seen: 0 };
     let mut measured = Measured::default();
     let mut last: Option<Vec<u8>> = None;
-    let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
-    iter.seek(&span.start)?;
-    while iter.valid() {
-        let (key, _) = split_data_key(iter.key())?;
-        if key >= &span.end[..] {
-            break;
-        }
-        // If the span starts at the successor of a key, the iterator may return entries of that key.
-        if span.contains(key) {
-            match &mut last {
-                None => last = Some(key.to_vec()),
-                Some(before) if before[..] != *key => {
-                    samples.offer(measured.bytes, before, key);
-                    before.clear();
-                    before.extend_from_slice(key);
-                }
-                Some(_) => {}
+    for span in spans {
+        let mut iter = snapshot.iter(Family::Data, &span.start, &entries_end(&span.end));
+        iter.seek(&span.start)?;
+        while iter.valid() {
+            let (key, _) = split_data_key(iter.key())?;
+            if key >= &span.end[..] {
+                break;
             }
-            measured.bytes += (iter.key().len() + iter.value().len()) as u64;
-            measured.versions += 1;
+            // If the span starts at the successor of a key, the iterator may return entries of that key.
+            if span.contains(key) {
+                match &mut last {
+                    None => {
+                        measured.first = Some(Key::from(&key[..key.len().min(SPLIT_KEY_BYTES_MAX)]));
+                        last = Some(key.to_vec());
+                    }
+                    Some(before) if before[..] != *key => {
+                        samples.offer(measured.bytes, before, key, span);
+                        before.clear();
+                        before.extend_from_slice(key);
+                    }
+                    Some(_) => {}
+                }
+                measured.bytes += (iter.key().len() + iter.value().len()) as u64;
+                measured.versions += 1;
+            }
+            iter.next()?;
         }
-        iter.next()?;
     }
-    measured.boundaries = samples.kept;
+    measured.samples = samples.kept;
     Ok(measured)
 }
 
@@ -143,20 +153,21 @@ pub fn row_at(snapshot: &dyn Snapshot, span: &Span, at: &Key) -> Result<Option<K
 
 /// Every n-th key with the bytes before it; n doubles whenever there are too many.
 struct Samples {
-    kept: Vec<(u64, Key)>,
+    kept: Vec<Sample>,
     stride: u64,
     seen: u64,
 }
 
 impl Samples {
-    fn offer(&mut self, bytes_before: u64, before: &[u8], key: &[u8]) {
+    fn offer(&mut self, bytes_before: u64, before: &[u8], key: &[u8], span: &Span) {
         // A prefix of a long key separates the two rows too, unless they share it.
         let key = &key[..key.len().min(SPLIT_KEY_BYTES_MAX)];
         if key.len() == SPLIT_KEY_BYTES_MAX && before.starts_with(key) {
             return;
         }
         if self.seen.is_multiple_of(self.stride) {
-            self.kept.push((bytes_before, row_boundary(before, key)));
+            let boundary = row_boundary(before, key).max(span.start.clone());
+            self.kept.push(Sample { bytes_before, row: Key::from(key), boundary });
         }
         self.seen += 1;
         if self.kept.len() >= SAMPLES_MAX {

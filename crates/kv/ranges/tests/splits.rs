@@ -211,9 +211,8 @@ async fn sizes_are_true_after_splits_and_collections_on_every_replica() {
     assert_eq!(whole, (measured.bytes, measured.versions), "what is only written is counted as it is written");
     let middle = measured.middle().unwrap().to_string();
     assert!(middle.as_str() > "k30" && middle.as_str() < "k39", "the middle by size, not by number: {middle}");
-    let quarters: Vec<String> = measured.split_keys(measured.bytes / 3).iter().map(ToString::to_string).collect();
-    assert!(matches!(&quarters[..], [half, low, high] if *half == middle && low < half && half < high), "{quarters:?}");
-    assert_eq!(measured.split_keys(measured.bytes), []);
+    assert_eq!(measured.weighted_rows().count(), 40);
+    assert_eq!(measured.weighted_rows().map(|(_, bytes)| bytes).sum::<u64>(), measured.bytes);
 
     client.admin("k", split_at("k30", 5, 3)).await.unwrap();
     let range = RangeId(5);

@@ -26,10 +26,10 @@ const RUN_WAIT: Duration = Duration::from_millis(250);
 pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<Measured> {
     let (range, shared) = (request.replica.range, request.shared);
     let ticket = request.admit().await?;
-    let span = request.replica.descriptor().span.clone();
+    let spans = request.replica.descriptor().spans.clone();
     let _one_difference_at_a_time = request.replica.counting.lock().await;
     let (snapshot, applied) = snapshot_between_runs(request).await?;
-    let count = move || mvcc::measure(&*snapshot, &span);
+    let count = move || mvcc::measure_spans(&*snapshot, spans.as_slice());
     let measured = shared.env.blocking_at(priority, count).await.map_err(engine_error)?;
     let Some(applied) = applied else { return Ok(measured) };
     let difference = Counted {
