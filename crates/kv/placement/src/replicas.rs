@@ -41,7 +41,8 @@ use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
 use crate::loads::{Load, NodeLoads};
-pub use colocation::colocating_move;
+pub(crate) use colocation::Alignments;
+pub use colocation::{can_colocate, colocating_move};
 use node_model::NodeModel;
 pub(crate) use primary::rules_in;
 use primary::without_non_voters;

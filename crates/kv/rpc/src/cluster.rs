@@ -355,8 +355,18 @@ pub enum NodeMode {
 /// A manual move of one range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ManualMove {
-    Leader { on: NodeId },
-    Replica { from: NodeId, to: NodeId },
+    Leader {
+        on: NodeId,
+    },
+    Replica {
+        from: NodeId,
+        to: NodeId,
+    },
+    /// Moves the voters, and then the leader, to the nodes of another range, for a merge. Neither range is balanced meanwhile. The
+    /// request lapses unless it is repeated. It needs cluster version 9.
+    Beside {
+        other: RangeId,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,7 +26,9 @@ use crate::ids::Allocated;
 use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
-use crate::replicas::{first_rules, lacking_voters, node_loads, rules_for, rules_in, violations, why_it_stays};
+use crate::replicas::{
+    Alignments, first_rules, lacking_voters, node_loads, rules_for, rules_in, violations, why_it_stays,
+};
 use crate::slow_nodes::SlowNodes;
 use crate::version::{self, VERSION};
 use crate::{
@@ -73,6 +75,7 @@ struct State {
     manual_moves: BTreeMap<RangeId, (NodeId, NodeId, Mono)>,
     /// The ranges that an operator has placed, each with the time.
     pinned: BTreeMap<RangeId, Mono>,
+    alignments: Alignments,
     /// In key order.
     rules: Vec<(Span, PlacementRules)>,
     primary_region: Option<String>,
@@ -97,8 +100,10 @@ impl State {
 
     /// Calls `planner` with the inputs of a plan.
     fn situation<T>(&self, shared: &Shared, planner: impl FnOnce(&Situation<'_>) -> T) -> T {
-        let manual_moves = self.manual_moves.iter().map(|(range, (from, to, _))| (*range, (*from, *to))).collect();
-        let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().collect();
+        let of_operators = self.manual_moves.iter().map(|(range, (from, to, _))| (*range, (*from, *to)));
+        let aligning = self.alignments.moves(&self.directory, &self.registry.localities());
+        let manual_moves = aligning.into_iter().chain(of_operators).collect();
+        let pinned: BTreeSet<RangeId> = self.pinned.keys().copied().chain(self.alignments.ranges()).collect();
         planner(&Situation {
             nodes: &self.registry.list(shared.env.now()),
             modes: &self.registry.effective_modes(shared.env.now()),
@@ -125,6 +130,7 @@ impl State {
 
     /// Forgets manual moves that have finished or timed out, and expired manual placements.
     fn tidy(&mut self, now: Mono) {
+        self.alignments.expire(now);
         let State { manual_moves, pinned, directory, .. } = self;
         manual_moves.retain(|range, (from, to, since)| {
             let votes = |node: NodeId| {
@@ -189,6 +195,7 @@ impl Leading {
             fixed_expiry: None,
             manual_moves: BTreeMap::new(),
             pinned: BTreeMap::new(),
+            alignments: Alignments::default(),
             rules: rules.unwrap_or_default(),
             primary_region: primary_region.unwrap_or_default().pop(),
             sessions: BTreeMap::new(),
@@ -457,8 +464,9 @@ impl Leading {
         state.tidy(shared.env.now());
         state.directory.note_leaderless(shared.env.now());
         state.loads.forget_the_idle(shared.env.now());
-        let (decisions, nodes) = state.situation(shared, |situation| (plan(situation), node_loads(situation)));
+        let (mut decisions, nodes) = state.situation(shared, |situation| (plan(situation), node_loads(situation)));
         state.loads.set_nodes(nodes, shared.env.now());
+        state.alignments.explain(&mut decisions);
         state.transfers.admit(decisions, shared.env.now())
     }
 
@@ -538,6 +546,10 @@ impl Leading {
             false => Err(refused(format!("{node} is no live node in use"))),
         };
         match manual_move {
+            ManualMove::Beside { other } => {
+                let State { alignments, directory, .. } = &mut *state;
+                Ok(alignments.renew(range, other, directory, now))
+            }
             ManualMove::Leader { on } => {
                 must_take_it(on)?;
                 if let Some(slowness) = state.slow(now).get(&on) {

@@ -127,6 +127,7 @@ wire_enum!(NodeMode {
 wire_enum!(ManualMove {
     1 => Leader { on },
     2 => Replica { from, to },
+    3 => Beside { other },
 });
 wire_struct!(NodeModeStatus { node, mode, sessions, why_it_stays });
 wire_struct!(PlacementLine { wall_ms, node, range, action, why, failure });
