@@ -174,6 +174,7 @@ fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
         persistence: blank.persistence,
         next_index: blank.next_index,
         options: blank.options,
+        colocate_with: blank.colocate_with,
         replica_identity: blank.replica_identity,
         replica_index: blank.replica_index,
         // Privileges apply when a statement starts.

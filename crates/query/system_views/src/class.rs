@@ -87,7 +87,10 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
     let (pages, rows) = statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) });
     let natts = table.columns.iter().filter(|column| !column.hidden).count() as i16;
     // An older release may have stored parameters for a partitioned table. They have no effect, and a dump with them would not load.
-    let options = if kind == 'p' { None } else { option_list(&table.options) };
+    let target = cx.catalog.colocation_target(table).map(|it| cx.catalog.qualified_name(it.schema, &it.name));
+    let declared = target.map(|name| ("colocate_with".to_owned(), name));
+    let options: Vec<_> = table.options.iter().cloned().chain(declared).collect();
+    let options = if kind == 'p' { None } else { option_list(&options) };
     row! { pg_class;
         oid: table.oid,
         relname: &table.name,

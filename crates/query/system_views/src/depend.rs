@@ -23,6 +23,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let mut here: Vec<Dependency> = here.collect();
     here.extend(on_implied_casts(cx, &here));
     let mut edges: Vec<Edge> = here.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
+    edges.extend(relations.iter().filter_map(|table| on_colocation_target(catalog, table)));
     edges.extend(relations.into_iter().flat_map(|table| implied_by(table)));
     let user_types = catalog.user_types(cx.database()).into_iter();
     edges.extend(user_types.flat_map(|ty| {
@@ -158,6 +159,12 @@ fn implied_by(table: &TableDescriptor) -> Vec<Edge> {
         (ty, _) => (ty, relation, 'i'),
     });
     [rule('i'), rule('n'), row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
+}
+
+/// The edge that makes `pg_dump` create a table after the one that its `colocate_with` names. It does not restrict DROP.
+fn on_colocation_target(catalog: &Catalog, table: &TableDescriptor) -> Option<Edge> {
+    let target = catalog.colocation_target(table)?;
+    Some((Address::new(class::RELATION, table.oid), Address::new(class::RELATION, target.oid), 'n'))
 }
 
 fn array_edge(element: Oid) -> Option<Edge> {

@@ -15,6 +15,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<O
         "branches" => branches::rows(cx, equal).await?,
         "ranges" => ranges(cx, equal).await?,
         "range_spans" => range_spans(cx, equal).await?,
+        "colocation_groups" => crate::colocation::rows(cx, equal),
         "jobs" => jobs(cx, equal).await?,
         "placement_log" => placement_log(cx, equal).await?,
         "transactions" => locks::transactions(cx, equal).await?,

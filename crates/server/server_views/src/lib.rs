@@ -3,6 +3,7 @@
 
 mod branches;
 mod cairn;
+mod colocation;
 mod context;
 mod extensions;
 mod incremental;

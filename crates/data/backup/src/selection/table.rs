@@ -125,6 +125,7 @@ fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
         table.checks.iter_mut().for_each(|check| check.inherited = false);
     }
     (table.inherits, table.children, table.had_children) = Default::default();
+    table.colocate_with = table.colocate_with.filter(|target| own.contains(target));
     let is_lost = |key: &&catalog::ForeignKeyDescriptor| !own.contains(&table.declared_key(key).target);
     let lost: Vec<_> = table.foreign_keys.iter().filter(is_lost).cloned().collect();
     table.foreign_keys.retain(|key| !lost.contains(key));

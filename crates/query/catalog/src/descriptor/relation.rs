@@ -54,6 +54,9 @@ pub struct TableDescriptor {
     pub had_children: bool,
     /// `WITH (…)`, as written. A view's CHECK OPTION is here too, as in PostgreSQL.
     pub options: Vec<(String, String)>,
+    /// `WITH (colocate_with = …)`. The table may have been dropped since: see
+    /// [`Catalog::colocation_target`](crate::Catalog::colocation_target).
+    pub colocate_with: Option<Oid>,
     /// `None` is DEFAULT: the primary key.
     pub replica_identity: Option<ReplicaIdentity>,
     /// The index of [`ReplicaIdentity::Index`], which may have been dropped since.
@@ -197,6 +200,7 @@ impl TableDescriptor {
             children: Vec::new(),
             had_children: false,
             options: Vec::new(),
+            colocate_with: None,
             replica_identity: None,
             replica_index: None,
             constraint_epoch: None,

@@ -151,7 +151,7 @@ record!(TableDescriptor {
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
     18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
     25 row_security, 26 force_row_security, 27 policies, 28 truncations, 40 inherits, 41 children, 42 had_children,
-    60 rewrite,
+    60 rewrite, 70 colocate_with,
 } without newer_constraints);
 record!(TableRewrite { 1 job, 2 target, 3 values, 4 settings, 5 sequences, 6 uses, 7 relations_hash });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });

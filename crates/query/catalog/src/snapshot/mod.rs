@@ -6,6 +6,7 @@
 
 mod builtin_calls;
 mod changes;
+mod colocation;
 mod current_privileges;
 mod definitions;
 mod dependencies;
@@ -41,6 +42,7 @@ use keyspace::Timestamp;
 use parking_lot::Mutex;
 use types::Oid;
 
+pub use self::colocation::{ColocationGroup, LeadingColumn, ValueEncoding};
 pub use self::current_privileges::is_immediate_change;
 pub use self::definitions::CatalogDefinitions;
 pub use self::json_casts::converts_to_json;

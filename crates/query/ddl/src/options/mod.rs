@@ -3,6 +3,7 @@
 //! PostgreSQL's own parameters tune a heap that Cairn does not have. They are validated as PostgreSQL validates them, so
 //! that a dump restores there, and have no effect.
 
+pub mod colocation;
 pub mod column;
 pub mod definition;
 pub mod index;

@@ -5,7 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
 use crate::options::{
-    Values, check_distinct, check_no_namespace, check_value, index, invalid, placement, ttl, value_of,
+    Values, check_distinct, check_no_namespace, check_value, colocation, index, invalid, placement, ttl, value_of,
 };
 
 /// The parameters of a table that exist in the `toast` namespace too.
@@ -43,7 +43,7 @@ fn table_parameter(name: &str) -> Option<Values> {
 }
 
 /// The parameters of a table as its descriptor stores them. They include Cairn's placement and TTL parameters.
-/// A partitioned table stores no rows, and has no parameters.
+/// A partitioned table stores no rows, and has no parameters. [`colocation::declare`] stores `colocate_with`.
 pub fn of_table(
     kind: &RelationKind,
     persistence: Persistence,
@@ -70,6 +70,9 @@ pub fn of_table(
         if matches!(kind, RelationKind::Partitioned(_)) {
             return Err(invalid(format!("unrecognized parameter \"{name}\""))
                 .with_hint("Specify storage parameters for the table's leaf partitions instead."));
+        }
+        if name == colocation::PARAMETER {
+            continue;
         }
         if name == "refresh" {
             check_refresh(&value)?;

@@ -39,6 +39,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
         scheme::set_key(editor, &mut table, clause)?;
     }
     add_constraints(editor, &mut table, create, &sources).await?;
+    options::colocation::check_keys(editor, &table, &create.storage.options)?;
     let table = finish(editor, table);
     for source in &sources {
         source.copy_comments(editor, &table);
@@ -75,7 +76,10 @@ pub async fn start(
     options::check_table_access_method(storage.access_method.as_ref())?;
     options::check_tablespace(storage.tablespace.as_ref())?;
     let options = options::table::of_table(&kind, destination.persistence, &storage.options)?;
-    Ok(TableDescriptor { options, ..creation::new_relation(editor, &destination, name.as_str(), kind).await? })
+    let mut table =
+        TableDescriptor { options, ..creation::new_relation(editor, &destination, name.as_str(), kind).await? };
+    options::colocation::declare(editor, &mut table, &storage.options)?;
+    Ok(table)
 }
 
 /// Saves a new table. Without a primary key, its rows are stored under a hidden row id.

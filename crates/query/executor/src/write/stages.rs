@@ -118,6 +118,7 @@ impl Stages {
             foreign_keys_disabled: _,
             // The binder enforces these, or makes checks of the `Modify` node from them.
             min_version: _,
+            colocate_with: _,
             options: _,
             owner: _,
             acl: _,

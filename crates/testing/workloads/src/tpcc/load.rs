@@ -5,6 +5,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures::SinkExt;
 use rand::seq::SliceRandom;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error};
 
 use super::random::{DISTRICTS, Random};
@@ -17,6 +18,7 @@ const ROWS_PER_MESSAGE: usize = 500;
 /// Creates and fills the tables.
 pub async fn load(client: &Client, random: &mut Random, on_district: impl Fn()) -> Result<(), Error> {
     client.batch_execute(include_str!("schema.sql")).await?;
+    colocate(client).await?;
     copy(client, "tpcc_item", (1..=random.size.items).map(|id| item(random, id))).await?;
     for warehouse in 1..=random.size.warehouses {
         let paid = random.size.customers * 10 * DISTRICTS;
@@ -31,6 +33,17 @@ pub async fn load(client: &Client, random: &mut Random, on_district: impl Fn()) 
         }
     }
     client.batch_execute("ANALYZE").await
+}
+
+/// Asks Cairn to keep the rows of each warehouse together. PostgreSQL and earlier releases reject the parameter.
+async fn colocate(client: &Client) -> Result<(), Error> {
+    let tables = ["district", "customer", "order", "new_order", "order_line", "stock"];
+    let statements = tables.map(|table| format!("ALTER TABLE tpcc_{table} SET (colocate_with = 'tpcc_warehouse');"));
+    let unsupported = [SqlState::INVALID_PARAMETER_VALUE, SqlState::FEATURE_NOT_SUPPORTED];
+    match client.batch_execute(&statements.concat()).await {
+        Err(error) if error.code().is_some_and(|code| unsupported.contains(code)) => Ok(()),
+        outcome => outcome,
+    }
 }
 
 /// Loads the district with the two-column `key`, and its customers, each of whom has paid 10.00 once.

@@ -20,11 +20,16 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
                 false => options::table::of_table(&table.kind, table.persistence, settings)?,
             };
             options::merge(&mut table.options, given);
+            options::colocation::declare(editor, &mut table, settings)?;
+            options::colocation::check_keys(editor, &table, settings)?;
             if is_view {
                 options::view::check_check_option(editor, &table)?;
             }
         }
-        AlterTableAction::ResetOptions(settings) => options::reset(&mut table.options, settings)?,
+        AlterTableAction::ResetOptions(settings) => {
+            options::reset(&mut table.options, settings)?;
+            options::colocation::reset(&mut table, settings);
+        }
         AlterTableAction::SetRowSecurity(is_enabled) => table.row_security = *is_enabled,
         AlterTableAction::ForceRowSecurity(is_forced) => table.force_row_security = *is_forced,
         AlterTableAction::ReplicaIdentity(clause) => replica_identity::set(&mut table, clause)?,

@@ -1,0 +1,26 @@
+//! `cairn.colocation_groups`: the members of the current database's groups.
+
+use system_views::row::{Equal, row};
+use types::Row;
+
+use crate::ViewContext;
+
+pub(crate) fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for group in cx.catalog.colocation_groups() {
+        let Some((first, _)) = group.members.first().filter(|(table, _)| table.database == cx.path.database) else {
+            continue;
+        };
+        for (table, index) in &group.members {
+            let column = index.columns.first().and_then(|part| table.column(part.column));
+            rows.push(row! { equal.relation;
+                group_id: first.oid,
+                table_id: table.oid,
+                table_name: &table.name,
+                index_name: &index.name,
+                column_name: column.map(|column| &column.name),
+            });
+        }
+    }
+    rows
+}
