@@ -44,6 +44,7 @@ pub const PROBES: &[&str] = &[
     "large_range_has_one_row",
     "split_by_load",
     "split_by_size",
+    "ranges_regrouped",
     "split_applied_by_a_follower",
     "split_with_intents",
     "merge_canceled",

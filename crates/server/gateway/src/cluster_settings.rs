@@ -35,6 +35,7 @@ const KNOBS: [(&str, fn(&Knobs) -> &Reloadable); 5] = [
 ];
 
 const CLUSTER_VERSION_MAX: &str = "cairn.cluster_version_max";
+const COLOCATION: &str = "cairn.colocation";
 const HISTORY_RETENTION: &str = "cairn.history_retention";
 const PRIMARY_REGION: &str = "cairn.primary_region";
 
@@ -68,6 +69,11 @@ impl Server {
     /// `cairn.primary_region`, as this node has last read it.
     pub fn primary_region(&self) -> Option<String> {
         self.settings.values().text(PRIMARY_REGION).filter(|region| !region.is_empty())
+    }
+
+    /// `cairn.colocation`, as this node has last read it.
+    pub fn colocates(&self) -> bool {
+        self.settings.values().text(COLOCATION).is_none_or(|value| value == "on")
     }
 
     async fn check_region(&self, region: &str) -> SqlResult<()> {

@@ -31,7 +31,7 @@ use crate::form::Place;
 use crate::heartbeat::Contact;
 use crate::maintenance::collect_now::Steps;
 use crate::maintenance::history::History;
-use crate::maintenance::merges::Merges;
+use crate::maintenance::moves::Mover;
 use crate::quorum::Quorums;
 use crate::timeline::{Collector, Traffic};
 
@@ -60,7 +60,7 @@ struct Inner {
     contact: Arc<Contact>,
     quorums: Arc<Quorums>,
     arrival: Mutex<health::Arrival>,
-    merges: Merges,
+    mover: Mover,
     history: History,
     collection_steps: Arc<Steps>,
     traffic: Arc<Traffic>,
@@ -112,7 +112,7 @@ impl Node {
 
     /// Merges the range that holds `key` with the following one.
     pub async fn merge(&self, key: &Key) -> KvResult<()> {
-        self.0.merges.merge(key, None).await.map(drop)
+        self.0.mover.merges.merge_with_next(key).await.map(drop)
     }
 
     pub fn sql(&self) -> &Arc<gateway::Server> {

@@ -126,7 +126,7 @@ impl ClusterSight {
 
     async fn merge_range(&self, range: RangeId) -> SqlResult<String> {
         let start = self.range(range).await?.descriptor.spans.start().clone();
-        let (left, right) = self.merges.merge(&start, None).await.map_err(failed)?;
+        let (left, right) = self.merges.merge_with_next(&start).await.map_err(failed)?;
         self.placement.note(left.id, format!("merged with {}", right.id), "an operator merged them".to_owned());
         Ok(format!("{} was merged with {}", left.id, right.id))
     }

@@ -33,6 +33,7 @@ async fn carry_out(cluster: &Cluster, range: RangeId, manual_move: ManualMove) {
     let has_moved = |now: &RangeSummary| match manual_move {
         ManualMove::Leader { on } => now.leader == Some(on),
         ManualMove::Replica { from, to } => votes(now, to) && !votes(now, from),
+        ManualMove::Beside { .. } => unreachable!("only merges align ranges"),
     };
     eventually("a move", async || {
         let _may_be_too_early = ask(cluster, ClusterRequest::Move { range, manual_move }).await;

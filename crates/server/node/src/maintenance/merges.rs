@@ -1,29 +1,22 @@
-//! Merges small, idle adjacent ranges, and finishes the attempts of other nodes. `ranges/format/merging.rs` describes
-//! the steps.
+//! Coordinates merges, and finishes the attempts of other nodes. `ranges/format/merging.rs` describes the steps.
 //!
-//! * **Candidates**: together at most a quarter of `Knobs::range_bytes_max`, so that they are not split again soon;
-//!   both idle for `Knobs::merge_after`; not split manually. If their replicas are on different nodes, those of the
-//!   right range are moved first, unless that would spread them less well over the localities.
-//! * **Coordinator**: the node that leads the left range. It runs one merge at a time.
-//! * **Cost**: the right range serves nothing while its replicas flush. That is brief, because each has just flushed.
+//! Any node may be the coordinator. The right range serves nothing while its replicas flush. That is brief, because each has just
+//! flushed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono, buggify, hesitate, moment, probe};
-use futures::future::{join, join_all};
+use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE};
-use placement::{Placement, colocating_move};
+use placement::Placement;
 use ranges::Store;
 use ranges::format::merging::{Merging, are_colocated};
-use rpc::cluster::{ClusterRequest, ManualMove};
 use rpc::range::{AdminReply, AdminRequest, MergeStep, RangeBody, RangeDescriptor, RangeReply, RangeRequest};
 use rpc::{KvError, KvResult, Network, Request, Response};
 use tokio::sync::watch;
 use txn::TxnClient;
-
-use crate::heartbeat::Contact;
 
 /// The age at which other nodes end an attempt. It is below `Knobs::range_unavailable`, after which requests to the
 /// right range fail.
@@ -32,10 +25,6 @@ const ATTEMPT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time that the replicas of a range get to apply its freeze and make it durable.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(20);
-/// The longest pause between two searches that found nothing to merge.
-const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// Two ranges are merged if their total size is at most the split size divided by this.
-const SIZE_DIVISOR: u64 = 4;
 
 #[derive(Clone)]
 pub struct Merges {
@@ -44,7 +33,6 @@ pub struct Merges {
     pub txn: TxnClient,
     pub placement: Placement,
     pub network: Arc<dyn Network>,
-    pub contact: Arc<Contact>,
 }
 
 /// A merge that is running or was abandoned.
@@ -57,123 +45,77 @@ struct Attempt {
 }
 
 impl Merges {
-    pub async fn run(self, stopping: watch::Receiver<bool>) {
-        // Concurrently, so that frozen ranges never wait for a merge of this node.
-        join(self.merge_neighbours(stopping.clone()), self.end_attempts(stopping)).await;
-    }
-
-    async fn merge_neighbours(&self, mut stopping: watch::Receiver<bool>) {
-        let after = self.env.knobs().merge_after;
-        let (shortest, mut tried) = (self.env.knobs().node_heartbeat, BTreeMap::new());
-        let mut pause = shortest;
-        while self.pause(pause, &mut stopping).await {
-            let was_one = !after.is_zero() && self.search_for_merges(&mut tried, after).await;
-            // If no range has been idle long enough, none will be soon.
-            pause = if was_one { shortest } else { (after / 60).min(SEARCH_INTERVAL_MAX).max(shortest) };
-        }
-    }
-
-    async fn end_attempts(&self, mut stopping: watch::Receiver<bool>) {
+    /// Ends the abandoned attempts of the ranges that this node leads.
+    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
         let mut seen = BTreeMap::new();
-        while self.pause(ATTEMPT_CHECK_INTERVAL, &mut stopping).await {
+        loop {
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => return,
+                () = self.env.sleep(ATTEMPT_CHECK_INTERVAL) => {}
+            }
             self.end_what_was_left(&mut seen).await;
         }
     }
 
-    /// Returns false if the node is stopping.
-    async fn pause(&self, pause: Duration, stopping: &mut watch::Receiver<bool>) -> bool {
-        tokio::select! {
-            biased;
-            _stopped = stopping.wait_for(|stopping| *stopping) => false,
-            () = self.env.sleep(pause) => true,
+    /// The descriptor and the size of the range that holds `key`. `None` if it was split manually, or was used within `quiet`.
+    pub async fn consider(&self, key: &Key, quiet: Duration) -> KvResult<Option<(RangeDescriptor, u64)>> {
+        match self.ask(key, MergeStep::Consider { quiet }).await {
+            Ok(AdminReply::Quiet { range, bytes }) => Ok(Some((range, bytes))),
+            Ok(_) => Err(refused("a range gave an answer of another kind")),
+            Err(KvError::Refused { .. }) => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
-    // ---- choosing ranges ----
-
-    /// Returns true if some range was a candidate for a merge.
-    async fn search_for_merges(&self, tried: &mut BTreeMap<RangeId, Mono>, after: Duration) -> bool {
-        let size_max = self.env.knobs().range_bytes_max.get() / SIZE_DIVISOR;
-        let led = self.store.leading();
-        let is_candidate = |range: RangeId, bytes: u64| {
-            range != SYSTEM_RANGE && bytes <= size_max && self.store.quiet_for(range) >= after
-        };
-        let candidates = led.iter().filter(|status| is_candidate(status.descriptor.id, status.size_bytes));
-        let candidates: BTreeMap<_, _> = candidates.map(|status| (status.descriptor.id, status)).collect();
-        let Some(status) = take_turn(tried, &candidates, self.env.now(), after) else { return false };
-        let left = status.descriptor.id;
-        let end = &status.descriptor.span.end;
-        if *end == Key::MAX {
-            return true;
-        }
-        // Checked before any replica is moved for the merge.
-        let (right, bytes) = match self.ask(end, MergeStep::Consider { quiet: after }).await {
-            Ok(AdminReply::Quiet { range, bytes }) => (range, bytes),
-            answer => {
-                tracing::debug!(%left, at = %end, ?answer, "ranges were not merged");
-                return true;
-            }
-        };
-        if right.span.start != *end || status.size_bytes + bytes > size_max {
-            return true;
-        }
-        if let Some((from, to)) = colocating_move(&status.descriptor, &right, &self.contact.localities()) {
-            let move_replica =
-                || ClusterRequest::Move { range: right.id, manual_move: ManualMove::Replica { from, to } };
-            let asked = self.placement.leader().ask(move_replica).await;
-            tracing::debug!(%left, right = %right.id, %from, %to, ?asked, "neighbouring ranges are on different nodes");
-            return true;
-        }
-        match self.merge(&status.descriptor.span.start, Some(after)).await {
-            Ok((_, right)) => {
-                let why = format!("both are small, and have been idle for {} s", after.as_secs());
-                self.placement.note(left, format!("merged with {}", right.id), why);
-                // The merged range may be a candidate for another merge.
-                tried.remove(&left);
-            }
-            Err(error) => tracing::debug!(%left, %error, "a range was not merged with its neighbour"),
-        }
-        true
+    /// True if the range was split manually.
+    pub async fn is_sticky(&self, range: &RangeDescriptor) -> KvResult<bool> {
+        Ok(self.consider(range.spans.start(), Duration::ZERO).await?.is_none())
     }
 
-    // ---- merging ----
-
-    /// Merges the range that holds `key` with the next one, and returns both old descriptors. With `quiet`, the right
-    /// range must have been idle for that long and not be split manually.
-    pub async fn merge(&self, key: &Key, quiet: Option<Duration>) -> KvResult<(RangeDescriptor, RangeDescriptor)> {
-        let left = self.txn.describe(key).await?;
-        if left.span.end == Key::MAX {
+    /// Merges the range that holds `key` with the one that follows its span, and returns both old descriptors.
+    pub async fn merge_with_next(&self, key: &Key) -> KvResult<(RangeDescriptor, RangeDescriptor)> {
+        let range = self.txn.describe(key).await?;
+        let Some(span) = range.spans.span_at(key).filter(|span| span.end != Key::MAX) else {
             return Err(refused("it is the last range and has no neighbour to take in"));
-        }
-        let right = self.txn.describe(&left.span.end).await?;
+        };
+        let next = self.txn.describe(&span.end).await?;
+        self.merge(&range, &next, None).await?;
+        Ok((range, next))
+    }
+
+    /// Merges two ranges that have the same replicas. The one with the lower first key subsumes the other. With `quiet`, that other
+    /// range must have been idle for that long and not be split manually.
+    pub async fn merge(&self, one: &RangeDescriptor, other: &RangeDescriptor, quiet: Option<Duration>) -> KvResult<()> {
+        let (left, right) = by_first_key(one, other);
         if left.id == SYSTEM_RANGE {
             return Err(refused("the system range stays apart"));
         }
-        if right.span.start != left.span.end {
+        if left.spans.overlaps_set(&right.spans) {
             return Err(changed());
         }
-        if !are_colocated(&left, &right) {
+        if !are_colocated(left, right) {
             return Err(refused(&format!("the replicas of {} and {} are not on the same nodes", left.id, right.id)));
         }
         self.check_protections().await?;
         // All replicas must be up. Flushing now also shortens the second flush, during which the range serves nothing.
-        self.settle(&left).await?;
-        self.settle(&right).await?;
+        self.settle(left).await?;
+        self.settle(right).await?;
         let attempt = Attempt {
             number: self.placement.timestamps().fresh().await?.first.0,
-            left_start: left.span.start.clone(),
-            right_start: right.span.start.clone(),
+            left_start: left.spans.start().clone(),
+            right_start: right.spans.start().clone(),
             right_epoch: right.epoch,
         };
-        if let Err(error) = self.carry_out(&left, &right, &attempt, quiet).await {
+        if let Err(error) = self.carry_out(left, right, &attempt, quiet).await {
             self.end(&attempt).await?;
             // It may have succeeded although the response was lost.
-            let now = self.txn.describe(&left.span.start).await;
-            if !now.is_ok_and(|now| now.span.contains(&right.span.start)) {
+            let now = self.txn.describe(left.spans.start()).await;
+            if !now.is_ok_and(|now| now.spans.contains(right.spans.start())) {
                 return Err(error);
             }
         }
-        Ok((left, right))
+        Ok(())
     }
 
     async fn carry_out(
@@ -209,7 +151,7 @@ impl Merges {
     }
 
     /// A merged range has the higher of the two GC thresholds, which must be below every protection (rule 42).
-    async fn check_protections(&self) -> KvResult<()> {
+    pub async fn check_protections(&self) -> KvResult<()> {
         let retention = self.placement.leader().retention(None).await?;
         match retention.holds.iter().find(|hold| hold.at <= retention.published) {
             Some(hold) => {
@@ -300,25 +242,8 @@ impl Merges {
     }
 }
 
-/// Chooses the candidate that was tried least recently, unless that was within `interval`.
-fn take_turn<'c, T>(
-    tried: &mut BTreeMap<RangeId, Mono>,
-    candidates: &'c BTreeMap<RangeId, T>,
-    now: Mono,
-    interval: Duration,
-) -> Option<&'c T> {
-    let is_recent = |at: &Mono| now.since(*at) < interval;
-    tried.retain(|range, at| is_recent(at) || candidates.contains_key(range));
-    let (range, candidate) = candidates.iter().min_by_key(|(range, _)| tried.get(*range).copied())?;
-    if tried.get(range).is_some_and(is_recent) {
-        return None;
-    }
-    tried.insert(*range, now);
-    Some(candidate)
-}
-
 fn attempt_of(range: &RangeDescriptor, merging: Merging) -> Attempt {
-    let start = range.span.start.clone();
+    let start = range.spans.start().clone();
     match merging {
         Merging::Left { right, right_epoch, attempt, .. } => {
             Attempt { number: attempt, left_start: start, right_start: right, right_epoch }
@@ -329,28 +254,18 @@ fn attempt_of(range: &RangeDescriptor, merging: Merging) -> Attempt {
     }
 }
 
-fn changed() -> KvError {
+/// The range that would subsume the other, and then that other one.
+pub fn by_first_key<'r>(
+    one: &'r RangeDescriptor,
+    other: &'r RangeDescriptor,
+) -> (&'r RangeDescriptor, &'r RangeDescriptor) {
+    if one.spans.start() < other.spans.start() { (one, other) } else { (other, one) }
+}
+
+pub fn changed() -> KvError {
     refused("the ranges have changed meanwhile")
 }
 
-fn refused(why: &str) -> KvError {
+pub fn refused(why: &str) -> KvError {
     KvError::Refused { why: why.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The ranges that are tried in six seconds, one a second and each at most every three.
-    fn turns(count: u64) -> Vec<u64> {
-        let (mut tried, candidates) = (BTreeMap::new(), (1..=count).map(|id| (RangeId(id), id)).collect());
-        let times = (0..6).map(|second| Mono::default() + Duration::from_secs(second));
-        times.filter_map(|now| take_turn(&mut tried, &candidates, now, Duration::from_secs(3)).copied()).collect()
-    }
-
-    #[test]
-    fn every_candidate_is_tried_before_any_is_tried_again() {
-        assert_eq!(turns(5), [1, 2, 3, 4, 5, 1]);
-        assert_eq!(turns(2), [1, 2, 1, 2]);
-    }
 }

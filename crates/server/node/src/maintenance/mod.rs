@@ -1,4 +1,4 @@
-//! The background tasks that maintain ranges: splits, merges, garbage collection, consistency checks and placement
+//! The background tasks that maintain ranges: splits, merges, regrouping, garbage collection, consistency checks and placement
 //! rules.
 
 mod bases;
@@ -6,9 +6,15 @@ pub mod clearing;
 pub mod collect_now;
 pub mod consistency;
 pub mod garbage;
+mod halving;
 pub mod history;
+pub mod idle_merges;
+pub mod layout;
 pub mod loads;
 pub mod merges;
+mod misplaced;
+pub mod moves;
+pub mod regrouping;
 pub mod slices;
 pub mod splits;
 pub mod table_rules;

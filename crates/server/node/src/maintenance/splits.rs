@@ -1,190 +1,138 @@
-//! Splits the ranges that this node leads when they are too large or too busy. The system range is never split.
+//! Splits the ranges that this node leads, where `halving.rs` chooses. The system range is never split.
 //!
-//! * **By size**: above `Knobs::range_bytes_max`, into equal parts below that. The size is exact, because the leader measures
-//!   a range after each split (`ranges/format/size.rs`) and again before it splits it.
-//! * **By load**: above `Knobs::range_load_max` keys per second for `Knobs::range_load_seconds`, at a key that halves
-//!   the sampled load (`ranges/replica/load.rs`). This needs another voter that could lead one side, since two ranges
-//!   on one node are no faster than one. For the same reason a range is not split while its load comes from its leader's own
-//!   node: both sides would be led there.
-//!
-//! The range's leader decides, and gets the new ids from the system range's leader. A failed split is decided again.
-//! The load is also reported to placement, which balances leaders by it, and to the console's heatmap.
+//! A range is split by size above `Knobs::range_bytes_max`, into parts below that. The size is exact, because the leader measures
+//! a range after each split (`ranges/format/size.rs`) and again before it splits it. `loads.rs` decides when a range is split for
+//! its load. A failed split is decided again.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use env::{Env, Mono, probe};
-use keyspace::{Key, NodeId, RangeId, SYSTEM_RANGE};
+use env::{Env, probe};
+use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
-use ranges::replica::load::{Window, halves, halving_key};
 use rpc::KvResult;
-use rpc::cluster::{ClusterRequest, Demand, ReplicaStatus};
-use rpc::range::ReplicaRole;
-use tokio::sync::watch;
+use rpc::cluster::ReplicaStatus;
+use rpc::range::RangeDescriptor;
 use txn::TxnClient;
 
-use crate::timeline::Traffic;
-
-pub struct Splits {
-    pub env: Env,
-    pub store: Store,
-    pub txn: TxnClient,
-    pub placement: Placement,
-    pub traffic: Arc<Traffic>,
-}
-
-/// The state kept for a range that this node leads.
-#[derive(Default)]
-struct Seen {
-    /// The span version under which its size is known to be exact.
-    counted: Option<u64>,
-    /// It was too large at this many bytes, and could not be split because it is one row.
-    stuck_bytes: Option<u64>,
-    /// When its load was last sampled.
-    load_since: Option<Mono>,
-    /// Requests that have not been reported to placement.
-    untold: u64,
-    /// The same by gateway, for a range whose leader could move.
-    untold_by_gateway: BTreeMap<NodeId, u64>,
-    /// The most recent windows, as long as each of them was above the load threshold.
-    busy: VecDeque<Window>,
-}
+use super::halving;
+use super::layout::{Layout, Layouts, Position};
 
 /// The growth, in percent, after which a range that could not be split is measured again.
 const STUCK_GROWTH_PERCENT: u64 = 25;
-/// Time over which requests are counted.
-const LOAD_WINDOW: Duration = Duration::from_secs(1);
 
-fn voters(status: &ReplicaStatus) -> usize {
-    status.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count()
+pub struct Splitter {
+    env: Env,
+    store: Store,
+    txn: TxnClient,
+    placement: Placement,
+    layouts: Layouts,
+    sizes: BTreeMap<RangeId, KnownSize>,
 }
 
-impl Splits {
-    pub async fn run(self, mut stopping: watch::Receiver<bool>) {
-        let mut seen: BTreeMap<RangeId, Seen> = BTreeMap::new();
-        loop {
-            tokio::select! {
-                biased;
-                _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = self.env.sleep(LOAD_WINDOW) => {}
-            }
-            let led = self.store.leading();
-            seen.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
-            for status in led {
-                let range = status.descriptor.id;
-                let outcome = self.consider(&status, seen.entry(range).or_default()).await;
-                if let Err(error) = outcome {
-                    tracing::debug!(%range, %error, "the split check failed, and will be retried");
-                }
-            }
-            self.tell_loads(&mut seen).await;
-        }
+#[derive(Clone, Copy, Default)]
+struct KnownSize {
+    /// The span version under which the size is known to be exact.
+    counted: Option<u64>,
+    /// The range was too large at this many bytes, and could not be split because it is one row.
+    stuck_bytes: Option<u64>,
+}
+
+impl Splitter {
+    pub fn new(env: Env, store: Store, txn: TxnClient, placement: Placement, layouts: Layouts) -> Splitter {
+        Splitter { env, store, txn, placement, layouts, sizes: BTreeMap::new() }
     }
 
-    /// A lost report is not repeated, because it would look like a burst.
-    async fn tell_loads(&self, seen: &mut BTreeMap<RangeId, Seen>) {
-        let used = seen.iter_mut().filter(|(_, seen)| seen.untold > 0);
-        let counted: Vec<_> = used.map(|(range, seen)| (*range, std::mem::take(&mut seen.untold))).collect();
-        if !counted.is_empty() {
-            self.placement.leader().tell(ClusterRequest::Loads { counted }).await;
-        }
-        let mut counted = Vec::new();
-        for (range, seen) in seen {
-            let gateways = std::mem::take(&mut seen.untold_by_gateway).into_iter();
-            counted.extend(gateways.map(|(gateway, keys)| Demand { range: *range, gateway, keys }));
-        }
-        if !counted.is_empty() {
-            self.placement.leader().tell(ClusterRequest::Demand { counted }).await;
-        }
+    /// Forgets all ranges but these, which are sorted by id.
+    pub fn retain(&mut self, led: &[ReplicaStatus]) {
+        self.sizes.retain(|range, _| led.binary_search_by_key(range, |status| status.descriptor.id).is_ok());
     }
 
-    async fn consider(&self, status: &ReplicaStatus, seen: &mut Seen) -> KvResult<()> {
-        let range = status.descriptor.id;
-        let mut bytes = status.size_bytes;
-        let span = status.descriptor.epoch.span;
-        if seen.counted != Some(span) {
+    /// Corrects the size of a range after a split or merge, and splits the range if it is too large.
+    pub async fn limit_size(&mut self, status: &ReplicaStatus) -> KvResult<()> {
+        let (range, version) = (status.descriptor.id, status.descriptor.epoch.span);
+        let (mut bytes, known) = (status.size_bytes, self.sizes.entry(range).or_default());
+        if known.counted != Some(version) {
             if !self.store.is_counted(range)? {
                 bytes = self.store.measure(range).await?.bytes;
             }
-            seen.counted = Some(span);
+            known.counted = Some(version);
         }
-        if range == SYSTEM_RANGE {
+        let is_stuck = known.stuck_bytes.is_some_and(|stuck| bytes < stuck / 100 * (100 + STUCK_GROWTH_PERCENT));
+        if range == SYSTEM_RANGE || bytes <= self.env.knobs().range_bytes_max.get() || is_stuck {
             return Ok(());
         }
-        self.note_load(status, seen);
-        if bytes > self.env.knobs().range_bytes_max.get() {
-            self.split_by_size(range, seen, bytes).await?;
-        } else if seen.busy.len() >= self.env.knobs().range_load_seconds && voters(status) > 1 {
-            self.split_by_load(range, seen).await?;
-        }
+        let stuck_bytes = Box::pin(self.split_by_size(range)).await?;
+        self.sizes.entry(range).or_default().stuck_bytes = stuck_bytes;
         Ok(())
     }
 
-    fn note_load(&self, status: &ReplicaStatus, seen: &mut Seen) {
-        let (window, now) = (self.store.take_load(status.descriptor.id), self.env.now());
-        // The first window has an unknown length, and may have been counted as a follower.
-        let Some(since) = seen.load_since.replace(now) else { return };
-        self.traffic.record_load(&status.descriptor.span.start, &window);
-        seen.untold += window.requests;
-        if voters(status) > 1 {
-            seen.untold_by_gateway.clone_from(&window.gateways);
-        }
-        let this_node = status.descriptor.replicas.iter().find(|replica| replica.replica == status.replica);
-        let local = this_node.and_then(|replica| window.gateways.get(&replica.node)).copied().unwrap_or(0);
-        let is_local = local * 100 >= window.requests * placement::FOLLOWED_PERCENT;
-        let seconds = now.since(since).as_secs_f64().max(LOAD_WINDOW.as_secs_f64());
-        if is_local || window.requests as f64 / seconds <= self.env.knobs().range_load_max.get() as f64 {
-            seen.busy.clear();
-            return;
-        }
-        seen.busy.push_back(window);
-        if seen.busy.len() > self.env.knobs().range_load_seconds {
-            seen.busy.pop_front();
-        }
-    }
-
-    async fn split_by_size(&self, range: RangeId, seen: &mut Seen, bytes: u64) -> KvResult<()> {
-        if seen.stuck_bytes.is_some_and(|stuck| bytes < stuck / 100 * (100 + STUCK_GROWTH_PERCENT)) {
-            return Ok(());
-        }
+    /// Returns the size of the range if it is too large and cannot be split.
+    async fn split_by_size(&self, range: RangeId) -> KvResult<Option<u64>> {
+        let layout = self.layouts.current().await?;
         let (measured, limit) = (self.store.measure(range).await?, self.env.knobs().range_bytes_max.get());
-        let keys = measured.split_keys(limit);
-        if keys.is_empty() && measured.bytes > limit {
-            probe!("large_range_has_one_row");
-            seen.stuck_bytes = Some(measured.bytes);
+        let Some(status) = self.store.status(range).filter(|_| measured.bytes > limit) else { return Ok(None) };
+        let plan =
+            |layout: &Layout| halving::by_size(layout, &status.descriptor.spans, measured.weighted_rows(), limit);
+        let mut splits = plan(&layout);
+        if splits.is_empty() {
+            // A cut in the order of the keys adds no span.
+            splits = plan(&Layout::default());
         }
-        for at in keys {
-            if !self.split(range, at, format!("it has {} bytes, more than {limit}", measured.bytes)).await {
+        if splits.is_empty() {
+            probe!("large_range_has_one_row");
+            return Ok(Some(measured.bytes));
+        }
+        for (cut, upper) in splits {
+            if !self.split(range, &cut, upper, format!("it has {} bytes, more than {limit}", measured.bytes)).await {
                 break;
             }
             probe!("split_by_size");
         }
-        Ok(())
+        Ok(None)
     }
 
-    async fn split_by_load(&self, range: RangeId, seen: &mut Seen) -> KvResult<()> {
-        let requests: u64 = seen.busy.iter().map(|window| window.requests).sum();
-        let why = format!("it serves {} keys a second", requests / seen.busy.len().max(1) as u64);
-        let last = seen.busy.back().map(|window| window.samples.clone()).unwrap_or_default();
-        let samples: Vec<_> = seen.busy.drain(..).flat_map(|window| window.samples).collect();
-        let Some(key) = halving_key(&samples) else { return Ok(()) };
-        // With increasing keys, all future load would be on the right side.
-        if !halves(&last, &key) {
+    /// Splits a range so that its load is halved, and returns false if it has not. `samples` are drawn in proportion to their cost,
+    /// and `latest` are the most recent ones. `accept` may reject the split, given the keys of one half.
+    pub async fn halve(
+        &self,
+        range: &RangeDescriptor,
+        samples: &[Span],
+        latest: &[Span],
+        why: String,
+        accept: &(dyn Fn(&SpanSet) -> bool + Sync),
+    ) -> KvResult<bool> {
+        let layout = self.layouts.current().await?;
+        let Some(cut) = halving::by_load(&layout, &without_slices(samples)) else { return Ok(false) };
+        // With increasing keys, all future load would be on one side.
+        if !halving::divides(&layout, &without_slices(latest), &cut) {
             probe!("load_split_skipped_for_sequential_keys");
-            return Ok(());
+            return Ok(false);
         }
-        // A requested key need not be a row boundary, so the range is split at the next row.
-        let Some(at) = self.store.row_at(range, &key)? else { return Ok(()) };
-        if self.split(range, at, why).await {
+        let Some(cut) = self.at_row(range.id, &layout, cut)? else { return Ok(false) };
+        let upper = halving::upper_side(&layout, &cut, &range.spans);
+        let Some(upper) = upper.filter(|upper| accept(upper)) else { return Ok(false) };
+        let is_split = self.split(range.id, &cut, upper, why).await;
+        if is_split {
             probe!("split_by_load");
         }
-        Ok(())
+        Ok(is_split)
     }
 
-    async fn split(&self, range: RangeId, at: Key, why: String) -> bool {
-        match self.txn.split_at(at.clone()).await {
+    /// Moves a cut at a requested key, which need not be a row boundary, to the next row. `None` if that belongs elsewhere.
+    fn at_row(&self, range: RangeId, layout: &Layout, cut: Position) -> KvResult<Option<Position>> {
+        if !cut.is_at_row() {
+            return Ok(Some(cut));
+        }
+        let key = cut.label();
+        let Some(row) = self.store.row_at(range, &key)? else { return Ok(None) };
+        let moved = layout.position(&row);
+        Ok((index_prefix(&row) == index_prefix(&key) && moved.value == cut.value).then_some(moved))
+    }
+
+    async fn split(&self, range: RangeId, cut: &Position, upper: SpanSet, why: String) -> bool {
+        let at = cut.label();
+        match self.txn.split_off(upper).await {
             Ok(()) => {
                 tracing::info!(%range, %at, why, "a range was split");
                 self.placement.note(range, format!("split at {at}"), why);
@@ -196,4 +144,10 @@ impl Splits {
             }
         }
     }
+}
+
+/// Leaves out the rows of tables without a key, which follow the other writes of their transactions, unless there is nothing else.
+fn without_slices(samples: &[Span]) -> Vec<Span> {
+    let others: Vec<Span> = samples.iter().filter(|span| !Slices::holds(&span.start)).cloned().collect();
+    if others.is_empty() { samples.to_vec() } else { others }
 }

@@ -28,8 +28,14 @@ use crate::maintenance::collect_now::StepRunner;
 use crate::maintenance::consistency::Consistency;
 use crate::maintenance::garbage::GarbageCollection;
 use crate::maintenance::history::History;
+use crate::maintenance::idle_merges::IdleMerges;
+use crate::maintenance::layout::Layouts;
+use crate::maintenance::loads::Loads;
 use crate::maintenance::merges::Merges;
-use crate::maintenance::splits::Splits;
+use crate::maintenance::moves::Mover;
+use crate::maintenance::regrouping::Regrouping;
+use crate::maintenance::slices::SliceAllocator;
+use crate::maintenance::splits::Splitter;
 use crate::maintenance::table_rules::TableRules;
 use crate::oracle::ClusterOracle;
 use crate::quorum::Quorums;
@@ -96,7 +102,7 @@ impl Node {
 
     /// Connects the SQL layer to the cluster, and begins to serve other nodes. `direct` does not relay requests.
     fn register(&self, config: &NodeConfig, service: &NodeService, direct: Arc<dyn Network>) {
-        let Inner { env, place, transport, store, placement, peers, txn, sql, contact, merges, traffic, .. } = &*self.0;
+        let Inner { env, place, transport, store, placement, peers, txn, sql, contact, mover, traffic, .. } = &*self.0;
         contact.set_localities(vec![(place.node, config.locality.clone())]);
         sql.register_cluster(Arc::new(ClusterSight {
             env: env.clone(),
@@ -108,7 +114,7 @@ impl Node {
             network: transport.clone(),
             txn: txn.clone(),
             contact: contact.clone(),
-            merges: merges.clone(),
+            merges: mover.merges.clone(),
             quorums: self.0.quorums.clone(),
             timeline: Arc::downgrade(&self.0.timeline),
         }));
@@ -154,9 +160,30 @@ impl Node {
         env.spawn("collection on demand", steps.run(stopping.subscribe()));
     }
 
+    /// Starts the tasks that decide which keys share a range.
+    fn spawn_range_maintenance(&self) {
+        let Inner { env, store, placement, txn, sql, mover, traffic, stopping, .. } = &*self.0;
+        let layouts = Layouts::new(sql.clone(), store.clone());
+        let splitter = Splitter::new(env.clone(), store.clone(), txn.clone(), placement.clone(), layouts.clone());
+        let loads = Loads {
+            env: env.clone(),
+            store: store.clone(),
+            placement: placement.clone(),
+            traffic: traffic.clone(),
+            splitter,
+        };
+        env.spawn("loads", loads.run(stopping.subscribe()));
+        env.spawn("merges", mover.merges.clone().run(stopping.subscribe()));
+        let idle =
+            IdleMerges { env: env.clone(), store: store.clone(), mover: mover.clone(), layouts: layouts.clone() };
+        env.spawn("idle merges", idle.run(stopping.subscribe()));
+        env.spawn("regrouping", Regrouping::new(mover.clone(), layouts).run(stopping.subscribe()));
+        let slices = SliceAllocator::new(env.clone(), txn.clone(), sql.clone(), mover.clone());
+        env.spawn("slices", slices.run(stopping.subscribe()));
+    }
+
     fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, relay: Arc<RelayingTransport>) {
-        let Inner { env, place, info, transport, store, placement, peers, txn, sql, contact, merges, stopping, .. } =
-            &*self.0;
+        let Inner { env, place, info, transport, store, placement, peers, txn, sql, contact, stopping, .. } = &*self.0;
         let heartbeat = Heartbeat {
             env: env.clone(),
             node: place.node,
@@ -175,16 +202,8 @@ impl Node {
         env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
         env.spawn("relay", relay.run(stopping.subscribe()));
         self.spawn_garbage_collection();
-        let splits = Splits {
-            env: env.clone(),
-            store: store.clone(),
-            txn: txn.clone(),
-            placement: placement.clone(),
-            traffic: self.0.traffic.clone(),
-        };
         env.spawn("timeline", self.0.timeline.own.clone().run(stopping.subscribe()));
-        env.spawn("splits", splits.run(stopping.subscribe()));
-        env.spawn("merges", merges.clone().run(stopping.subscribe()));
+        self.spawn_range_maintenance();
         let rules = TableRules {
             env: env.clone(),
             store: store.clone(),
@@ -303,14 +322,9 @@ impl Parts {
             network: network.clone(),
             contact: contact.clone(),
         });
-        let merges = Merges {
-            env: env.clone(),
-            store: store.clone(),
-            txn: txn.clone(),
-            placement: placement.clone(),
-            network,
-            contact: contact.clone(),
-        };
+        let merges =
+            Merges { env: env.clone(), store: store.clone(), txn: txn.clone(), placement: placement.clone(), network };
+        let mover = Mover { merges, contact: contact.clone() };
         let history = History {
             gc_read_bytes: env
                 .metrics()
@@ -344,7 +358,7 @@ impl Parts {
             txn,
             sql,
             contact,
-            merges,
+            mover,
             quorums,
             stage: Mutex::new(Stage::Starting("the node is starting".into())),
             ready: watch::Sender::new(false),

@@ -1,0 +1,228 @@
+//! Chooses where a range is split, from weighted samples of its bytes or of its load.
+//!
+//! The samples are sorted in the order of the [`Layout`], and the cut is the coarsest one that divides them well: between tables
+//! and groups, else between values, and only then within a value.
+
+use std::collections::VecDeque;
+
+use keyspace::{Key, RANGE_SPANS_MAX, SPLIT_KEY_BYTES_MAX, Span, SpanSet, index_prefix, row_boundary};
+
+use super::layout::{Layout, Position};
+
+/// A cut halves the samples if neither side has more than this share, in percent. Three equal values can be divided.
+const HALF_MAX_PERCENT: u64 = 70;
+/// A cut under which one side keeps more than this share of the load achieves nothing.
+const SIDE_MAX_PERCENT: u64 = 90;
+/// The fewest samples that a split for load needs.
+const LOAD_SAMPLES_MIN: usize = 32;
+/// The most splits that follow from one measurement. Each part then has about eight samples.
+const SPLITS_MAX: usize = 31;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    /// Between tables or groups.
+    Table,
+    /// Between two values of a group, or between indexes or rows outside of groups.
+    Value,
+    /// Between two rows of one member that have the same value.
+    Row,
+}
+
+#[derive(Clone)]
+struct Sample {
+    start: Position,
+    end: Position,
+    weight: u64,
+}
+
+impl Sample {
+    fn new(layout: &Layout, span: &Span, weight: u64) -> Sample {
+        Sample { start: layout.position(&span.start), end: layout.end_position(span), weight }
+    }
+}
+
+/// Samples, prepared for weighing both sides of any cut. One that extends over the cut counts for both sides.
+struct Sides {
+    /// In order, each with the total weight up to and including it.
+    starts: Vec<(Position, u64)>,
+    ends: Vec<(Position, u64)>,
+}
+
+impl Sides {
+    fn new(samples: &[Sample]) -> Sides {
+        let summed = |bound: fn(&Sample) -> &Position| {
+            let mut bounds: Vec<_> = samples.iter().map(|sample| (bound(sample).clone(), sample.weight)).collect();
+            bounds.sort_unstable();
+            let mut total = 0;
+            for (_, weight) in &mut bounds {
+                total += *weight;
+                *weight = total;
+            }
+            bounds
+        };
+        Sides { starts: summed(|sample| &sample.start), ends: summed(|sample| &sample.end) }
+    }
+
+    fn of_load(layout: &Layout, spans: &[Span]) -> Sides {
+        Sides::new(&Vec::from_iter(spans.iter().map(|span| Sample::new(layout, span, 1))))
+    }
+
+    fn total(&self) -> u64 {
+        sum(&self.starts)
+    }
+
+    fn heavier_side(&self, cut: &Position) -> u64 {
+        let before = sum(&self.starts[..self.starts.partition_point(|(start, _)| start < cut)]);
+        let after = self.total() - sum(&self.ends[..self.ends.partition_point(|(end, _)| end <= cut)]);
+        before.max(after)
+    }
+
+    fn is_within(&self, cut: &Position, percent: u64) -> bool {
+        self.heavier_side(cut) * 100 <= self.total() * percent
+    }
+
+    /// The most even cut at this level or a coarser one, if it leaves neither side with more than `percent`.
+    fn best(&self, level: Level, percent: u64) -> Option<Position> {
+        let cuts = self.starts.iter().zip(self.starts.iter().skip(1)).filter_map(|((a, _), (b, _))| cut_between(a, b));
+        let usable = cuts.filter(|(own, cut)| *own <= level && cut.label().len() <= SPLIT_KEY_BYTES_MAX);
+        usable.map(|(_, cut)| cut).min_by_key(|cut| self.heavier_side(cut)).filter(|cut| self.is_within(cut, percent))
+    }
+}
+
+fn sum(bounds: &[(Position, u64)]) -> u64 {
+    bounds.last().map_or(0, |(_, total)| *total)
+}
+
+/// The coarsest cut between two consecutive positions.
+fn cut_between(before: &Position, at: &Position) -> Option<(Level, Position)> {
+    if before.anchor != at.anchor {
+        let cut = Position::ungrouped(row_boundary(&before.anchor, &at.anchor));
+        return Some((if cut.is_at_table() { Level::Table } else { Level::Value }, cut));
+    }
+    if before.value != at.value {
+        return Some((Level::Value, Position { key: Key::MIN, ..at.clone() }));
+    }
+    // Regrouping recognises a split value by a bound within it, and would undo a cut that only separates its members.
+    let is_within_value = at.key.len() > index_prefix(&at.key)?.len() + at.value.len();
+    (before != at && is_within_value).then(|| (Level::Row, at.clone()))
+}
+
+/// The keys that a cut gives away. `None` if one side would have no keys, or too many spans.
+pub fn upper_side(layout: &Layout, cut: &Position, spans: &SpanSet) -> Option<SpanSet> {
+    let upper = layout.keys_from(cut, spans);
+    let is_valid = |side: &SpanSet| (1..=RANGE_SPANS_MAX).contains(&side.len());
+    (is_valid(&upper) && is_valid(&spans.difference(&upper))).then_some(upper)
+}
+
+/// The splits that divide a range into parts of about `bytes_max` at most, each with the keys that it gives away. The middle comes
+/// first, then the quarters, and so on.
+pub fn by_size<'r>(
+    layout: &Layout,
+    spans: &SpanSet,
+    rows: impl Iterator<Item = (&'r Key, u64)>,
+    bytes_max: u64,
+) -> Vec<(Position, SpanSet)> {
+    let samples: Vec<Sample> = rows.map(|(row, bytes)| Sample::new(layout, &Span::point(row.clone()), bytes)).collect();
+    let (mut parts, mut splits) = (VecDeque::from([(spans.clone(), samples)]), Vec::new());
+    while let Some((spans, samples)) = parts.pop_front().filter(|_| splits.len() < SPLITS_MAX) {
+        let sides = Sides::new(&samples);
+        if sides.total() <= bytes_max {
+            continue;
+        }
+        let cut = sides.best(Level::Table, HALF_MAX_PERCENT).or_else(|| sides.best(Level::Value, 100));
+        let Some(cut) = cut.or_else(|| sides.best(Level::Row, 100)) else { continue };
+        let Some(upper) = upper_side(layout, &cut, &spans) else { continue };
+        let (before, after): (Vec<_>, Vec<_>) = samples.into_iter().partition(|sample| sample.start < cut);
+        parts.extend([(spans.difference(&upper), before), (upper.clone(), after)]);
+        splits.push((cut, upper));
+    }
+    splits
+}
+
+/// The cut that halves a load. There is none if the load is on one key or consists of full scans, because both sides would stay
+/// as busy.
+pub fn by_load(layout: &Layout, samples: &[Span]) -> Option<Position> {
+    if samples.len() < LOAD_SAMPLES_MIN {
+        return None;
+    }
+    let sides = Sides::of_load(layout, samples);
+    sides.best(Level::Table, HALF_MAX_PERCENT).or_else(|| sides.best(Level::Value, HALF_MAX_PERCENT)).or_else(|| {
+        // A busy value is first separated from the others that have load.
+        let within = sides.best(Level::Row, HALF_MAX_PERCENT)?;
+        Some(sides.best(Level::Value, SIDE_MAX_PERCENT).unwrap_or(within))
+    })
+}
+
+/// True if both sides of the cut have a real share of these samples.
+pub fn divides(layout: &Layout, samples: &[Span], cut: &Position) -> bool {
+    Sides::of_load(layout, samples).is_within(cut, SIDE_MAX_PERCENT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::maintenance::layout::fixture::{key, layout, user_keys};
+
+    /// Ten rows for each table and tenant.
+    fn rows(tables: &[u64], tenants: &[i64]) -> Vec<Key> {
+        let of_table =
+            |table: u64| tenants.iter().flat_map(move |tenant| (0..10).map(move |id| key(table, &[*tenant, id])));
+        tables.iter().copied().flat_map(of_table).collect()
+    }
+
+    fn size_splits(rows: &[Key], rows_max: u64) -> Vec<(Position, SpanSet)> {
+        by_size(&layout(), &user_keys(), rows.iter().map(|row| (row, 1)), rows_max)
+    }
+
+    fn load_cut(keys: &[Key]) -> Option<Key> {
+        let samples: Vec<Span> = keys.iter().cycle().take(keys.len() * 32).cloned().map(Span::point).collect();
+        by_load(&layout(), &samples).map(|cut| cut.label())
+    }
+
+    #[test]
+    fn a_split_takes_the_same_values_of_all_members() {
+        let rows = rows(&[1001, 1003], &[1, 2, 3, 4]);
+        let splits = size_splits(&rows, 20);
+        let labels: Vec<Key> = splits.iter().map(|(cut, _)| cut.label()).collect();
+        assert_eq!(labels, [3, 2, 4].map(|tenant| key(1001, &[tenant])));
+        let given: Vec<Key> = rows.into_iter().filter(|row| splits[1].1.contains(row)).collect();
+        assert_eq!(given, self::rows(&[1001, 1003], &[2]));
+        assert_eq!(splits[1].1.len(), 2);
+    }
+
+    #[test]
+    fn a_group_is_separated_from_other_tables_before_it_is_cut() {
+        let rows = [rows(&[1001, 1003], &[1, 2, 3]), rows(&[1002], &[1, 2, 3])].concat();
+        let [(_, upper)] = &size_splits(&rows, 60)[..] else { panic!("one split is enough") };
+        assert!(rows.iter().all(|row| upper.contains(row) == row.starts_with(&key(1002, &[]))));
+    }
+
+    #[test]
+    fn only_a_value_that_is_too_large_by_itself_is_split() {
+        let rows = [rows(&[1001, 1003], &[1]), vec![key(1001, &[2, 0])]].concat();
+        let labels = |rows_max| Vec::from_iter(size_splits(&rows, rows_max).iter().map(|(cut, _)| cut.label()));
+        assert_eq!(labels(20), [key(1001, &[2])]);
+        assert_eq!(labels(10), [key(1001, &[2]), key(1003, &[1, 0])]);
+    }
+
+    #[test]
+    fn a_load_is_cut_between_values_while_several_are_busy() {
+        assert_eq!(load_cut(&rows(&[1001, 1003], &[1, 2, 3])), Some(key(1001, &[2])));
+        assert_eq!(load_cut(&rows(&[1001, 1003], &[1, 1, 1, 1, 2])), Some(key(1001, &[2])));
+        assert_eq!(load_cut(&rows(&[1003], &[1])), Some(key(1003, &[1, 5])));
+    }
+
+    #[test]
+    fn a_cut_is_chosen_only_if_it_divides_the_load() {
+        let cut = |keys: &[&str]| load_cut(&Vec::from_iter(keys.iter().map(|key| Key::from(*key))));
+        assert_eq!(cut(&["a", "b", "c", "d"]), Some("c".into()));
+        assert_eq!(cut(&["a"]), None, "one key has it all");
+        assert_eq!(cut(&["a", "m", "m", "z"]), None, "three quarters would stay together");
+        let (layout, scan) = (layout(), |values: &[i64]| Span::prefix(key(1003, values)));
+        let of_tenants: Vec<Span> = (0..40).map(|number| scan(&[number % 2])).collect();
+        let between = by_load(&layout, &of_tenants).unwrap();
+        assert_eq!(between.label(), key(1001, &[1]));
+        assert!(!divides(&layout, &[scan(&[1])], &between), "all of it is on one side");
+        assert_eq!(by_load(&layout, &[of_tenants, vec![scan(&[]); 60]].concat()), None, "full scans are not halved");
+    }
+}

@@ -1,0 +1,195 @@
+//! Brings the slices of each colocation group's values into one range, and removes the leftover spans of dropped tables. The
+//! leader of the system range does it for the whole cluster, one move at a time. `misplaced.rs` finds the moves.
+//!
+//! Nothing is planned and no request is sent until the catalog or the keys of a range change, or a postponed move is due.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use env::{Mono, probe};
+use keyspace::{RangeId, SpanSet, Timestamp, catalog_version_key};
+use rpc::KvResult;
+use rpc::cluster::RangeSummary;
+use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply};
+use tokio::sync::watch;
+
+use super::layout::{Layout, Layouts};
+use super::merges::{Merges, refused};
+use super::misplaced::{self, Kind, Move, MoveId, Owners};
+use super::moves::{Mover, sticky_key};
+
+/// Each look at the directory is followed by a pause of a heartbeat and of this much for each range.
+const PAUSE_PER_RANGE: Duration = Duration::from_micros(500);
+/// The time after which a move is tried again that has failed.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// The time after which a move is considered again that was not wanted.
+const RECONSIDER_AFTER: Duration = Duration::from_secs(600);
+/// A value that lies in several ranges is gathered if its size is at most the split size divided by this.
+const VALUE_SIZE_DIVISOR: u64 = 2;
+
+pub struct Regrouping {
+    mover: Mover,
+    layouts: Layouts,
+    /// The moves that are left out of plans, each until that time.
+    postponed: BTreeMap<MoveId, Mono>,
+    /// The last change of the catalog, the count of ranges and the sum of their span versions, when there was nothing to do.
+    settled: Option<(Timestamp, usize, u64)>,
+}
+
+/// The inputs of one plan.
+struct Survey<'s> {
+    layout: &'s Layout,
+    ranges: BTreeMap<RangeId, RangeSummary>,
+}
+
+impl Regrouping {
+    pub fn new(mover: Mover, layouts: Layouts) -> Regrouping {
+        Regrouping { mover, layouts, postponed: BTreeMap::new(), settled: None }
+    }
+
+    pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
+        loop {
+            tokio::select! {
+                biased;
+                _stopped = stopping.wait_for(|stopping| *stopping) => return,
+                looked = Box::pin(self.look()) => if let Err(error) = looked {
+                    tracing::debug!(%error, "regrouping failed, and will be retried");
+                },
+            }
+        }
+    }
+
+    fn is_active(&self) -> bool {
+        let leads = self.mover.merges.store.system_term().borrow().is_some();
+        leads && self.layouts.have_groups()
+    }
+
+    async fn look(&mut self) -> KvResult<()> {
+        let Merges { env, placement, .. } = self.mover.merges.clone();
+        env.sleep(env.knobs().node_heartbeat).await;
+        let state = if self.is_active() { placement.cluster_state() } else { None };
+        // The system range and one more leave nothing to move.
+        let Some(ranges) = state.map(|state| state.ranges).filter(|ranges| ranges.len() > 2) else { return Ok(()) };
+        let pause = PAUSE_PER_RANGE * u32::try_from(ranges.len()).unwrap_or(u32::MAX);
+        let outcome = self.regroup(ranges).await;
+        env.sleep(pause).await;
+        outcome
+    }
+
+    async fn regroup(&mut self, ranges: Vec<RangeSummary>) -> KvResult<()> {
+        let Merges { env, store, .. } = self.mover.merges.clone();
+        let (now, postponed) = (env.now(), self.postponed.len());
+        self.postponed.retain(|_, until| now < *until);
+        self.settled = self.settled.filter(|_| self.postponed.len() == postponed);
+        let versions: u64 = ranges.iter().map(|range| range.descriptor.epoch.span).sum();
+        let fingerprint = (store.system_key(&catalog_version_key(), None)?.newest, ranges.len(), versions);
+        if self.settled == Some(fingerprint) {
+            return Ok(());
+        }
+        let Some(owners) = Owners::new(ranges.iter().map(|range| &range.descriptor)) else { return Ok(()) };
+        let layout = self.layouts.current().await?;
+        let moves = misplaced::plan(&layout, &owners, &|id| self.postponed.contains_key(id));
+        self.settled = moves.is_empty().then_some(fingerprint);
+        let ranges = ranges.into_iter().map(|range| (range.descriptor.id, range)).collect();
+        let survey = Survey { layout: &layout, ranges };
+        for planned in moves {
+            if !self.is_active() {
+                break;
+            }
+            let delay = self.carry_out(&survey, &planned).await.unwrap_or_else(|error| {
+                tracing::debug!(ranges = ?planned.ranges, %error, "keys were not regrouped");
+                Some(RETRY_AFTER)
+            });
+            self.postponed.extend(delay.map(|delay| (planned.id(), env.now() + delay)));
+        }
+        Ok(())
+    }
+
+    /// Returns the time for which the move is to be postponed, if it is.
+    async fn carry_out(&self, survey: &Survey<'_>, planned: &Move) -> KvResult<Option<Duration>> {
+        let Merges { env, txn, placement, .. } = &self.mover.merges;
+        let pair = planned.ranges.map(|range| &survey.ranges[&range]);
+        for range in pair {
+            if txn.describe(range.descriptor.spans.start()).await?.spans != range.descriptor.spans {
+                return Ok(None);
+            }
+        }
+        let Some([from, to]) = self.direction(survey, planned, pair).await? else { return Ok(Some(RECONSIDER_AFTER)) };
+        // A range that is too large is split first, between two values.
+        if to.size_bytes > env.knobs().range_bytes_max.get() {
+            return Ok(Some(RETRY_AFTER));
+        }
+        let (from, to) = (&from.descriptor, &to.descriptor);
+        self.mover.move_spans(from.spans.intersection(&planned.keys), to.spans.start().clone()).await?;
+        probe!("ranges_regrouped");
+        let why = match planned.kind {
+            Kind::Values | Kind::SplitValue(_) => "they have the same values in a colocation group",
+            Kind::Leftover => "their table or index was dropped",
+        };
+        placement.note(from.id, format!("moved keys to {}", to.id), why.to_owned());
+        env.sleep(env.knobs().node_heartbeat).await;
+        Ok(None)
+    }
+
+    /// The range that gives and the one that takes. `None` if the keys should stay where they are.
+    async fn direction<'r>(
+        &self,
+        survey: &Survey<'_>,
+        planned: &Move,
+        [one, other]: [&'r RangeSummary; 2],
+    ) -> KvResult<Option<[&'r RangeSummary; 2]>> {
+        let keys = &planned.keys;
+        if let Kind::SplitValue(ranges) = &planned.kind
+            && !self.is_small(keys, Vec::from_iter(ranges.iter().map(|range| &survey.ranges[range]))).await?
+        {
+            return Ok(None);
+        }
+        let bytes = self.estimate(one, keys).await?;
+        let choices = match planned.kind {
+            Kind::Leftover if bytes > 0 => vec![],
+            Kind::Leftover => vec![[one, other]],
+            _ if bytes < self.estimate(other, keys).await? => vec![[one, other], [other, one]],
+            _ => vec![[other, one], [one, other]],
+        };
+        for [from, to] in choices {
+            let moving = from.descriptor.spans.intersection(keys);
+            let may_share = survey.layout.may_share_range(&to.descriptor.spans.union(&moving));
+            if may_share && self.keeps_manual_splits(from, &moving, to).await? {
+                return Ok(Some([from, to]));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A range that was split off manually keeps its first key, and takes no lower one.
+    async fn keeps_manual_splits(&self, from: &RangeSummary, moving: &SpanSet, to: &RangeSummary) -> KvResult<bool> {
+        let (merges, from, to) = (&self.mover.merges, &from.descriptor, &to.descriptor);
+        let gives_first = moving.contains(from.spans.start()) || moving.contains(sticky_key(&from.spans));
+        let takes_lower = moving.start() < sticky_key(&to.spans);
+        Ok(!(gives_first && merges.is_sticky(from).await? || takes_lower && merges.is_sticky(to).await?))
+    }
+
+    /// True if `keys`, which lie in these ranges, would not soon be split again for their size.
+    async fn is_small(&self, keys: &SpanSet, ranges: Vec<&RangeSummary>) -> KvResult<bool> {
+        let mut left = self.mover.merges.env.knobs().range_bytes_max.get() / VALUE_SIZE_DIVISOR;
+        for range in ranges {
+            // Estimates are of compressed files, so they tell only a share of the range's size.
+            let (part, whole) =
+                (self.estimate(range, keys).await?, self.estimate(range, &range.descriptor.spans).await?);
+            let bytes = (range.size_bytes as f64 * (part as f64 / whole.max(part).max(1) as f64)) as u64;
+            let Some(rest) = left.checked_sub(bytes) else { return Ok(false) };
+            left = rest;
+        }
+        Ok(true)
+    }
+
+    /// About how many bytes a range has within `keys`.
+    async fn estimate(&self, range: &RangeSummary, keys: &SpanSet) -> KvResult<u64> {
+        let own = range.descriptor.spans.intersection(keys);
+        let request = RangeBody::Admin(AdminRequest::Estimate { spans: own.as_slice().to_vec() });
+        match self.mover.merges.txn.ask(own.start(), request).await? {
+            RangeReply::Admin(AdminReply::Estimated { bytes }) => Ok(bytes),
+            _ => Err(refused("a range gave an answer of another kind")),
+        }
+    }
+}
