@@ -28,6 +28,7 @@ pub enum Fault {
     Move,
     Split,
     Merge,
+    Colocate,
     Drain,
     DiskSlow,
     DiskFail,
@@ -79,6 +80,7 @@ impl Injector<'_> {
             Fault::Move => return self.move_leaders(),
             Fault::Split => return self.split(),
             Fault::Merge => return Ok(self.merge()),
+            Fault::Colocate => return self.colocate(),
             Fault::Drain => return self.drain(node),
             Fault::DiskSlow => {
                 let milliseconds = bed.random(50..1000);
@@ -182,6 +184,16 @@ impl Injector<'_> {
         let unknown = || Error::Unsupported("no split keys are known for these workloads".to_owned());
         let (table, key) = self.bed.pick(&mut points).ok_or_else(unknown)?;
         Ok(self.attempt(&format!("ALTER TABLE {table} SPLIT AT VALUES ({key})")))
+    }
+
+    /// Puts two tables into a colocation group and splits one of them, so that rows of the other move between busy ranges.
+    fn colocate(&self) -> Result<bool> {
+        let mut pairs = self.workloads.iter().filter_map(|workload| workload.tables_to_colocate()).collect();
+        let Some((table, target)) = self.bed.pick(&mut pairs) else { return Ok(false) };
+        let is_declared = self.attempt(&format!("ALTER TABLE {table} SET (colocate_with = '{target}')"));
+        let is_split = self.split()?;
+        self.bed.linger(2.0, 5.0)?;
+        Ok(is_declared && is_split)
     }
 
     /// Tries up to five ranges, because a merge is refused while rows are locked.

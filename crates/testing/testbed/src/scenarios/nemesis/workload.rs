@@ -70,6 +70,18 @@ impl Workload {
         })
     }
 
+    /// A table, and an earlier one whose key begins with the same type.
+    pub fn tables_to_colocate(self) -> Option<(&'static str, &'static str)> {
+        Some(match self {
+            Workload::Bank => ("bank_ledger", "bank_accounts"),
+            Workload::Shop => ("shop_orders", "shop_customers"),
+            Workload::Recorded(Name::Append) => ("append_1", "append_0"),
+            Workload::Recorded(Name::Causal) => ("comments_1", "comments_0"),
+            Workload::Recorded(Name::G2) => ("skew_1", "skew_0"),
+            Workload::Recorded(_) => return None,
+        })
+    }
+
     /// A table and a key among the rows in use, for `SPLIT AT`.
     pub fn split_point(self, bed: &Bed) -> Option<(String, String)> {
         let below = |bound: u32| bed.random(0..bound);
