@@ -14,7 +14,7 @@ use std::time::Duration;
 use env::sync::Mutex;
 use env::{Env, Mono};
 use futures::future::join_all;
-use keyspace::{Key, NodeId};
+use keyspace::{Key, NodeId, SpanSet};
 use monitor::proto::EventKind;
 use pgfront::Gateway;
 use placement::{Peers, Placement};
@@ -113,6 +113,11 @@ impl Node {
     /// Merges the range that holds `key` with the following one.
     pub async fn merge(&self, key: &Key) -> KvResult<()> {
         self.0.mover.merges.merge_with_next(key).await.map(drop)
+    }
+
+    /// Makes `spans` a part of the range that holds `to`.
+    pub async fn move_spans(&self, spans: SpanSet, to: Key) -> KvResult<()> {
+        self.0.mover.move_spans(spans, to).await
     }
 
     pub fn sql(&self) -> &Arc<gateway::Server> {

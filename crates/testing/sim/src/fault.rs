@@ -32,6 +32,10 @@ pub enum Fault {
     Split,
     /// Merges two adjacent ranges.
     Merge,
+    /// Splits off spans between which other keys remain.
+    SplitOff,
+    /// Moves spans to another range while clients use both.
+    MoveSpans,
     /// Crashes, pauses or isolates a node just as it reaches an [`env::moment!`].
     Ambush,
     /// Nodes lose power and restart at once, one after the other, while messages are delayed and replayed.
@@ -73,12 +77,23 @@ impl Fault {
         is_of_the_disk
             || matches!(
                 self,
-                Crash | CrashAll | Pause | ClockStep | Split | Merge | Ambush | Starve | LongSteps | Restart
+                Crash
+                    | CrashAll
+                    | Pause
+                    | ClockStep
+                    | Split
+                    | Merge
+                    | SplitOff
+                    | MoveSpans
+                    | Ambush
+                    | Starve
+                    | LongSteps
+                    | Restart
             )
     }
 
     /// The list from which the next fault is chosen at random. A repeated entry is more likely.
-    pub const ALL: [Fault; 39] = [
+    pub const ALL: [Fault; 43] = [
         Fault::Crash,
         Fault::CrashAll,
         Fault::Pause,
@@ -97,6 +112,10 @@ impl Fault {
         Fault::Split,
         Fault::Merge,
         Fault::Merge,
+        Fault::SplitOff,
+        Fault::SplitOff,
+        Fault::MoveSpans,
+        Fault::MoveSpans,
         // Repeated, because it finds the most bugs.
         Fault::Ambush,
         Fault::Ambush,

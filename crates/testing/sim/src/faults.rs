@@ -5,11 +5,12 @@
 //! * **Links** are cut in one or both directions. Messages are lost, duplicated, replayed and delayed.
 //! * **Disks** sync slowly, stall, fail or fill up, and the engine stalls writes.
 //! * **Clocks** drift by up to 0.5%. Wall clocks differ and step, and one may be wrong by 30 days.
-//! * **Ranges** move, split and merge while messages are late.
+//! * **Ranges** move, split, merge and exchange spans while messages are late.
 //! * **Targeted faults** hit a node when it passes an `env::moment!`.
 
 mod elections;
 mod operations;
+mod spans;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -250,6 +251,8 @@ impl Saboteur {
                 }
                 self.cluster.network().set_faults(LinkFaults::default());
             }
+            Fault::SplitOff => self.split_off(node, random).await,
+            Fault::MoveSpans => self.move_spans(node, random).await,
             Fault::Ambush => self.ambush(node, random).await,
             Fault::ElectionStorm => self.election_storm(node, random).await,
             Fault::DeafLeader => self.deaf_leader(node, random).await,
