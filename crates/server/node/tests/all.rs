@@ -7,6 +7,7 @@ mod catalog_cache;
 mod catalog_upgrade;
 mod clearing;
 mod cluster;
+mod colocation;
 mod column_cache;
 mod commit_footprints;
 mod formation;

@@ -34,6 +34,7 @@ use super::sequential::Sequential;
 use super::serials::Serials;
 use super::set::Set;
 use super::slot::Slot;
+use super::tenants;
 use super::triggers::Triggers;
 use super::upsert::Upsert;
 use super::vectors;
@@ -143,6 +144,7 @@ pub enum Kind {
     Replicas,
     Revocations,
     Serials,
+    Tenants,
 }
 
 impl Kind {
@@ -166,6 +168,7 @@ impl Kind {
         (Kind::Rewrites, 0.15),
         (Kind::Revocations, 0.15),
         (Kind::Serials, 0.25),
+        (Kind::Tenants, 0.25),
     ];
 
     pub fn name(self) -> &'static str {
@@ -192,6 +195,7 @@ impl Kind {
             Kind::Replicas => "replicas",
             Kind::Revocations => "revocations",
             Kind::Serials => "serials",
+            Kind::Tenants => "tenants",
         }
     }
 
@@ -229,6 +233,7 @@ impl Kind {
             Kind::Replicas => Scripted::boxed(world, &replicas::REPLICAS),
             Kind::Revocations => Revocations::boxed(world),
             Kind::Serials => Serials::boxed(world),
+            Kind::Tenants => Scripted::boxed(world, &tenants::TENANTS),
         }
     }
 }

@@ -46,6 +46,7 @@ mod sequence;
 mod sequential;
 mod serials;
 mod set;
+mod tenants;
 mod triggers;
 mod upsert;
 mod vectors;
