@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use env::FastPath;
 use keyspace::cluster_version::V9;
-use keyspace::{Key, RangeId, Slices, Span, TxnId, system_span};
+use keyspace::{Key, RangeId, Slices, TxnId, system_span};
 
 use crate::shared::Client;
 use crate::{Transaction, TxnClient};
@@ -116,16 +116,13 @@ impl Client {
     }
 
     fn own_slice(&self, slices: Slices, txn: Option<TxnId>) -> Option<u32> {
-        let (tail, all_tables) = (self.router.cached(&slices.tail()), Span::new(system_span().end, Key::MAX));
-        if tail.as_ref().is_some_and(|route| route.descriptor.spans.contains_span(&all_tables)) {
-            return None;
-        }
+        let is_tail_remote = self.router.cached(&slices.tail()).is_some_and(|route| !self.router.leads(&route));
         let mut tables = self.slice_demand.lock();
         if let Some(demand) = tables.get_mut(&slices).filter(|demand| demand.own_slice.is_some()) {
             demand.idle_seconds = 0;
             return demand.own_slice;
         }
-        if tail.is_some_and(|route| !self.router.leads(&route)) {
+        if is_tail_remote {
             tables.entry(slices).or_default().count_lone(txn);
         }
         None

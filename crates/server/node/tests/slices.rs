@@ -130,6 +130,20 @@ async fn each_gateway_appends_to_a_range_of_its_own() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_log_leaves_the_only_range_when_that_is_overloaded() {
+    let mut load = Load::start(&[]).await;
+    let insert = |n| format!("INSERT INTO log VALUES ({n})");
+    load.run(24, insert).await;
+    assert_eq!(load.rows_in_slices().await, [0; 3]);
+    load.check_rows("SELECT n FROM log").await;
+
+    load.cluster.running().for_each(|node| node.env().knobs().range_load_max.set(10));
+    load.run(120, insert).await;
+    assert!(load.rows_in_slices().await.iter().filter(|rows| **rows > 0).count() >= 2);
+    load.check_rows("SELECT n FROM log ORDER BY n").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn rows_keep_their_order_where_a_slice_is_useless_or_forbidden() {
     let with_split = |statement| [SPLIT, &[statement][..]].concat();
     let cases = [

@@ -4,19 +4,18 @@
 //! A gateway holds a lock while it changes the slices of a table, and checks under it what is still missing. A lost lock can
 //! only cause a needless slice or move.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use catalog_store::rows::slices_lock_key;
 use env::{Env, Mono, probe};
 use futures::future::join_all;
-use keyspace::{Key, LockMode, LockWait, RANGE_SPANS_MAX, Slices, SpanSet};
+use keyspace::{Key, LockMode, LockWait, RANGE_SPANS_MAX, Slices, Span, SpanSet, system_span, table_span};
 use tokio::sync::watch;
 use txn::{Keep, TxnClient, TxnError, TxnOptions, TxnResult, WantedSlices};
 
+use super::layout::Layouts;
 use super::moves::Mover;
-use super::table_rules::rules;
 use crate::oracle::unavailable;
 
 /// The interval that [`TxnClient::take_wanted_slices`] expects.
@@ -25,14 +24,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const MOVES_MAX: usize = 16;
 /// The pause before a table is tried again after a failure.
 const BACKOFF: Duration = Duration::from_secs(10);
-/// A range with this many spans gets no slice. The rest of its limit is left to colocation groups.
+/// Slices give a range at most this many spans. The rest of its limit is left to colocation groups.
 const TARGET_SPANS_MAX: usize = RANGE_SPANS_MAX / 2;
 
 pub struct SliceAllocator {
     env: Env,
     txn: TxnClient,
-    sql: Arc<gateway::Server>,
     mover: Mover,
+    layouts: Layouts,
     /// The time of each table's last failure, within [`BACKOFF`].
     failed: BTreeMap<Slices, Mono>,
     /// The slices that were separated but not moved. They are used first, so that failures leave few empty ranges.
@@ -40,8 +39,9 @@ pub struct SliceAllocator {
 }
 
 impl SliceAllocator {
-    pub fn new(env: Env, txn: TxnClient, sql: Arc<gateway::Server>, mover: Mover) -> SliceAllocator {
-        SliceAllocator { env, txn, sql, mover, failed: BTreeMap::new(), spare: Vec::new() }
+    pub fn new(mover: Mover, layouts: Layouts) -> SliceAllocator {
+        let (env, txn) = (mover.merges.env.clone(), mover.merges.txn.clone());
+        SliceAllocator { env, txn, mover, layouts, failed: BTreeMap::new(), spare: Vec::new() }
     }
 
     pub async fn run(mut self, mut stopping: watch::Receiver<bool>) {
@@ -86,34 +86,36 @@ impl SliceAllocator {
     async fn provide(&mut self, wanted: &WantedSlices) -> TxnResult<()> {
         let slices = wanted.slices;
         if wanted.for_gateway {
+            self.check_worth_spreading(slices).await?;
             // It stays a range of its own, whose leader follows its only gateway.
             let number = self.separate(slices).await?;
             self.txn.adopt_slice(slices, number);
             tracing::info!(slice = %slices.span(number), "this gateway has taken a slice of a table without a key");
             probe!("slice_adopted_by_gateway");
         }
-        let (mut numbers, mut moves) = (Vec::new(), Vec::new());
+        let (mut planned, mut outcome) = (Vec::new(), Ok(()));
         for target in self.targets(wanted).await? {
             match self.separate(slices).await {
-                Ok(number) => numbers.push((number, target)),
+                Ok(number) => planned.push((number, target)),
                 Err(error) => {
-                    self.spare.extend(numbers.into_iter().map(|(number, _)| (slices, number)));
-                    return Err(error);
+                    outcome = Err(error);
+                    break;
                 }
             }
         }
-        for (number, target) in &numbers {
+        let mut moves = Vec::new();
+        for (number, target) in &planned {
             moves.push(self.mover.move_spans(slices.span(*number).into(), target.clone()));
         }
-        let (results, mut outcome) = (join_all(moves).await, Ok(()));
-        for ((number, _), result) in numbers.iter().zip(results) {
+        let results = join_all(moves).await;
+        for ((number, _), result) in planned.into_iter().zip(results) {
             match result {
                 Ok(()) => {
                     tracing::info!(slice = %slices.span(number), "a slice of a table without a key was moved");
                     probe!("slice_moved");
                 }
                 Err(error) => {
-                    self.spare.push((slices, *number));
+                    self.spare.push((slices, number));
                     outcome = Err(unavailable(error));
                 }
             }
@@ -121,28 +123,40 @@ impl SliceAllocator {
         outcome
     }
 
+    /// A range that has all tables stays whole, unless only the ascending ids of this table prevent its split for load.
+    async fn check_worth_spreading(&self, slices: Slices) -> TxnResult<()> {
+        let range = self.txn.describe(&slices.tail()).await?;
+        if !range.spans.contains_span(&Span::new(system_span().end, Key::MAX)) {
+            return Ok(());
+        }
+        let (leader, table) = (self.mover.merges.placement.leader(), table_span(slices.0));
+        let loads = leader.loads(self.env.knobs().rpc_timeout).await.map_err(unavailable)?;
+        let is_hot = loads.ranges.iter().filter_map(|range| range.ascending.as_ref()).any(|key| table.contains(key));
+        if is_hot { Ok(()) } else { Err(refused("a slice beside the only range, which is not overloaded")) }
+    }
+
     /// A key of each range that still lacks a slice and may get one.
     async fn targets(&self, wanted: &WantedSlices) -> TxnResult<Vec<Key>> {
-        let (tail, mut lacking) = (wanted.slices.tail(), BTreeMap::new());
+        let (slices, layout) = (wanted.slices, self.layouts.current().await.map_err(unavailable)?);
+        let (mut targets, mut lacking) = (Vec::new(), BTreeSet::new());
         for key in &wanted.for_ranges {
             let range = self.txn.describe(key).await?;
-            if !range.spans.contains(&tail) && wanted.slices.owned_by(&range.spans).is_none() {
-                lacking.insert(range.id, (key.clone(), range.spans));
+            let has_slice = range.spans.contains(&slices.tail()) || slices.owned_by(&range.spans).is_some();
+            if has_slice || !lacking.insert(range.id) {
+                continue;
+            }
+            let with_slice = range.spans.union(&slices.span(1).into());
+            if with_slice.len() <= TARGET_SPANS_MAX && layout.may_share_range(&with_slice) {
+                targets.push(key.clone());
+            }
+            if targets.len() == MOVES_MAX {
+                break;
             }
         }
-        if lacking.is_empty() {
-            return Ok(Vec::new());
+        if targets.is_empty() && !lacking.is_empty() {
+            return Err(refused("a slice for a range with other placement rules or too many spans"));
         }
-        // A table with placement rules shares no range with another.
-        let catalog = self.sql.catalogs().at(self.txn.timestamp().await?, None).await?;
-        let with_rules: SpanSet = rules(&catalog).into_iter().map(|(span, _)| span).collect();
-        lacking.retain(|_, (_, spans)| spans.len() < TARGET_SPANS_MAX && !with_rules.overlaps_set(spans));
-        if lacking.is_empty() || with_rules.contains(&tail) {
-            let what = "a slice for a range with placement rules or too many spans".to_owned();
-            return Err(TxnError::NotSupported { what });
-        }
-        let is_target = |key: &&Key| lacking.values().any(|(target, _)| target == *key);
-        Ok(wanted.for_ranges.iter().filter(is_target).take(MOVES_MAX).cloned().collect())
+        Ok(targets)
     }
 
     /// Returns an unused slice that is a range of its own.
@@ -157,9 +171,12 @@ impl SliceAllocator {
             }
         }
         let tail = self.txn.describe(&slices.tail()).await?;
-        let exhausted = || TxnError::NotSupported { what: "a further slice of the table".to_owned() };
-        let number = slices.next_unused(&tail.spans).ok_or_else(exhausted)?;
+        let number = slices.next_unused(&tail.spans).ok_or_else(|| refused("a further slice of the table"))?;
         self.txn.split_off(slices.span(number).into()).await?;
         Ok(number)
     }
+}
+
+fn refused(what: &str) -> TxnError {
+    TxnError::NotSupported { what: what.to_owned() }
 }

@@ -95,7 +95,7 @@ impl TableRules {
 }
 
 /// The tables that have placement rules, in key order.
-pub(super) fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
+fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
     let mut rules = Vec::new();
     for database in catalog.databases() {
         for table in catalog.relations(database.oid) {

@@ -177,9 +177,8 @@ impl Node {
         let idle =
             IdleMerges { env: env.clone(), store: store.clone(), mover: mover.clone(), layouts: layouts.clone() };
         env.spawn("idle merges", idle.run(stopping.subscribe()));
-        env.spawn("regrouping", Regrouping::new(mover.clone(), layouts).run(stopping.subscribe()));
-        let slices = SliceAllocator::new(env.clone(), txn.clone(), sql.clone(), mover.clone());
-        env.spawn("slices", slices.run(stopping.subscribe()));
+        env.spawn("regrouping", Regrouping::new(mover.clone(), layouts.clone()).run(stopping.subscribe()));
+        env.spawn("slices", SliceAllocator::new(mover.clone(), layouts).run(stopping.subscribe()));
     }
 
     fn spawn_tasks(&self, Parts { config, engine, .. }: Parts, relay: Arc<RelayingTransport>) {
