@@ -23,6 +23,7 @@ mod immediate_changes;
 mod incremental_views;
 mod index_advice;
 mod large_values;
+mod load;
 mod local_cluster;
 #[cfg(debug_assertions)]
 mod lock_counts;
