@@ -24,6 +24,7 @@ mod replication;
 mod room;
 mod slow_nodes;
 mod snapshots;
+mod span_sets;
 mod splits;
 mod three_nodes;
 mod transactions;

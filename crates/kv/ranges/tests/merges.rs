@@ -10,14 +10,14 @@ use rpc::{KvError, KvResult};
 const ATTEMPT: u64 = 7;
 
 /// The steps of `node/maintenance/merges.rs`.
-struct Merge {
+pub struct Merge {
     client: Client,
     left: RangeDescriptor,
     right: RangeDescriptor,
 }
 
 impl Merge {
-    async fn of(client: &Client, left: &str, right: &str) -> Merge {
+    pub async fn of(client: &Client, left: &str, right: &str) -> Merge {
         let describe = async |key: &str| match client.admin(key, AdminRequest::Describe).await.unwrap() {
             AdminReply::Descriptors(mut found) => found.remove(0),
             other => panic!("{other:?}"),
@@ -33,13 +33,13 @@ impl Merge {
         }
     }
 
-    async fn begin(&self) -> KvResult<()> {
+    pub async fn begin(&self) -> KvResult<()> {
         let (right, right_epoch) = (self.right.spans.start().clone(), self.right.epoch);
         self.ask(&self.left, MergeStep::Begin { right, right_epoch, attempt: ATTEMPT }).await.map(drop)
     }
 
     /// The right range as it is frozen.
-    async fn freeze(&self) -> KvResult<RangeDescriptor> {
+    pub async fn freeze(&self) -> KvResult<RangeDescriptor> {
         let RangeDescriptor { id: left, spans, .. } = &self.left;
         let freeze = MergeStep::Freeze {
             left: *left,
@@ -54,7 +54,7 @@ impl Merge {
         }
     }
 
-    async fn settle(&self, frozen: &RangeDescriptor) {
+    pub async fn settle(&self, frozen: &RangeDescriptor) {
         for replica in &frozen.replicas {
             let body = RangeBody::Admin(AdminRequest::Merge(MergeStep::Settle { epoch: frozen.epoch }));
             let request = RangeRequest { range: frozen.id, epoch: frozen.epoch, body };
@@ -65,13 +65,13 @@ impl Merge {
         }
     }
 
-    async fn subsume(&self, frozen: RangeDescriptor) -> KvResult<()> {
+    pub async fn subsume(&self, frozen: RangeDescriptor) -> KvResult<()> {
         let low_water = self.client.0.now();
         let subsume = MergeStep::Subsume { right: frozen, low_water, attempt: ATTEMPT };
         self.ask(&self.left, subsume).await.map(drop)
     }
 
-    async fn carry_out(&self) {
+    pub async fn carry_out(&self) {
         self.begin().await.unwrap();
         let frozen = self.freeze().await.unwrap();
         self.settle(&frozen).await;
@@ -101,7 +101,7 @@ async fn two_ranges(seed: u64, nodes: u64) -> (Cluster, Client) {
     (cluster, client)
 }
 
-fn ranges(cluster: &Cluster, node: u64) -> Vec<u64> {
+pub fn ranges(cluster: &Cluster, node: u64) -> Vec<u64> {
     cluster.store(node).local_descriptors().iter().map(|(descriptor, _)| descriptor.id.0).collect()
 }
 
@@ -163,7 +163,7 @@ async fn a_merge_keeps_the_reads_and_intents_of_the_right_range() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_range_with_locked_rows_is_not_frozen() {
+async fn a_range_with_locked_rows_is_not_frozen_before_version_9() {
     let (_cluster, client) = two_ranges(21, 3).await;
     let merge = Merge::of(&client, "k", "k10").await;
     let holder = client.0.txn();
@@ -265,7 +265,7 @@ async fn a_manual_split_is_sticky() {
 }
 
 /// A node loses power while its replica of the right range is frozen, and the merge completes without it.
-async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
+pub async fn merged_without_one(keep: u64) -> (Cluster, Client, u64) {
     let mut cluster = Cluster::new(keep, 3, |knobs| {
         knobs.flush_bytes = 2_000;
         knobs.log_keep_bytes = keep;

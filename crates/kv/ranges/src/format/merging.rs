@@ -16,7 +16,7 @@
 //!   the right range's log, which could replay a lagging replica, is erased.
 //! * **The right range's leases are over.** The leader that proposes the freeze serves nothing afterwards, and earlier
 //!   leaders have lost their leases.
-//! * **The low-water mark is a fresh timestamp**, so that nothing is written below a read that the right range served.
+//! * **The right range's keys count as read at a fresh timestamp**, so that nothing is written below a read that the right range served.
 //! * **No lock is lost.** A range with locks is frozen only if one node leads both ranges (`log_loop/merge_locks.rs`).
 //!
 //! If the coordinating node dies, another node ends the attempt. It first cancels it in the *left* log, which rejects
