@@ -5,8 +5,9 @@
 //! its load. A failed split is decided again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use env::{Env, probe};
+use env::{Env, Mono, probe};
 use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
@@ -20,6 +21,8 @@ use super::layout::{Layout, Layouts, Position};
 
 /// The growth, in percent, after which a range that could not be split is measured again.
 const STUCK_GROWTH_PERCENT: u64 = 25;
+/// A measurement beside a bulk load cannot correct the size, and is repeated after this time.
+const MEASURE_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 pub struct Splitter {
     env: Env,
@@ -34,6 +37,8 @@ pub struct Splitter {
 struct KnownSize {
     /// The span version under which the size is known to be exact.
     counted: Option<u64>,
+    /// When the last measurement ended, if it has not corrected the size.
+    uncorrected_at: Option<Mono>,
     /// The range was too large at this many bytes, and could not be split because it is one row.
     stuck_bytes: Option<u64>,
 }
@@ -52,11 +57,13 @@ impl Splitter {
     pub async fn limit_size(&mut self, status: &ReplicaStatus) -> KvResult<()> {
         let (range, version) = (status.descriptor.id, status.descriptor.epoch.span);
         let (mut bytes, known) = (status.size_bytes, self.sizes.entry(range).or_default());
-        if known.counted != Some(version) {
+        let is_due = known.uncorrected_at.is_none_or(|at| self.env.now().since(at) >= MEASURE_AGAIN_AFTER);
+        if known.counted != Some(version) && is_due {
             if !self.store.is_counted(range)? {
                 bytes = self.store.measure(range).await?.bytes;
             }
-            known.counted = Some(version);
+            let is_exact = self.store.is_counted(range)?;
+            (known.counted, known.uncorrected_at) = (is_exact.then_some(version), (!is_exact).then(|| self.env.now()));
         }
         let is_stuck = known.stuck_bytes.is_some_and(|stuck| bytes < stuck / 100 * (100 + STUCK_GROWTH_PERCENT));
         if range == SYSTEM_RANGE || bytes <= self.env.knobs().range_bytes_max.get() || is_stuck {
