@@ -90,23 +90,35 @@ async fn a_job_is_found_among_deleted_ones() {
     assert_eq!(lock_first_job(&client, client.0.txn()).await.as_deref(), Some("j20"));
 }
 
+async fn next_value(client: &Client) -> i64 {
+    let options = SequenceOptions { start: 1, increment: 1, min: 1, max: i64::MAX, cycle: false };
+    let request = SequenceRequest { key: "s".into(), options, count: 1 };
+    match client.0.ask(&"s".into(), RangeBody::Sequence(request)).await {
+        Ok(RangeReply::Allocated(allocation)) => allocation.state.last_value,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_request_loses_only_its_own_value_of_a_sequence() {
+    let (_cluster, client) = one_node().await;
+    for expected in 1..=8 {
+        assert_eq!(next_value(&client).await, expected);
+    }
+    // The ninth request is the first to reserve values ahead.
+    assert_eq!(futures::FutureExt::now_or_never(next_value(&client)), None);
+    assert_eq!(next_value(&client).await, 10);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_sequence_continues_from_a_state_that_another_writer_has_stored() {
     let (_cluster, client) = one_node().await;
-    let options = SequenceOptions { start: 1, increment: 1, min: 1, max: i64::MAX, cycle: false };
-    let next = async || {
-        let request = SequenceRequest { key: "s".into(), options, count: 1 };
-        match client.0.ask(&"s".into(), RangeBody::Sequence(request)).await {
-            Ok(RangeReply::Allocated(allocation)) => allocation.state.last_value,
-            other => panic!("{other:?}"),
-        }
-    };
     for expected in 1..=10 {
-        assert_eq!(next().await, expected);
+        assert_eq!(next_value(&client).await, expected);
     }
     let txn = client.0.txn();
     let mut set = writes(txn, txn.start(), &[("s", Some(""))]);
     set.mutations[0].value = Some(SequenceState { last_value: 1_000, is_called: true }.encode());
     client.0.ask(&"s".into(), RangeBody::CommitOneRange(CommitRequest { writes: set })).await.unwrap();
-    assert_eq!(next().await, 1_001);
+    assert_eq!(next_value(&client).await, 1_001);
 }

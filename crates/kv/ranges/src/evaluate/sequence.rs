@@ -15,11 +15,12 @@ use futures::future::join_all;
 use keyspace::{Key, Span, Timestamp, TxnId};
 use rpc::range::{Allocation, CommitRequest, LockTableId, Mutation, SequenceRequest, SequenceState, Writes};
 use rpc::{KvError, KvResult};
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Evaluation, Obstacle, WaitPolicy, commit_one_range, engine_error, recovery};
 use crate::replica::Replica;
 use crate::replica::sequences::{Counter, Reservation, SharedCounter};
-use crate::shared::Shared;
+use crate::shared::{Shared, stopping};
 
 /// The period over which demand is measured. A counter that is unused for a whole period is written back and freed.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -37,8 +38,7 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
         if !request.confirm(&ticket).await {
             continue;
         }
-        let shared_counter = counter_of(request, key, *count);
-        let mut counter = shared_counter.lock().await;
+        let mut counter = counter_of(request, key, *count).lock_owned().await;
         while let Some(obstacle) = request.obstacle(&Span::point(key.clone()), Timestamp::MAX, None) {
             match obstacle {
                 Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,
@@ -64,14 +64,36 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
             return Ok(allocation);
         }
         let bound = state.allocate(options, count.saturating_add(counter.lookahead()));
-        // If the write is cancelled or its outcome is unknown, the old reservation must not be used again.
-        counter.reservation = None;
-        if let Some(version) = store(request, key, bound.state, version).await? {
-            let left = bound.count - allocation.count;
-            counter.reservation = Some(Reservation { version, options: *options, state: allocation.state, left });
+        let left = bound.count - allocation.count;
+        let wanted = Reservation { version, options: *options, state: allocation.state, left };
+        if reserve(request, key.clone(), counter, wanted, bound.state).await? {
             return Ok(allocation);
         }
     }
+}
+
+/// Stores `bound` over the version of `wanted`, and gives the counter that reservation. Returns false if the key has a newer version.
+/// It has a task of its own, because a cancelled request would otherwise lose all the reserved values.
+async fn reserve(
+    request: &Evaluation<'_>,
+    key: Key,
+    mut counter: OwnedMutexGuard<Counter>,
+    wanted: Reservation,
+    bound: SequenceState,
+) -> KvResult<bool> {
+    let (shared, replica, epoch) = (request.shared.clone(), request.replica.clone(), request.epoch);
+    let (reply, reserved) = oneshot::channel();
+    request.shared.env.spawn("sequence bound", async move {
+        let request = Evaluation { shared: &shared, replica, from: shared.node, epoch };
+        // If the outcome of the write is unknown, the old reservation must not be used again.
+        counter.reservation = None;
+        let stored = store(&request, &key, bound, wanted.version).await;
+        if let Ok(Some(version)) = stored {
+            counter.reservation = Some(Reservation { version, ..wanted });
+        }
+        let _request_was_cancelled = reply.send(stored.map(|version| version.is_some()));
+    });
+    reserved.await.unwrap_or_else(|_| Err(stopping()))
 }
 
 /// Stores the exact state of the replica's sequences, so that their next leader continues without a gap.
@@ -140,7 +162,6 @@ async fn store(
     state: SequenceState,
     expected: Timestamp,
 ) -> KvResult<Option<Timestamp>> {
-    let request = Evaluation { from: request.shared.node, ..request.clone() };
     let mutation = Mutation {
         key: key.clone(),
         value: Some(state.encode()),
@@ -155,7 +176,7 @@ async fn store(
         attempt += 1;
         let mutations = vec![mutation.clone()];
         let writes = Writes { txn, at, snapshot: expected, mutations, locked: Vec::new(), attempt };
-        match commit_one_range::commit(&request, CommitRequest { writes }).await {
+        match commit_one_range::commit(request, CommitRequest { writes }).await {
             Ok(version) => return Ok(Some(version)),
             Err(KvError::WriteTooOld { .. }) => return Ok(None),
             Err(KvError::Pushed { .. }) => at = request.fresh_timestamp().await?.first,
