@@ -58,9 +58,9 @@ use smallvec::SmallVec;
 
 use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
-use crate::footprint::TouchedRanges;
 use crate::route::{Route, Shardable};
 use crate::state::{Core, Phase};
+use crate::touched_ranges::TouchedRanges;
 use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
 
 mod ahead;

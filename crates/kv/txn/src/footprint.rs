@@ -4,45 +4,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use env::BoxFuture;
-use keyspace::{Key, NodeId, RangeId, Span};
+use keyspace::{Key, Span};
 use rpc::leader::Backoff;
-use smallvec::SmallVec;
 
-use crate::route::{Route, Router};
 use crate::state::Core;
+use crate::touched_ranges::{Footprint, TouchedRanges};
 use crate::{CommandId, Transaction, TxnResult};
-
-/// The number of ranges in which a commit writes or validates locks, and of the nodes that lead them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Footprint {
-    pub ranges: u32,
-    pub nodes: u32,
-}
-
-/// Distinct ranges and their known leaders, each in ascending order.
-#[derive(Default)]
-pub(crate) struct TouchedRanges {
-    ranges: SmallVec<[RangeId; 4]>,
-    leaders: SmallVec<[NodeId; 4]>,
-}
-
-impl TouchedRanges {
-    pub fn add(&mut self, router: &Router, route: &Route) {
-        if let Err(position) = self.ranges.binary_search(&route.descriptor.id) {
-            self.ranges.insert(position, route.descriptor.id);
-            if let Some(leader) = router.leader_of(route)
-                && let Err(position) = self.leaders.binary_search(&leader)
-            {
-                self.leaders.insert(position, leader);
-            }
-        }
-    }
-
-    pub fn footprint(&self) -> Option<Footprint> {
-        let (ranges, nodes) = (self.ranges.len() as u32, self.leaders.len().max(1) as u32);
-        (ranges > 0).then_some(Footprint { ranges, nodes })
-    }
-}
 
 /// Outlives [`Transaction::commit`], to tell what the commit has touched. It keeps the transaction's memory.
 pub struct CommitReport(Arc<Core>);

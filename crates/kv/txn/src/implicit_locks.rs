@@ -11,8 +11,8 @@ use keyspace::{Key, TxnId, index_prefix};
 use rpc::range::{LockMode, RangeBody, RangeReply};
 
 use crate::error::unexpected;
+use crate::hull::hull;
 use crate::lock_set::Undone;
-use crate::read::hull;
 use crate::state::{Phase, State};
 use crate::{CommandId, Transaction, TxnClient, TxnResult};
 

@@ -34,7 +34,7 @@
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
 //! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
 //! | `forward.rs`, `forwarded_ids.rs`, `begin_with_lock.rs` | transactions that run or begin at the leader of a row |
-//! | `slices.rs` | where a row goes whose key is free to choose |
+//! | `slices.rs`, `slice_demand.rs` | where a row goes whose key is free to choose |
 //! | `staleness.rs`, `recent_snapshot.rs` | reads of bounded staleness |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
 //! | `skip_locked.rs`, `sequence.rs` | job queues and sequences |
@@ -45,7 +45,7 @@
 //! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
 //! | `announce.rs`, `announcer.rs` | telling all nodes of a catalog change before it commits |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
-//! | `footprint.rs` | the ranges and nodes that a commit touches |
+//! | `footprint.rs`, `touched_ranges.rs` | the ranges and nodes that a commit touches |
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
@@ -63,6 +63,7 @@ mod begin_with_lock;
 mod forward;
 mod forwarded_ids;
 mod recent_snapshot;
+mod slice_demand;
 mod slices;
 mod staleness;
 
@@ -106,9 +107,11 @@ mod snapshot_reads;
 mod announce;
 mod commit;
 mod footprint;
+mod hull;
 mod prepared;
 mod release;
 mod resolve;
+mod touched_ranges;
 
 mod error;
 mod metrics;
@@ -132,7 +135,7 @@ pub use buffer::OwnPage;
 pub use client::TxnClient;
 pub use delegate::DelegatedRead;
 pub use error::{Conflict, TxnError, TxnResult};
-pub use footprint::{CommitReport, Footprint};
+pub use footprint::CommitReport;
 pub use forward::{Forwarded, Forwarding, ProxyReply, ProxyTicket, WrittenRow};
 pub use hold::{Keep, LockHandle, TxnSummary};
 pub use lease::Lease;
@@ -150,8 +153,9 @@ pub use scan::{Scan, ScanSpec};
 pub use scratch::{MemoryScratch, Scratch, ScratchFile};
 pub use side_reads::SideReads;
 pub use skip_locked::Untracked;
-pub use slices::WantedSlices;
+pub use slice_demand::WantedSlices;
 pub use snapshot::{CommandId, Snapshot, WrittenBy};
 pub use snapshot_reads::SnapshotReads;
 pub use staleness::StaleSnapshot;
+pub use touched_ranges::Footprint;
 pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
 use rpc::range::{
@@ -486,8 +486,4 @@ impl Found {
         self.unguarded = self.unguarded.take().or(other.unguarded);
         other.rest
     }
-}
-
-pub(crate) fn hull<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Span> {
-    Some(Span::new(keys.clone().min()?.clone(), keys.max()?.successor()))
 }

@@ -18,7 +18,7 @@ use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
-use crate::slices::SliceDemand;
+use crate::slice_demand::SliceDemand;
 use crate::state::Core;
 use crate::{Conflict, TxnError, TxnResult};
 

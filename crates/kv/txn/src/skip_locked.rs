@@ -13,7 +13,7 @@ use rpc::leader::Backoff;
 use rpc::range::{Candidates, LockMode, RangeBody, RangeReply, ReadResult, ScanOp, SkipLockedRequest};
 
 use crate::error::unexpected;
-use crate::read::hull;
+use crate::hull::hull;
 use crate::route::Sent;
 use crate::state::Core;
 use crate::{Conflict, Isolation, Snapshot, Transaction, TxnError, TxnResult};

@@ -9,7 +9,7 @@ use rpc::range::{ColocatedPart, ColocatedRequest, RangeBody, RangeReply};
 use super::Commit;
 use crate::TxnResult;
 use crate::error::unexpected;
-use crate::footprint::TouchedRanges;
+use crate::touched_ranges::TouchedRanges;
 
 impl Commit<'_> {
     /// True if the range of the first written key qualifies, so that the other ranges are worth checking.

@@ -37,8 +37,8 @@ use rpc::{KvError, KvResult, Network, Request, Response};
 use smallvec::SmallVec;
 
 use crate::TxnResult;
+use crate::hull::hull;
 use crate::metrics::Metrics;
-use crate::read::hull;
 use crate::readers::Readers;
 use cache::RangeCache;
 use links::LinkCache;

@@ -2,8 +2,8 @@
 
 use rpc::range::Waits;
 
-use crate::footprint::Footprint;
 use crate::read_counts::ReadCounts;
+use crate::touched_ranges::Footprint;
 
 #[derive(Default)]
 pub(crate) struct Counters {
