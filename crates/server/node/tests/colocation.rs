@@ -97,12 +97,12 @@ async fn splits_by_size_keep_each_tenant_in_one_range() {
 
 #[tokio::test(start_paused = true)]
 async fn existing_ranges_and_a_new_index_are_regrouped() {
-    let cluster = start_cluster(5, Knobs { gc_ttl: Duration::from_secs(5), ..Knobs::default() }).await;
+    let cluster = start_cluster(4, Knobs { gc_ttl: Duration::from_secs(5), ..Knobs::default() }).await;
     cluster.until_replicated().await;
     let client = connect(cluster.node(0)).await;
     let small = "ALTER SYSTEM SET cairn.range_bytes_max = '64kB'";
     execute(&client, &["ALTER SYSTEM SET cairn.colocation = off", TABLES, ROWS, small]).await;
-    sleep(Duration::from_secs(30)).await;
+    sleep(Duration::from_secs(10)).await;
     assert_eq!(one_range_commits(&client).await, 0);
 
     execute(&client, &["ALTER SYSTEM RESET cairn.colocation"]).await;
@@ -111,15 +111,15 @@ async fn existing_ranges_and_a_new_index_are_regrouped() {
     until_colocated(&client).await;
     sleep(Duration::from_secs(30)).await;
     let settled = run(&client, SPANS).await;
-    sleep(Duration::from_secs(30)).await;
+    sleep(Duration::from_secs(15)).await;
     let totals = "SELECT sum(total) * 2 = (SELECT sum(due) FROM invoice WHERE tenant > 0 AND due >= 0) FROM tenant";
     check(&client, &[(SPANS, &settled), (totals, "t"), ("SELECT count(*) FROM note", "48")]).await;
 
     let spans = "SELECT count(*) FROM cairn.range_spans";
     let before = count(&client, spans).await;
     execute(&client, &["DROP TABLE note"]).await;
-    for _ in 0..70 {
-        sleep(Duration::from_secs(10)).await;
+    for _ in 0..60 {
+        sleep(Duration::from_secs(2)).await;
         if count(&client, spans).await < before {
             return;
         }

@@ -14,30 +14,30 @@ use super::layout::{Group, Layout};
 /// The most moves in one plan.
 const MOVES_MAX: usize = 64;
 
-/// Names a move from one plan to the next: its two ranges, and where it begins.
-pub type MoveId = ([RangeId; 2], Key);
+/// Names a move from one plan to the next: its ranges, and where it begins.
+pub type MoveId = (Vec<RangeId>, Key);
 
-/// Two ranges, of which one should give the other its part of `keys`.
+/// Ranges of which one should get the others' parts of `keys`.
 #[derive(Debug)]
 pub struct Move {
-    pub ranges: [RangeId; 2],
+    pub ranges: Vec<RangeId>,
     pub keys: SpanSet,
     pub kind: Kind,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Whole values. The smaller part moves.
+    /// Whole values, in two ranges.
     Values,
-    /// One value, which all these ranges share. It is gathered only if it is small enough.
-    SplitValue(BTreeSet<RangeId>),
+    /// One value, with all its ranges. It is gathered only if it is small enough.
+    SplitValue,
     /// A span of a dropped table or index. Once it is empty, it moves to the second range, which holds the keys before it.
     Leftover,
 }
 
 impl Move {
     pub fn id(&self) -> MoveId {
-        (self.ranges, self.keys.start().clone())
+        (self.ranges.clone(), self.keys.start().clone())
     }
 }
 
@@ -92,18 +92,12 @@ fn intervals(group: &Group, owners: &Owners) -> Vec<Interval> {
     bounds.iter().zip(bounds.iter().skip(1)).map(interval).collect()
 }
 
-/// Two ranges of a split value that should be one. `None` if each range has one stretch of the value and of the intervals beside
-/// it, as it has after a split.
-fn disorder(intervals: &[Interval], number: usize) -> Option<[RangeId; 2]> {
-    let own = &intervals[number].ranges;
+/// True if each range of a split value has one stretch of it and of the intervals beside it, as it has after a split.
+fn is_split_on_purpose(intervals: &[Interval], number: usize) -> bool {
     let window = &intervals[number.saturating_sub(1)..intervals.len().min(number + 2)];
     let mut order = Vec::from_iter(window.iter().flat_map(|interval| interval.ranges.iter().copied()));
     order.dedup();
-    own.iter().find_map(|range| {
-        let (first, last) = (order.iter().position(|it| it == range)?, order.iter().rposition(|it| it == range)?);
-        let other = order[first..last].iter().chain(own).find(|other| *other != range && own.contains(other))?;
-        (first < last).then_some([*range, *other])
-    })
+    intervals[number].ranges.iter().all(|range| order.iter().filter(|other| *other == range).count() == 1)
 }
 
 /// Moves of which no two share a range.
@@ -114,37 +108,50 @@ struct Plan<'p> {
 }
 
 impl Plan<'_> {
-    fn admits(&self, ranges: [RangeId; 2], start: &Key) -> bool {
+    fn admits(&self, ranges: &[RangeId], start: &Key) -> bool {
         self.moves.len() < MOVES_MAX
             && !ranges.iter().any(|range| self.busy.contains(range))
-            && !(self.is_postponed)(&(ranges, start.clone()))
+            && !(self.is_postponed)(&(ranges.to_vec(), start.clone()))
     }
 
-    fn add(&mut self, ranges: [RangeId; 2], keys: SpanSet, kind: Kind) {
+    fn add(&mut self, ranges: &[RangeId], keys: SpanSet, kind: Kind) {
         self.busy.extend(ranges);
-        self.moves.push(Move { ranges, keys, kind });
+        self.moves.push(Move { ranges: ranges.to_vec(), keys, kind });
     }
 
-    fn gather(&mut self, group: &Group, intervals: &[Interval]) {
-        for (number, interval) in intervals.iter().enumerate().filter(|(_, interval)| interval.ranges.len() > 1) {
-            let keys: SpanSet = group.slices(&interval.values).collect();
-            if interval.is_split {
-                if let Some(pair) = disorder(intervals, number).filter(|pair| self.admits(*pair, keys.start())) {
-                    self.add(pair, keys, Kind::SplitValue(interval.ranges.iter().copied().collect()));
-                }
+    /// This comes first. Once the intervals beside a value are gathered, it may look as if it had been split on purpose.
+    fn gather_split_values(&mut self, group: &Group, intervals: &[Interval]) {
+        for (number, interval) in intervals.iter().enumerate() {
+            if !interval.is_split || is_split_on_purpose(intervals, number) {
                 continue;
             }
+            let keys: SpanSet = group.slices(&interval.values).collect();
+            let mut ranges = interval.ranges.clone();
+            ranges.sort_unstable();
+            ranges.dedup();
+            if self.admits(&ranges, keys.start()) {
+                self.add(&ranges, keys, Kind::SplitValue);
+            } else if !(self.is_postponed)(&(ranges, keys.start().clone())) {
+                self.busy.extend(&interval.ranges);
+            }
+        }
+    }
+
+    fn gather_values(&mut self, group: &Group, intervals: &[Interval]) {
+        for (number, interval) in intervals.iter().enumerate() {
             let ranges = &interval.ranges;
+            if interval.is_split || ranges.len() < 2 {
+                continue;
+            }
+            let keys: SpanSet = group.slices(&interval.values).collect();
             let mut pairs =
                 (1..ranges.len()).flat_map(|second| (0..second).map(move |first| [ranges[first], ranges[second]]));
-            let Some(pair) = pairs.find(|pair| pair[0] != pair[1] && self.admits(*pair, keys.start())) else {
-                continue;
-            };
+            let Some(pair) = pairs.find(|pair| pair[0] != pair[1] && self.admits(pair, keys.start())) else { continue };
             // One move serves all following intervals that the two ranges share.
             let is_shared = |next: &&Interval| !next.is_split && pair.iter().all(|range| next.ranges.contains(range));
             let last = intervals[number..].iter().take_while(is_shared).last().unwrap_or(interval);
             let values = Span::new(interval.values.start.clone(), last.values.end.clone());
-            self.add(pair, group.slices(&values).collect(), Kind::Values);
+            self.add(&pair, group.slices(&values).collect(), Kind::Values);
         }
     }
 
@@ -155,8 +162,8 @@ impl Plan<'_> {
         for ((_, before), (span, range)) in owners.0.iter().zip(owners.0.iter().skip(1)) {
             let is_of_table = encoding::take_uint(&mut &span.start[..]).is_some() && span.end != Key::MAX;
             let is_leftover = scattered.contains(range) && is_of_table && !layout.is_used(span);
-            if is_leftover && *before != SYSTEM_RANGE && self.admits([*range, *before], &span.start) {
-                self.add([*range, *before], span.clone().into(), Kind::Leftover);
+            if is_leftover && *before != SYSTEM_RANGE && self.admits(&[*range, *before], &span.start) {
+                self.add(&[*range, *before], span.clone().into(), Kind::Leftover);
             }
         }
     }
@@ -166,7 +173,9 @@ impl Plan<'_> {
 pub fn plan(layout: &Layout, owners: &Owners, is_postponed: &dyn Fn(&MoveId) -> bool) -> Vec<Move> {
     let mut plan = Plan { moves: Vec::new(), busy: BTreeSet::new(), is_postponed };
     for group in layout.groups() {
-        plan.gather(group, &intervals(group, owners));
+        let intervals = intervals(group, owners);
+        plan.gather_split_values(group, &intervals);
+        plan.gather_values(group, &intervals);
     }
     plan.sweep(layout, owners);
     plan.moves
@@ -207,18 +216,21 @@ mod tests {
             plan(&layout(), &Owners::new(ranges.iter()).unwrap(), &|_| false)
         }
 
-        /// Carries out all plans. The first range of each move gives, or with `backwards` the second.
+        /// Carries out all plans. The last range of each move takes the keys, or with `backwards` the first.
         fn regroup(&mut self, backwards: bool) {
             for _ in 0..100 {
                 let moves = self.plan();
                 if moves.is_empty() {
                     return;
                 }
-                for Move { mut ranges, keys, kind } in moves {
-                    ranges.rotate_left(usize::from(backwards && kind != Kind::Leftover));
-                    let [from, to] = ranges.map(|range| range.0 as usize - 2);
-                    let moving = self.0[from].intersection(&keys);
-                    (self.0[from], self.0[to]) = (self.0[from].difference(&moving), self.0[to].union(&moving));
+                for Move { ranges, keys, kind } in moves {
+                    let to = if backwards && kind != Kind::Leftover { ranges[0] } else { ranges[ranges.len() - 1] };
+                    for range in ranges {
+                        let (from, to) = (range.0 as usize - 2, to.0 as usize - 2);
+                        let moving = self.0[from].intersection(&keys);
+                        self.0[from] = self.0[from].difference(&moving);
+                        self.0[to] = self.0[to].union(&moving);
+                    }
                 }
             }
             panic!("the ranges do not converge");

@@ -3,6 +3,7 @@
 //!
 //! Nothing is planned and no request is sent until the catalog or the keys of a range change, or a postponed move is due.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -108,54 +109,68 @@ impl Regrouping {
     /// Returns the time for which the move is to be postponed, if it is.
     async fn carry_out(&self, survey: &Survey<'_>, planned: &Move) -> KvResult<Option<Duration>> {
         let Merges { env, txn, placement, .. } = &self.mover.merges;
-        let pair = planned.ranges.map(|range| &survey.ranges[&range]);
-        for range in pair {
+        let ranges: Vec<&RangeSummary> = planned.ranges.iter().map(|range| &survey.ranges[range]).collect();
+        for range in &ranges {
             if txn.describe(range.descriptor.spans.start()).await?.spans != range.descriptor.spans {
                 return Ok(None);
             }
         }
-        let Some([from, to]) = self.direction(survey, planned, pair).await? else { return Ok(Some(RECONSIDER_AFTER)) };
+        let Some((moving, to)) = self.choose_target(survey.layout, planned, &ranges).await? else {
+            // The rows of a dropped table are cleared when its history has expired.
+            let is_leftover = planned.kind == Kind::Leftover;
+            return Ok(Some(if is_leftover { env.knobs().gc_ttl.max(RETRY_AFTER) } else { RECONSIDER_AFTER }));
+        };
         // A range that is too large is split first, between two values.
         if to.size_bytes > env.knobs().range_bytes_max.get() {
             return Ok(Some(RETRY_AFTER));
         }
-        let (from, to) = (&from.descriptor, &to.descriptor);
-        self.mover.move_spans(from.spans.intersection(&planned.keys), to.spans.start().clone()).await?;
+        self.mover.move_spans(moving, to.descriptor.spans.start().clone()).await?;
         probe!("ranges_regrouped");
         let why = match planned.kind {
-            Kind::Values | Kind::SplitValue(_) => "they have the same values in a colocation group",
-            Kind::Leftover => "their table or index was dropped",
+            Kind::Values | Kind::SplitValue => "they have the same values in a colocation group",
+            Kind::Leftover => "they belong to no table or index",
         };
-        placement.note(from.id, format!("moved keys to {}", to.id), why.to_owned());
+        for from in planned.ranges.iter().filter(|range| **range != to.descriptor.id) {
+            placement.note(*from, format!("moved keys to {}", to.descriptor.id), why.to_owned());
+        }
         env.sleep(env.knobs().node_heartbeat).await;
         Ok(None)
     }
 
-    /// The range that gives and the one that takes. `None` if the keys should stay where they are.
-    async fn direction<'r>(
+    /// The keys that move, and the range that takes them: the one with the largest part, if it may. `None` if the keys should stay
+    /// where they are.
+    async fn choose_target<'r>(
         &self,
-        survey: &Survey<'_>,
+        layout: &Layout,
         planned: &Move,
-        [one, other]: [&'r RangeSummary; 2],
-    ) -> KvResult<Option<[&'r RangeSummary; 2]>> {
-        let keys = &planned.keys;
-        if let Kind::SplitValue(ranges) = &planned.kind
-            && !self.is_small(keys, Vec::from_iter(ranges.iter().map(|range| &survey.ranges[range]))).await?
-        {
-            return Ok(None);
+        ranges: &[&'r RangeSummary],
+    ) -> KvResult<Option<(SpanSet, &'r RangeSummary)>> {
+        let (keys, mut targets) = (&planned.keys, Vec::new());
+        match planned.kind {
+            Kind::Leftover if self.estimate(ranges[0], keys).await? > 0 => {}
+            Kind::Leftover => targets.push((0, ranges[1])),
+            Kind::SplitValue if !self.is_small(keys, ranges).await? => {}
+            Kind::Values | Kind::SplitValue => {
+                for &range in ranges {
+                    targets.push((self.estimate(range, keys).await?, range));
+                }
+            }
         }
-        let bytes = self.estimate(one, keys).await?;
-        let choices = match planned.kind {
-            Kind::Leftover if bytes > 0 => vec![],
-            Kind::Leftover => vec![[one, other]],
-            _ if bytes < self.estimate(other, keys).await? => vec![[one, other], [other, one]],
-            _ => vec![[other, one], [one, other]],
-        };
-        for [from, to] in choices {
-            let moving = from.descriptor.spans.intersection(keys);
-            let may_share = survey.layout.may_share_range(&to.descriptor.spans.union(&moving));
-            if may_share && self.keeps_manual_splits(from, &moving, to).await? {
-                return Ok(Some([from, to]));
+        targets.sort_by_key(|(bytes, _)| Reverse(*bytes));
+        'targets: for (_, to) in targets {
+            let mut moving = SpanSet::default();
+            for &from in ranges {
+                if from.descriptor.id == to.descriptor.id {
+                    continue;
+                }
+                let part = from.descriptor.spans.intersection(keys);
+                if !self.keeps_manual_splits(from, &part, to).await? {
+                    continue 'targets;
+                }
+                moving = moving.union(&part);
+            }
+            if layout.may_share_range(&to.descriptor.spans.union(&moving)) {
+                return Ok(Some((moving, to)));
             }
         }
         Ok(None)
@@ -170,9 +185,9 @@ impl Regrouping {
     }
 
     /// True if `keys`, which lie in these ranges, would not soon be split again for their size.
-    async fn is_small(&self, keys: &SpanSet, ranges: Vec<&RangeSummary>) -> KvResult<bool> {
+    async fn is_small(&self, keys: &SpanSet, ranges: &[&RangeSummary]) -> KvResult<bool> {
         let mut left = self.mover.merges.env.knobs().range_bytes_max.get() / VALUE_SIZE_DIVISOR;
-        for range in ranges {
+        for &range in ranges {
             // Estimates are of compressed files, so they tell only a share of the range's size.
             let (part, whole) =
                 (self.estimate(range, keys).await?, self.estimate(range, &range.descriptor.spans).await?);
