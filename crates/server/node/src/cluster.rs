@@ -263,6 +263,6 @@ fn is_replicated(node: &Node, voters: usize) -> bool {
     cluster_state.ranges.len() >= 2
         && cluster_state.ranges.iter().all(|range| {
             let voting = range.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter).count();
-            voting == voters && range.leader.is_some()
+            voting >= voters && range.leader.is_some()
         })
 }
