@@ -71,7 +71,7 @@ async fn a_single_node_commits_over_ranges_without_intents() {
 async fn a_commit_over_four_ranges_takes_one_entry_in_each() {
     const COMMITS: u64 = 50;
     let cluster = three_nodes().await;
-    let (client, tables) = (cluster.node(2).txn(), ["a", "b", "c", "d"]);
+    let (client, tables) = (cluster.node(2).txn(), ["c", "d", "e", "f"]);
     for table in &tables[1..] {
         client.split_at(key(table)).await.unwrap();
     }
@@ -84,7 +84,7 @@ async fn a_commit_over_four_ranges_takes_one_entry_in_each() {
             let options = TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() };
             let txn = client.begin(options).await.unwrap();
             txn.begin_statement().await.unwrap();
-            tables.iter().for_each(|table| put(&txn, &format!("{table}{row}"), value));
+            tables.iter().for_each(|table| put(&txn, &format!("{table}{row:02}"), value));
             txn.commit().await.unwrap();
             sleep(Duration::from_millis(1)).await;
         }
