@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::{self, Client, Cluster, split_at, until, writes};
-use keyspace::{NodeId, RangeId, ReplicaId};
+use keyspace::{Epoch, NodeId, RangeId, ReplicaId};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
 
@@ -230,6 +230,17 @@ async fn delayed_requests_do_not_restart_an_attempt() {
     client.put("k15", "2").await.unwrap();
     Merge::of(&client, "k", "k10").await.carry_out().await;
     assert_eq!(client.get("k15").await.unwrap().as_deref(), Some("2"));
+}
+
+/// The sender has missed the split, after which both sides have the epoch that the thaw names.
+#[tokio::test(start_paused = true)]
+async fn a_thaw_that_reaches_the_other_side_of_a_split_is_rerouted() {
+    let (cluster, client) = two_ranges(43, 1).await;
+    let Merge { left, right, .. } = Merge::of(&client, "k", "k10").await;
+    let body = RangeBody::Admin(AdminRequest::Merge(MergeStep::Thaw { epoch: right.epoch, attempt: ATTEMPT }));
+    let request = RangeRequest { range: left.id, epoch: Epoch { span: left.epoch.span - 1, ..left.epoch }, body };
+    let response = cluster.store(1).handle(cluster::CLIENT, request).await;
+    assert!(matches!(response, Err(KvError::StaleEpoch { .. })), "{response:?}");
 }
 
 /// One replica has missed both the thaw of the right range and its own removal. Its data will never be subsumed.

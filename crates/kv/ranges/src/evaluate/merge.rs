@@ -168,6 +168,10 @@ async fn thaw(request: &Evaluation<'_>, epoch: Epoch, attempt: u64) -> KvResult<
     loop {
         let term = replica.leadership.view().leading_term().ok_or_else(|| replica.not_leader())?;
         let (descriptor, merging) = (replica.descriptor(), replica.merging());
+        // A stale descriptor may lead to the range from which the frozen one was split. The sender must not take that for a thaw.
+        if descriptor.epoch != request.epoch {
+            return Err(request.stale_epoch());
+        }
         // The range is not frozen yet under this epoch, but a freeze may still be in flight.
         let is_due = match &merging {
             Some(merging) if merging.is_frozen() => merging.is_frozen_by(attempt),
