@@ -6,6 +6,9 @@
 //!
 //! * `apply_only_after_a_message`, `learn_removals_from_old_peers` and `learn_addresses_from_the_leader` need the long
 //!   outage at the end of a seed. The first needs four nodes, and the second five.
+//! * `lead_while_slow` and `oracle_waits_for_the_engine` need the slowdown before that outage.
+//! * `resolve_beside_any_record` and `stage_before_validating` need `txn_expires_before_its_decision`, and
+//!   `defer_without_registration` needs `deferred_command_lingers`.
 //! * `forget_votes` needs the fault `ForgottenVote`, and `read_without_quorum` the fault `DeafLeader`.
 //! * `lead_before_applied` needs followers that learn the commit index late (`commit_index_withheld`).
 //! * `forget_the_commit_index` needs the fault `LonelyReboot`, or a power failure of all nodes, after a membership
