@@ -2,7 +2,7 @@
 //!
 //! A split helps only if a half can then be led elsewhere. So a range stays whole if it has one voter, or if its requests come from
 //! its leader's own node, where both halves would be led. A split also adds work: a transaction that writes to both halves needs
-//! intents, two ranges batch their entries less well than one, and a half that leaves the oracle's node needs remote timestamps.
+//! intents, a node with both halves batches its entries less well, and a half that leaves the oracle's node needs remote timestamps.
 //! It is refused if that would use up the gain.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,15 +15,17 @@ use rpc::load::NodeShare;
 /// The seconds of samples that a split needs, and the most that it uses.
 const WINDOWS_MIN: usize = 3;
 const WINDOWS_MAX: usize = 5;
-/// The multiple of the mean load from which a node splits ranges. Placement first tries moves, at a lower one.
-const OVERLOAD: f64 = 1.15;
+/// The multiple of the mean load from which a node splits ranges.
+const OVERLOAD: f64 = 1.1;
+/// The multiple of the mean after a split that a node must exceed, if all nodes keep a replica of both halves.
+const OVERLOAD_WITHOUT_SPARE_NODES: f64 = 1.15;
 /// The share of an overloaded node's load from which a range is too coarse to balance with.
 const COARSE_SHARE: f64 = 0.25;
 /// The share of a node's load from which the hops to a range are worth saving.
 const HOPS_SHARE: f64 = 0.06;
 /// The share of a range's requests from which they count as coming from one node.
 const LOCAL_SHARE: f64 = 0.75;
-/// The share by which the work of replication grows in two ranges.
+/// The share by which the work of replication grows on a node that keeps both halves.
 const BATCHING_LOSS: f64 = 0.5;
 /// The fewest samples, or pairs of them, that show a pattern.
 const EVIDENCE_MIN: usize = 16;
@@ -200,10 +202,13 @@ impl Split {
             Reason::Keys => true,
             Reason::Gateways => in_all < rates.remote,
             Reason::Overload(share) => {
-                let batching = BATCHING_LOSS * voters as f64 * rates.follower;
+                let (batching, overload) = match share.nodes > voters as u64 {
+                    true => (0.0, OVERLOAD),
+                    false => (BATCHING_LOSS * voters as f64 * rates.follower, OVERLOAD_WITHOUT_SPARE_NODES),
+                };
                 let timestamps = if is_oracle { 2.0 * rates.timestamps } else { 0.0 };
                 let mean = share.mean as f64 + (in_all + batching + timestamps) / share.nodes as f64;
-                at_leaders < rates.leading() / 2.0 && OVERLOAD * mean < share.load as f64
+                at_leaders < rates.leading() / 2.0 && overload * mean < share.load as f64
             }
         }
     }
