@@ -23,7 +23,7 @@ const NUMBERS_END: u32 = (1 << 24) - 1;
 pub struct Slices(pub TableId);
 
 impl Slices {
-    /// A bound whose plain ids lie at the [tail](Slices::tail).
+    /// A bound whose plain ids are at the [tail](Slices::tail).
     pub const TAIL: Timestamp = Timestamp(0xffff << 48);
 
     /// The id of a row in the slice `number`.
@@ -32,7 +32,7 @@ impl Slices {
         (0xffff_u128 << 112 | u128::from(number) << 88 | u128::from(txn.0) << 24 | u128::from(counter)).to_be_bytes()
     }
 
-    /// True if `key` lies in a slice of any table. It is also true for one in 65,536 keys that begin with a random UUID.
+    /// True if `key` is in a slice of any table. It is also true for one in 65,536 keys that begin with a random UUID.
     pub fn holds(key: &[u8]) -> bool {
         index_prefix(key).is_some_and(|index| key[index.len()..].starts_with(&MARKER))
     }

@@ -62,7 +62,7 @@ impl SpanSet {
         self.span_at(key).is_some()
     }
 
-    /// True if one span contains all of `other`. An empty `other` may lie at its end.
+    /// True if one span contains all of `other`. An empty `other` may be at its end.
     pub fn contains_span(&self, other: &Span) -> bool {
         self.0.get(self.0.partition_point(|span| span.end < other.end)).is_some_and(|span| span.contains_span(other))
     }
@@ -79,7 +79,7 @@ impl SpanSet {
         other.iter().any(|span| self.overlaps(span))
     }
 
-    /// The parts of the set that lie in `bounds`, in ascending order.
+    /// The parts of the set that are within `bounds`, in ascending order.
     pub fn within<'a>(&'a self, bounds: &'a Span) -> impl Iterator<Item = Span> + 'a {
         self.spans_from(&bounds.start).iter().map(|span| span.intersection(bounds)).take_while(|part| !part.is_empty())
     }

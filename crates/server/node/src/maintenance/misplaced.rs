@@ -1,6 +1,6 @@
 //! Finds the keys that regrouping should move: a pure function of the layout and the ranges.
 //!
-//! The bounds of all members' ranges divide a group's values into *intervals*. An interval is misplaced if its slices lie in
+//! The bounds of all members' ranges divide a group's values into *intervals*. An interval is misplaced if its slices are in
 //! several ranges, unless it is one value that was split on purpose. A split at a position of the layout never makes an
 //! interval misplaced, so regrouping undoes no split for size or load.
 

@@ -25,7 +25,7 @@ const PAUSE_PER_RANGE: Duration = Duration::from_micros(500);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 /// The time after which a move is considered again that was not wanted.
 const RECONSIDER_AFTER: Duration = Duration::from_secs(600);
-/// A value that lies in several ranges is gathered if its size is at most the split size divided by this.
+/// A value that spans several ranges is gathered if its size is at most the split size divided by this.
 const VALUE_SIZE_DIVISOR: u64 = 2;
 
 pub struct Regrouping {
@@ -184,7 +184,7 @@ impl Regrouping {
         Ok(!(gives_first && merges.is_sticky(from).await? || takes_lower && merges.is_sticky(to).await?))
     }
 
-    /// True if `keys`, which lie in these ranges, would not soon be split again for their size.
+    /// True if `keys`, which are in these ranges, would not soon be split again for their size.
     async fn is_small(&self, keys: &SpanSet, ranges: &[&RangeSummary]) -> KvResult<bool> {
         let mut left = self.mover.merges.env.knobs().range_bytes_max.get() / VALUE_SIZE_DIVISOR;
         for &range in ranges {

@@ -247,7 +247,7 @@ async fn measure(server: &Arc<Server>, ctx: &Context, extents: &[Extent]) -> Sql
     Ok(i64::try_from(total).unwrap_or(i64::MAX))
 }
 
-/// The part of the reported size of `ranges` that lies in `span`. Estimates are of compressed files, so they give only the ratio.
+/// The part of the reported size of `ranges` that is within `span`. Estimates are of compressed files, so they give only the ratio.
 async fn share_within(server: &Server, ranges: &[&RangeRow], span: &Span) -> SqlResult<u64> {
     let spans: SpanSet = ranges.iter().flat_map(|range| &range.spans).cloned().collect();
     let reported: u64 = ranges.iter().map(|range| range.size_bytes).sum();
