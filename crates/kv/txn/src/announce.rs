@@ -4,12 +4,11 @@
 
 use std::sync::Weak;
 
-use bytes::Bytes;
 use env::BoxFuture;
-use keyspace::{Key, Span};
+use keyspace::{Span, catalog_changes_key};
 use rpc::prepared::decisions_span;
 
-use crate::announcer::{BufferedWrites, ChangeAnnouncer};
+use crate::announcer::ChangeAnnouncer;
 use crate::buffer::Batch;
 use crate::{Transaction, TxnClient, TxnError, TxnResult};
 
@@ -36,8 +35,13 @@ impl Transaction {
             let Some(announcer) = announcer.filter(|_| self.may_need_announcement()) else { return Ok(()) };
             let stopping = || TxnError::Unavailable { why: "the node is stopping".to_owned(), range: None };
             let announcer = announcer.upgrade().ok_or_else(stopping)?;
-            let commits_prepared = !self.buffered_writes(&decisions_span())?.is_empty();
-            let announced = announcer.announce(core.id, self, commits_prepared).await?;
+            // The bootstrap lists no changes, and no session precedes it. COMMIT PREPARED writes only a decision.
+            let is_visible =
+                self.has_written(&Span::point(catalog_changes_key()))? || self.has_written(&decisions_span())?;
+            let announced = match is_visible && !env::sabotage("revoke_without_announcement") {
+                true => Some(announcer.announce(core.id).await?),
+                false => None,
+            };
             let mut state = core.state.lock();
             if announced.is_some() {
                 // Other nodes discard the announcement when this one is declared dead.
@@ -47,13 +51,11 @@ impl Transaction {
             Ok(())
         })
     }
-}
 
-impl BufferedWrites for Transaction {
-    fn buffered_writes(&self, span: &Span) -> TxnResult<Vec<(Key, Option<Bytes>)>> {
+    fn has_written(&self, span: &Span) -> TxnResult<bool> {
         let (mut state, mut batch) = (self.core().state.lock(), Batch::new(usize::MAX));
         state.buffer.sort_backlog()?;
-        state.buffer.fill_batch(span, &mut batch, |key, write| (key, write.value))?;
-        Ok(batch.writes)
+        state.buffer.fill_batch(span, &mut batch, |_key, _write| ())?;
+        Ok(!batch.writes.is_empty())
     }
 }

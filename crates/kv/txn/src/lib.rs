@@ -129,7 +129,7 @@ pub use rpc::range::{
     LockMode, LockSpec, LockWait, ScanOp, SequenceOptions, SequenceRequest, SequenceState, Waits,
 };
 
-pub use announcer::{Announced, BufferedWrites, ChangeAnnouncer};
+pub use announcer::{Announced, ChangeAnnouncer};
 pub use branches::Links;
 pub use buffer::OwnPage;
 pub use client::TxnClient;

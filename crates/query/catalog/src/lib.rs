@@ -37,7 +37,7 @@ pub use lsn::Lsn;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, ColocationGroup, KeyLimits, LeadingColumn, Named, Principal, Protection,
     Published, RequiredColumns, Requirement, RoleUse, RowTracer, SearchPath, ValueEncoding, check_job_count,
-    check_other_nodes, converts_to_json, is_immediate_change,
+    check_other_nodes, converts_to_json,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

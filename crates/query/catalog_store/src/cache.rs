@@ -37,7 +37,7 @@ pub struct CatalogCache {
     converter: Option<&'static dyn Converter>,
     /// Sorted by version.
     snapshots: RwLock<VecDeque<Arc<Catalog>>>,
-    /// The newest snapshot has every immediate change while [`SchemaAnnouncements::ended`] is below this count.
+    /// The newest snapshot is the latest version while [`SchemaAnnouncements::ended`] is below this count.
     outdated_from: AtomicU64,
     /// Held while a version is loaded, so that only one session loads it.
     loading: Mutex<()>,
@@ -80,8 +80,7 @@ impl CatalogCache {
         self.at(self.client.timestamp().await?, held).await
     }
 
-    /// Like [`CatalogCache::latest`], for a caller that needs only the [immediate changes](catalog::is_immediate_change): roles,
-    /// privileges and the definitions of sequences. It sends no message unless `announcements` show that one may be missing.
+    /// Like [`CatalogCache::latest`], but it sends no message unless `announcements` show that a change may be missing.
     pub async fn current(
         &self,
         held: Option<&Arc<Catalog>>,

@@ -7,7 +7,6 @@
 //! * [`rows`] has the keys, and [`bootstrap()`] writes the first rows of a cluster.
 //! * [`CatalogCache`]: a node's snapshots, loaded incrementally from what [`record_changes`] has listed.
 //! * [`TransactionCatalog`]: what the statements of a session see, and which version each part of that comes from.
-//! * [`has_immediate_changes`]: whether a commit affects the transactions that are open.
 //! * [`store_conversions`] rewrites the descriptors of older releases.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
 //! * [`schema_diff`]: which changes of a descriptor affect which uses.
@@ -19,7 +18,6 @@ mod bootstrap;
 mod cache;
 mod change_log;
 mod guard;
-mod immediate;
 mod reader;
 pub mod rows;
 pub mod schema_diff;
@@ -32,6 +30,5 @@ pub use bootstrap::bootstrap;
 pub use cache::{CatalogCache, SchemaAnnouncements};
 pub use change_log::record_changes;
 pub use guard::{Recorded, TableModes, UsedTables, weak_mode};
-pub use immediate::has_immediate_changes;
 pub use transaction::{CatalogMark, TransactionCatalog};
 pub use upgrade::store_conversions;

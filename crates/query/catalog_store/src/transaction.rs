@@ -87,11 +87,6 @@ impl TransactionCatalog {
         versions.before.as_ref().unwrap_or(&versions.current).clone()
     }
 
-    /// The latest version with the session's own changes. The session's catalog stays as it is.
-    pub async fn fetch_latest(&self) -> TxnResult<Arc<Catalog>> {
-        self.cache.latest(Some(&self.current())).await
-    }
-
     // ---- the course of a transaction ----
 
     pub fn begin(&self) {
@@ -270,7 +265,7 @@ impl TransactionCatalog {
         })
     }
 
-    /// Takes the objects that were created or altered in `latest`, which [`TransactionCatalog::fetch_latest`] has returned. A
+    /// Takes the objects that were created or altered in `latest`, which has the session's own changes. A
     /// relation keeps its definition if the transaction has `used` it, or if the new one does not fit the rows of the snapshot.
     pub fn take_definitions<'a>(
         &'a self,

@@ -18,7 +18,7 @@ use monitor::proto::Period;
 use monitor::{EventLog, StatementStatistics, TableUsage};
 use notifications::NotificationBus;
 use peers::{ClusterView, LocalNode, Running};
-use session_locks::{ImmediateChanges, Locks};
+use session_locks::{CatalogChanges, Locks};
 use settings::Active;
 use sqlstate::{Severity, SqlError, SqlResult};
 use statement_cache::StatementCache;
@@ -66,7 +66,7 @@ pub struct Server {
     pub sessions: Arc<Registry>,
     pub running: Arc<Running>,
     pub locks: Arc<Locks>,
-    pub immediate_changes: Arc<ImmediateChanges>,
+    pub catalog_changes: Arc<CatalogChanges>,
     pub statistics: Arc<StatisticsCache>,
     pub statement_statistics: Arc<StatementStatistics>,
     pub usage: Arc<TableUsage>,
@@ -119,7 +119,7 @@ impl Server {
             vector_backlogs: VectorBacklogs::default(),
             shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),
             started_at,
-            immediate_changes: ImmediateChanges::register(locks.clone(), catalogs.clone()),
+            catalog_changes: CatalogChanges::register(locks.clone()),
             locks,
             notifications: NotificationBus::new(node.clone(), running.clone()),
             node,

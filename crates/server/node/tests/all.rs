@@ -4,6 +4,7 @@
 
 mod branches;
 mod catalog_cache;
+mod catalog_changes;
 mod catalog_upgrade;
 mod clearing;
 mod cluster;
@@ -19,7 +20,6 @@ mod health;
 #[path = "../../../kv/ranges/tests/cluster/host.rs"]
 #[expect(dead_code, reason = "these tests do not crash nodes")]
 mod host;
-mod immediate_changes;
 mod incremental_views;
 mod index_advice;
 mod large_values;

@@ -193,7 +193,7 @@ impl Functions {
         if ctx.txn().is_fresh(ctx.snapshot()) && !self.sequences.lock().may_be_outdated {
             return Ok(self.catalog.clone());
         }
-        let announcements = self.server.immediate_changes.announcements(ctx.txn().fast_paths());
+        let announcements = self.server.catalog_changes.announcements(ctx.txn().fast_paths());
         let now = self.server.catalogs.current(Some(&self.catalog), announcements).await?;
         // An old snapshot may still use a sequence that has been dropped.
         Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })

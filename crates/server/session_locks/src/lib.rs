@@ -1,10 +1,10 @@
 //! The locks that sessions hold across the cluster beside row locks: [`advisory`] locks, and locks on [`tables`].
 //!
 //! Both are built on the row locks of `txn`. They know the node's sessions only as [`LockHolders`]. The announcements of table locks
-//! also carry [`ImmediateChanges`] of the catalog.
+//! also carry [`CatalogChanges`].
 
 pub mod advisory;
-mod immediate;
+mod catalog_changes;
 pub mod tables;
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use keyspace::Timestamp;
 use peers::{Announcement, LocalNode};
 use txn::{LockHandle, LockMode};
 
-pub use self::immediate::ImmediateChanges;
+pub use self::catalog_changes::CatalogChanges;
 pub use self::tables::TableLocks;
 
 /// The sessions of a node.

@@ -1,10 +1,11 @@
 //! Hash-sharded indexes return the same results as other indexes, and are stored in ranges of their own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
-use keyspace::Key;
+use keyspace::{Key, NodeId};
 use peers::{ClusterView, NodeRow, RangeRow};
 use proptest::prelude::*;
 use sql::SqlResult;
@@ -139,6 +140,11 @@ struct View {
 impl ClusterView for View {
     fn nodes(&self) -> BoxFuture<'_, SqlResult<Vec<NodeRow>>> {
         Box::pin(std::future::ready(Ok((1..=self.nodes).map(live_node).collect())))
+    }
+
+    /// The other nodes are not running, so no schema change may wait for them.
+    fn liveness(&self) -> BoxFuture<'_, SqlResult<BTreeMap<NodeId, bool>>> {
+        Box::pin(std::future::ready(Ok(BTreeMap::new())))
     }
 
     fn ranges(&self) -> BoxFuture<'_, SqlResult<Vec<RangeRow>>> {

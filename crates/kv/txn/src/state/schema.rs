@@ -11,7 +11,7 @@ pub(crate) struct Schema {
     pub guard: Option<Arc<dyn SchemaGuard>>,
     /// The catalog's version key, if the transaction changes the catalog.
     pub version_key: Option<Key>,
-    /// True if the catalog has changes that the [`ChangeAnnouncer`](crate::ChangeAnnouncer) has not seen.
+    /// True if the catalog has changes that [`Transaction::announce_changes`](crate::Transaction::announce_changes) has not covered.
     pub has_unexamined_changes: bool,
     /// Kept until the transaction can fetch no further commit timestamp.
     pub announced: Option<Announced>,

@@ -280,27 +280,6 @@ impl Catalog {
     }
 }
 
-/// True if replacing `then` by `now` affects the next statement of a transaction with an older snapshot, because
-/// [`Catalog::with_privileges_of`] would act on the difference, or because it redefines a sequence. `None` is no object.
-pub fn is_immediate_change(then: Option<&Descriptor>, now: Option<&Descriptor>) -> bool {
-    match (then, now) {
-        _ if then == now => false,
-        (Some(Descriptor::Role(_)), _) | (_, Some(Descriptor::Role(_))) => true,
-        // A statement that names a new object looks for it in the latest version.
-        (None, _) => false,
-        (Some(dropped), None) => matches!(dropped, Descriptor::Relation(_) | Descriptor::Routine(_)),
-        (Some(then), Some(now)) => {
-            let changes_contents = |(then, now): (&Table, &Table)| match then.kind {
-                RelationKind::Sequence(_) => then.kind != now.kind,
-                _ => has_lost_data(then, now),
-            };
-            with_privileges(then, now) != *then
-                || then.schema() != now.schema()
-                || TableDescriptor::of(then).zip(TableDescriptor::of(now)).is_some_and(changes_contents)
-        }
-    }
-}
-
 /// The items of an ACL, with the defaults of its class.
 fn grants(class: AclClass, owner: Oid, acl: &Acl) -> Vec<AclItem> {
     Protection { class, owner, acl: Cow::Borrowed(acl) }.items().into_owned()

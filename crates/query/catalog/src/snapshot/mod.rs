@@ -43,7 +43,6 @@ use parking_lot::Mutex;
 use types::Oid;
 
 pub use self::colocation::{ColocationGroup, LeadingColumn, ValueEncoding};
-pub use self::current_privileges::is_immediate_change;
 pub use self::definitions::CatalogDefinitions;
 pub use self::json_casts::converts_to_json;
 pub use self::key_limits::KeyLimits;

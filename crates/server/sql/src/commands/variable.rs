@@ -43,12 +43,10 @@ fn set_text(cx: &StatementContext, catalog: &Catalog, name: &str, text: &str, lo
     cx.state().settings(|settings| settings.set(catalog, name, text, local))
 }
 
-/// Only a setting that names an object needs the latest catalog, which costs a request to the oracle.
+/// Only a setting that names an object or needs a privilege consults the catalog.
 async fn catalog_for(cx: &StatementContext, name: &str) -> SqlResult<Arc<Catalog>> {
-    if settings::names_object(name) {
+    if settings::names_object(name) || settings::needs_privileges(name) {
         cx.latest_catalog().await
-    } else if settings::needs_privileges(name) {
-        cx.current_privileges().await
     } else {
         Ok(Arc::default())
     }
@@ -71,8 +69,7 @@ fn reset_one(cx: &StatementContext, catalog: &Catalog, name: &str, local: bool) 
 }
 
 pub async fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execution> {
-    let catalog =
-        if name.is_none_or(settings::is_confidential) { cx.current_privileges().await? } else { Arc::default() };
+    let catalog = if name.is_none_or(settings::is_confidential) { cx.latest_catalog().await? } else { Arc::default() };
     let principal = cx.principal(&catalog);
     let rows = match name {
         Some(name) => {

@@ -34,22 +34,16 @@ impl StatementContext {
 
     /// Fails with 42501 unless the current role is a superuser now. `what` completes "must be superuser to run".
     pub async fn require_superuser(&self, what: &str) -> SqlResult<()> {
-        match self.current_privileges().await?.is_superuser(self.state().role().oid) {
+        match self.latest_catalog().await?.is_superuser(self.state().role().oid) {
             true => Ok(()),
             false => Err(SqlError::permission_denied(format!("must be superuser to run {what}"))),
         }
     }
 
-    /// A catalog whose roles and privileges are current, with the transaction's own changes. It seldom needs a request, and may
-    /// lack new objects.
-    pub async fn current_privileges(&self) -> SqlResult<Arc<Catalog>> {
-        let announcements = self.server().immediate_changes.announcements(self.fast_paths());
-        self.guard(self.server().catalogs.current(Some(&self.catalog()), announcements)).await
-    }
-
-    /// The catalog as it is now, with the transaction's own changes. It does not begin a transaction.
+    /// The catalog as it is now, with the transaction's own changes. It begins no transaction, and seldom needs a request.
     pub async fn latest_catalog(&self) -> SqlResult<Arc<Catalog>> {
-        self.guard(self.session.catalog.fetch_latest()).await
+        let announcements = self.server().catalog_changes.announcements(self.fast_paths());
+        self.guard(self.server().catalogs.current(Some(&self.catalog()), announcements)).await
     }
 }
 

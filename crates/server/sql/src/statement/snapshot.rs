@@ -64,7 +64,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
     if !open.txn.is_fresh(open.txn.snapshot()) {
         latest_schema::take_names(cx, &open).await?;
         let stale = session.transaction().stale;
-        let announcements = || cx.server().immediate_changes.announcements(cx.fast_paths());
+        let announcements = || cx.server().catalog_changes.announcements(cx.fast_paths());
         cx.guard(session.catalog.take_privileges(&open.txn, cx.state().role().oid, stale, announcements)).await?;
         catalog = cx.catalog();
     }

@@ -1,4 +1,4 @@
-//! A change of privileges binds the next statement on every node, and statements ask for none (protocol.md, rule 62).
+//! A change of the catalog binds the next statement on every node, and statements ask for none (protocol.md, rule 62).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,19 +123,13 @@ async fn a_prepared_revocation_binds_from_its_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_change_of_privileges_waits_for_a_node_and_the_wait_can_be_ended() {
+async fn a_change_waits_for_a_node_and_the_wait_can_be_ended() {
     let (cluster, root) = start().await;
     let ann = in_block(&cluster, "BEGIN").await;
     deafen_third_node(&cluster, true);
     execute(&root, &["SET lock_timeout = '1s'"]).await;
-    for ordinary in [
-        "CREATE TABLE u (id serial PRIMARY KEY, n int UNIQUE); GRANT SELECT ON u TO ann",
-        "CREATE TEMP TABLE scratch (n int)",
-        "CREATE SCHEMA other",
-        "GRANT SELECT ON t TO readers",
-    ] {
-        assert_eq!(run(&root, ordinary).await, DONE, "{ordinary}");
-    }
+    assert_eq!(run(&root, "CREATE TEMP TABLE scratch (n int)").await, DONE);
+    assert_eq!(run(&root, "CREATE SCHEMA other").await, "55P03");
     assert_eq!(run(&root, REVOKE).await, "55P03");
     assert_eq!(run(&ann, "TABLE t").await, "1");
 }
