@@ -13,6 +13,7 @@ use env::sync::{Mutex, MutexGuard};
 use env::{Env, Mono, hesitate, moment, probe};
 use keyspace::{SYSTEM_RANGE, Timestamp, TxnId};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
+use rpc::fetch_log::FetchLog;
 use rpc::{KvError, KvResult};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -218,6 +219,7 @@ struct Shared {
     /// Held by the caller that sends its own request, which saves it two task switches.
     unbatched: Semaphore,
     queue: Mutex<Queue>,
+    log: Arc<FetchLog>,
 }
 
 #[derive(Default)]
@@ -231,7 +233,13 @@ const BATCH_MAX: usize = 8192;
 
 impl TimestampClient {
     pub fn new(env: Env, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
-        TimestampClient(Arc::new(Shared { env, local, leader, unbatched: Semaphore::new(1), queue: Mutex::default() }))
+        let (queue, log) = Default::default();
+        TimestampClient(Arc::new(Shared { env, local, leader, unbatched: Semaphore::new(1), queue, log }))
+    }
+
+    /// The requests that this client has sent.
+    pub fn log(&self) -> &Arc<FetchLog> {
+        &self.0.log
     }
 
     /// A fresh timestamp, if this node's oracle can issue one without waiting.
@@ -306,9 +314,13 @@ impl Shared {
 
     /// Fetches the timestamps for `callers`, with the space between them.
     async fn fetch(&self, callers: u32) -> KvResult<TimestampReply> {
-        let count = callers * Timestamp::SPACING;
+        let (count, fetch) = (callers * Timestamp::SPACING, self.log.begin());
         match self.leader.ask(|| ClusterRequest::Timestamps { count }).await? {
-            ClusterReply::Timestamps(reply) if reply.count == count => Ok(reply),
+            ClusterReply::Timestamps(reply) if reply.count == count => {
+                self.log.finish(fetch, reply.first);
+                self.log.note_response(self.env.now());
+                Ok(reply)
+            }
             _ => Err(KvError::OracleUnavailable),
         }
     }

@@ -11,6 +11,7 @@ use hashbrown::HashMap;
 use keyspace::cluster_version::FLOOR;
 use keyspace::{Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, TxnId};
 use rpc::cluster::TimestampReply;
+use rpc::fetch_log::FetchLog;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvResult, Network};
 use storage::{Engine, SortedBatch};
@@ -40,6 +41,9 @@ pub const HOUSEKEEPING_TICKS: u64 = 10;
 pub trait ClusterAccess: Send + Sync + 'static {
     /// A timestamp that the oracle issues after this call began.
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>>;
+
+    /// The requests of the whole node to the oracle.
+    fn fetches(&self) -> &FetchLog;
 
     /// Sends a request to the leader of the range that holds `key`. All its keys must be in that range.
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;

@@ -28,3 +28,4 @@ mod span_sets;
 mod splits;
 mod three_nodes;
 mod transactions;
+mod undated_reads;

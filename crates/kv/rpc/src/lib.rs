@@ -6,6 +6,7 @@
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
 //! * [`branch`]: the links of branches, and reads through them.
+//! * [`fetch_log`]: a node's requests to the oracle, which its leaders date their reads by.
 //! * [`load`]: the estimated processor time of ranges and nodes.
 //! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
@@ -20,6 +21,7 @@
 
 pub mod branch;
 pub mod cluster;
+pub mod fetch_log;
 pub mod forward;
 pub mod leader;
 pub mod load;

@@ -83,6 +83,11 @@ pub enum RangeBody {
     FreshGet {
         key: Key,
     },
+    /// Reads the newest version of a key that has no base, if possible without a timestamp (protocol.md, rule 63). It needs
+    /// cluster version 9.
+    LatestGet {
+        key: Key,
+    },
     /// [`RangeBody::FreshGet`] with the row that the key inherits.
     FreshGetInBranch {
         key: Key,
@@ -150,6 +155,9 @@ pub enum RangeReply {
     Reread(Box<Reread>),
     FreshValue {
         timestamp: TimestampReply,
+        value: Option<Bytes>,
+    },
+    LatestValue {
         value: Option<Bytes>,
     },
     /// Without `read`, the transaction must request the lock again.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Budget, Env, PinnedMemory};
+use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
@@ -211,14 +212,18 @@ impl TxnClient {
         Some(fresh)
     }
 
-    /// Reads one key at a fresh timestamp that its leader fetches, in one round trip if that is also the oracle.
-    pub async fn read_fresh(&self, key: &Key) -> TxnResult<(CatalogTimestamp, Option<Bytes>)> {
-        let _protection = self.shared.router.readers.protect_future();
-        match self.ask(key, RangeBody::FreshGet { key: key.clone() }).await? {
-            RangeReply::FreshValue { timestamp, value } => {
-                self.shared.metrics.timestamps.inc();
+    /// Reads the newest version of one key with one request, to its leader (protocol.md, rules 45 and 63).
+    pub async fn read_latest(&self, key: &Key) -> TxnResult<Option<Bytes>> {
+        let router = &self.shared.router;
+        let _protection = router.readers.protect_future();
+        let request = match router.cluster_version() >= V9 && !router.may_inherit(key) {
+            true => RangeBody::LatestGet { key: key.clone() },
+            false => RangeBody::FreshGet { key: key.clone() },
+        };
+        match self.ask(key, request).await? {
+            RangeReply::LatestValue { value } | RangeReply::FreshValue { value, .. } => {
                 self.shared.metrics.commits_read_only.inc();
-                Ok((timestamp.into(), value))
+                Ok(value)
             }
             other => Err(unexpected(&other)),
         }

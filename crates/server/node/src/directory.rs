@@ -9,6 +9,7 @@ use keyspace::{Key, NodeId, RangeId, TxnId};
 use placement::Placement;
 use ranges::{ClusterAccess, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
+use rpc::fetch_log::FetchLog;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network, Request, Response};
 use txn::{TxnClient, TxnResult};
@@ -54,7 +55,10 @@ impl txn::Directory for ClusterDirectory {
 }
 
 /// The store's access to the cluster. It is cleared when the node stops, because the two refer to each other.
-pub struct StoreClusterAccess(RwLock<Option<Arc<Clients>>>);
+pub struct StoreClusterAccess {
+    clients: RwLock<Option<Arc<Clients>>>,
+    fetches: Arc<FetchLog>,
+}
 
 struct Clients {
     env: Env,
@@ -65,21 +69,26 @@ struct Clients {
 
 impl StoreClusterAccess {
     pub fn new(env: Env, network: Arc<dyn Network>, placement: Placement, txn: TxnClient) -> StoreClusterAccess {
-        StoreClusterAccess(RwLock::new(Some(Arc::new(Clients { env, network, placement, txn }))))
+        let fetches = placement.timestamps().log().clone();
+        StoreClusterAccess { clients: RwLock::new(Some(Arc::new(Clients { env, network, placement, txn }))), fetches }
     }
 
     pub fn close(&self) {
-        *self.0.write() = None;
+        *self.clients.write() = None;
     }
 
     fn clients(&self) -> KvResult<Arc<Clients>> {
-        self.0.read().clone().ok_or_else(|| KvError::Stopping { why: "the node is stopping".into() })
+        self.clients.read().clone().ok_or_else(|| KvError::Stopping { why: "the node is stopping".into() })
     }
 }
 
 impl ClusterAccess for StoreClusterAccess {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>> {
         Box::pin(async move { self.clients()?.placement.timestamps().fresh().await })
+    }
+
+    fn fetches(&self) -> &FetchLog {
+        &self.fetches
     }
 
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse> {

@@ -7,6 +7,7 @@ use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use keyspace::{FIRST_USER_TABLE, Key, RangeId, Span, table_span};
 use node::Cluster;
+use tokio::time::sleep;
 use tokio_postgres::Client;
 
 use crate::piped_client::single_node;
@@ -197,9 +198,11 @@ async fn a_point_read_costs_one_request_for_each_layer() {
     execute(&connect(cluster.node(0)).await, &[TEN_ROWS, "CREATE DATABASE b TEMPLATE cairn"]).await;
     let branch = connect_to(cluster.node(GATEWAY), "b").await;
     execute(&branch, &["DELETE FROM t WHERE id = 2; UPDATE t SET n = 5 WHERE id = 3"]).await;
+    // The announcement of the new database ends, and the first point read after that asks the oracle.
+    sleep(Duration::from_secs(1)).await;
     for (id, expected) in [(1, "1"), (2, "0 rows"), (3, "5")] {
         let query = format!("SELECT n FROM t WHERE id = {id}");
-        execute(&branch, &[&query, &query]).await;
+        execute(&branch, &[&*query; 3]).await;
         let (found, sent) = requests(&cluster, GATEWAY, run(&branch, &query)).await;
         assert_eq!((&*found, sent), (expected, vec!["range"; 2]));
     }

@@ -13,7 +13,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::{options, until};
 use crate::host::TestHost;
-use crate::sql_client::{connect, connect_as, execute, run, start_cluster};
+use crate::sql_client::{connect, connect_as, execute, requests, run, start_cluster};
 
 const SCHEMA: &str = "
     CREATE TABLE t (n int); INSERT INTO t VALUES (1); CREATE VIEW v AS TABLE t; CREATE SEQUENCE s;
@@ -21,6 +21,7 @@ const SCHEMA: &str = "
     CREATE ROLE readers; CREATE ROLE ann LOGIN IN ROLE readers; GRANT ALL ON t, v, s TO readers";
 
 const REVOKE: &str = "REVOKE SELECT ON t FROM readers";
+const POINT_READ: &str = "SELECT n FROM p WHERE id = 1";
 const DONE: &str = "0 rows";
 const DENIED: &str = "42501";
 
@@ -178,4 +179,45 @@ async fn statements_ask_the_oracle_until_all_nodes_announce() {
     sleep(Duration::from_secs(3)).await;
     let ann = in_block(&cluster, "BEGIN").await;
     assert_eq!(timestamps(&cluster, &ann, &["SELECT 1 FROM t", "SELECT 2 FROM t"]).await, 0);
+}
+
+/// The table `p` has a range of its own, which the second node leads. Returns a session on the third node that has read its row.
+async fn point_reader(cluster: &Cluster, root: &Client) -> Client {
+    let table = "CREATE TABLE p (id int PRIMARY KEY, n int); INSERT INTO p VALUES (1, 10); CREATE SCHEMA first";
+    execute(root, &[table, "ALTER TABLE p SPLIT AT VALUES (0)"]).await;
+    let range = run(root, "SELECT max(range_id) FROM cairn.ranges").await;
+    execute(root, &[&format!("CALL cairn.move_leader({range}, 2)")]).await;
+    sleep(Duration::from_secs(3)).await;
+    let reader = connect(cluster.node(2)).await;
+    execute(&reader, &["SET search_path = first, public", POINT_READ, POINT_READ, POINT_READ]).await;
+    reader
+}
+
+#[tokio::test(start_paused = true)]
+async fn point_reads_do_not_ask_the_oracle() {
+    let (cluster, root) = start().await;
+    let reader = point_reader(&cluster, &root).await;
+    for (node, expected) in [(2, vec!["range"; 3]), (1, Vec::new())] {
+        assert_eq!(requests(&cluster, node, execute(&reader, &[POINT_READ; 3])).await.1, expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_point_read_follows_every_kind_of_change() {
+    let (cluster, root) = start().await;
+    let reader = point_reader(&cluster, &root).await;
+    for (change, expected) in [
+        ("UPDATE p SET n = 11", "11"),
+        ("CREATE TABLE first.p (id int PRIMARY KEY, n int); INSERT INTO first.p VALUES (1, 20)", "20"),
+        ("ALTER SCHEMA first RENAME TO second", "11"),
+        ("TRUNCATE p", DONE),
+        ("DROP TABLE p", "42P01"),
+    ] {
+        execute(&root, &[change]).await;
+        // The announcement ends, so that the read takes its fast path.
+        sleep(Duration::from_secs(1)).await;
+        for _ in 0..3 {
+            assert_eq!(run(&reader, POINT_READ).await, expected, "{change}");
+        }
+    }
 }

@@ -123,15 +123,14 @@ async fn a_restart_after_a_lock_wait_sends_no_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_at_the_leaders_timestamp_sees_every_acknowledged_commit() {
+async fn a_read_of_the_newest_version_sees_every_acknowledged_commit() {
     let cluster = three_nodes().await;
     for (round, value) in ["one", "two", "three"].into_iter().enumerate() {
         let txn = begin(cluster.node(round).txn()).await;
         put(&txn, "a", value);
-        let committed = txn.commit().await.unwrap();
+        txn.commit().await.unwrap();
         for node in cluster.running() {
-            let (fresh, found) = node.txn().read_fresh(&key("a")).await.unwrap();
-            assert_eq!((fresh.at > committed, found), (true, Some(Bytes::from(value))));
+            assert_eq!(node.txn().read_latest(&key("a")).await.unwrap(), Some(Bytes::from(value)));
         }
     }
 }

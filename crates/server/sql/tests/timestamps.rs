@@ -37,12 +37,17 @@ async fn execute(session: &mut Session, statement: &str) -> Vec<Vec<Option<Strin
 async fn a_prepared_point_read_stays_on_its_fast_path() {
     let (below, mut session) = session_with_table().await;
     session.parse("point", "SELECT b FROM t WHERE a = $1", &[]).await.unwrap();
-    for change in ["CREATE TABLE other (a int)", "SET TimeZone = 'Asia/Tokyo'", "ALTER TABLE t ADD c int"] {
+    // After a schema change, the node confirms its catalog once.
+    let changes =
+        [("CREATE TABLE other (a int)", 2), ("SET TimeZone = 'Asia/Tokyo'", 1), ("ALTER TABLE t ADD c int", 2)];
+    for (change, at_first) in changes {
         run(&mut session, change).await.unwrap();
         run(&mut session, "SELECT FROM t").await.unwrap();
-        let before = fetched(&below);
-        assert_eq!(execute(&mut session, "point").await, [[Some("one".to_owned())]]);
-        assert_eq!(fetched(&below) - before, 1, "after {change}");
+        for expected in [at_first, 1] {
+            let before = fetched(&below);
+            assert_eq!(execute(&mut session, "point").await, [[Some("one".to_owned())]]);
+            assert_eq!(fetched(&below) - before, expected, "after {change}");
+        }
     }
 }
 

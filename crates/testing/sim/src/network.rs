@@ -466,6 +466,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::Read(_)
             | RangeBody::LockRow(_)
             | RangeBody::FreshGet { .. }
+            | RangeBody::LatestGet { .. }
             | RangeBody::FreshGetInBranch { .. }
             | RangeBody::FreshLock { .. } => "Read",
             RangeBody::Refresh(_) => "Refresh",

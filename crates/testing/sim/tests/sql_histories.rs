@@ -9,8 +9,13 @@ use sim::workload::{History, Interface, Kind, Shift};
 
 use crate::support::{form, gateway};
 
-const PROBES: [&str; 4] =
-    ["read_at_leaders_timestamp", "locked_at_leaders_timestamp", "stale_snapshot_reused", "follower_read_served"];
+const PROBES: [&str; 5] = [
+    "read_at_leaders_timestamp",
+    "read_without_timestamp",
+    "locked_at_leaders_timestamp",
+    "stale_snapshot_reused",
+    "follower_read_served",
+];
 
 fn hits(probe: &str) -> u64 {
     env::probe_hits().into_iter().find(|(name, _)| *name == probe).expect("the probe is listed").1

@@ -73,7 +73,6 @@ impl<'a> Evaluation<'a> {
 
     /// A timestamp that the oracle issues after this call began.
     pub async fn fresh_timestamp(&self) -> KvResult<TimestampReply> {
-        self.replica.load.note_timestamp();
         let fresh = match self.shared.cluster.get() {
             Some(cluster) => cluster.fresh_timestamp().await,
             None => Err(KvError::OracleUnavailable),

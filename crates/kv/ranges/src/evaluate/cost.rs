@@ -45,8 +45,11 @@ pub fn note_request(request: &Evaluation<'_>, body: &RangeBody) -> Scans {
             Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| note_get(request, key)),
         },
         RangeBody::FreshGet { key } | RangeBody::FreshGetInBranch { key, .. } | RangeBody::FreshLock { key, .. } => {
+            request.replica.load.note_timestamp();
             note_get(request, key);
         }
+        // It fetches a timestamp often only where that costs nothing.
+        RangeBody::LatestGet { key } => note_get(request, key),
         RangeBody::Sequence(sequence) => note_get(request, &sequence.key),
         RangeBody::CommitOneRange(commit) => note_writes(request, &commit.writes, None),
         RangeBody::Prewrite(prewrite) => note_writes(request, &prewrite.writes, Some(&prewrite.anchor)),

@@ -13,6 +13,8 @@
 //!
 //! [`Evaluation::fence`] takes steps 1 and 2, and is the only source of a [`Fenced`], which offers steps 3 and 4.
 
+use std::borrow::Borrow;
+
 use keyspace::{Key, Span, Timestamp};
 use rpc::KvResult;
 use storage::{Latest, Snapshot};
@@ -58,6 +60,21 @@ impl Evaluation<'_> {
             }
         }
         Ok((Fenced { request: self }, look()?))
+    }
+
+    /// Fences `key` up to the present, without a timestamp (rule 63). `None` if the key has a writer or the read needs one.
+    pub fn fence_undated(&self, key: &Key, has_writer: impl Fn() -> bool) -> Option<Fenced<'_>> {
+        let (replica, fetches) = (&self.replica, self.shared.cluster.get()?.fetches());
+        let record = || replica.undated_reads.record(key, &replica.cache, fetches, self.shared.env.now());
+        (!has_writer() && record() && !has_writer()).then_some(Fenced { request: self })
+    }
+
+    /// The writer's side of [`Evaluation::fence_undated`], which precedes its look into the timestamp cache.
+    pub fn enter_undated_reads<K: Borrow<Key>>(&self, written: impl Iterator<Item = K>, at: Timestamp) {
+        let (replica, now) = (&self.replica, || self.shared.env.now());
+        if let Some(cluster) = self.shared.cluster.get() {
+            replica.undated_reads.enter(written, at, &replica.cache, cluster.fetches(), now);
+        }
     }
 
     /// Fences `spans` for a reader that has no transaction and waits for every writer.

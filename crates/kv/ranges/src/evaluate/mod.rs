@@ -76,16 +76,23 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     // A failed consistency check does not show that this replica is damaged. It may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let at_once = match &body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => point::at_once(&request, read).transpose(),
+        RangeBody::Read(read) | RangeBody::LockRow(read) => {
+            point::at_once(&request, read).map(|reply| reply.map(RangeReply::Read)).transpose()
+        }
+        RangeBody::LatestGet { key } => point::undated_get(&request, key).transpose(),
         _ => None,
     };
     let response = match at_once {
-        Some(response) => response.map(RangeReply::Read),
+        Some(response) => response,
         None => Box::pin(dispatch(request, body)).await,
     };
     scans.note_rows(shared, range, from, &response);
     match response {
         Err(KvError::Corrupt { what }) if !is_comparison => Err(Box::pin(damage(shared, range, what)).await),
+        Err(KvError::Pushed { key, above }) => {
+            Box::pin(point::date_read(shared, &key)).await;
+            Err(KvError::Pushed { key, above })
+        }
         response => response,
     }
 }
@@ -128,6 +135,7 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::LockRow(read) => point::lock_row(&request, read).await,
         RangeBody::FreshGet { key } => point::fresh_get(&request, key, None).await,
         RangeBody::FreshGetInBranch { key, layer } => point::fresh_get(&request, key, Some(layer)).await,
+        RangeBody::LatestGet { key } => point::latest_get(&request, key).await,
         RangeBody::FreshLock { key, mode } => point::fresh_lock(&request, key, mode).await,
         RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),

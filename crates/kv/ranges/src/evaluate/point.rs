@@ -1,9 +1,10 @@
-//! Reads of single keys: the path without waits, and the requests that save their sender a round trip (rules 45 and 46).
+//! Reads of single keys: the path without waits, and the requests that save their sender a round trip (rules 45, 46 and 63).
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use env::{buggify, probe};
-use keyspace::{Key, TxnId};
+use keyspace::{Key, Timestamp, TxnId};
 use rpc::branch::Layer;
 use rpc::cluster::TimestampReply;
 use rpc::range::{
@@ -15,18 +16,16 @@ use super::fence::Covered;
 use super::lock::BRIEF_WAIT;
 use super::page::ROW_OVERHEAD;
 use super::{Evaluation, engine_error, layer, read};
+use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
+use crate::shared::Shared;
 
 /// Serves uncontended gets at a sole voter or under a lease. `None` means that the general path is needed.
 pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<ReadReply>> {
     let replica = &request.replica;
-    let leadership = &replica.leadership;
-    let Some(ticket) = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch) else { return Ok(None) };
-    if !(ticket.sole_voter || leadership.may_be_leased()) || !needs_no_wait(request, read) {
-        return Ok(None);
-    }
+    let Some(ticket) = ticket_at_once(request).filter(|_| needs_no_wait(request, read)) else { return Ok(None) };
     let keys = || read.reads.iter().filter_map(plain_key);
-    let look = || keys().find(|key| has_writer(request, read, key)).map_or(Ok(()), Err);
+    let look = || keys().find(|key| has_writer(request, key, read.at, read.txn)).map_or(Ok(()), Err);
     let Ok((fenced, ())) = request.fence(Read { at: read.at, reader: read.txn }, keys().map(Covered::Key), look) else {
         return Ok(None);
     };
@@ -50,6 +49,34 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
     Ok(fenced.confirm_at_once(&ticket, read.oldest())?.then_some(reply))
 }
 
+/// Like [`at_once`] for the newest version of a key, without a timestamp.
+pub fn undated_get(request: &Evaluation<'_>, key: &Key) -> KvResult<Option<RangeReply>> {
+    let Some(ticket) = ticket_at_once(request).filter(|_| is_ready(request, key)) else { return Ok(None) };
+    let at = Timestamp::MAX.before();
+    let Some(fenced) = request.fence_undated(key, || has_writer(request, key, at, None)) else { return Ok(None) };
+    let value = mvcc::get(&fenced.latest(), key, at).map_err(engine_error)?.map(|version| version.value);
+    probe!("read_without_timestamp");
+    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(RangeReply::LatestValue { value }))
+}
+
+/// Dates a read that has pushed a writer of `key`, which it would otherwise push again.
+pub async fn date_read(shared: &Shared, key: &Key) {
+    let is_undated = shared.replica_of(key).is_some_and(|replica| replica.undated_reads.contains(key));
+    let Some(cluster) = shared.cluster.get().filter(|_| is_undated) else { return };
+    // The oracle may have moved to this node, whose client then logs nothing.
+    let fetch = cluster.fetches().begin();
+    if let Some(Ok(timestamp)) = shared.env.timeout(BRIEF_WAIT, cluster.fresh_timestamp()).await {
+        cluster.fetches().finish(fetch, timestamp.first);
+    }
+}
+
+/// A ticket that may need no confirmation by a quorum.
+fn ticket_at_once(request: &Evaluation<'_>) -> Option<Ticket> {
+    let leadership = &request.replica.leadership;
+    let ticket = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch)?;
+    (ticket.sole_voter || leadership.may_be_leased()).then_some(ticket)
+}
+
 fn plain_key(op: &ReadOp) -> Option<&Key> {
     match op {
         ReadOp::Get { key, program: None } => Some(key),
@@ -65,21 +92,24 @@ fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
 
 /// True if the request has only gets within the range, and none has to wait for the disk or for a lock.
 fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
-    let (replica, reader) = (&request.replica, &request.shared.reader);
     let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
-        replica.locks.conflicting_holders(txn, key, lock.mode).is_empty()
+        request.replica.locks.conflicting_holders(txn, key, lock.mode).is_empty()
             && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
     };
-    let reads_from_disk = reader.needs_prefetch();
-    let is_ready = |key: &Key| replica.contains(key) && (!reads_from_disk || reader.has_cached(key));
-    read.reads.iter().all(|op| plain_key(op).is_some_and(is_ready))
+    read.reads.iter().all(|op| plain_key(op).is_some_and(|key| is_ready(request, key)))
         && read.layer.as_deref().is_none_or(layer::is_simple)
         && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
 }
 
-fn has_writer(request: &Evaluation<'_>, read: &ReadRequest, key: &Key) -> bool {
+/// True if the key is in the range, and reading it does not wait for the disk.
+fn is_ready(request: &Evaluation<'_>, key: &Key) -> bool {
+    let reader = &request.shared.reader;
+    request.replica.contains(key) && (!reader.needs_prefetch() || reader.has_cached(key))
+}
+
+fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Option<TxnId>) -> bool {
     let replica = &request.replica;
-    replica.in_flight.below(key, read.at, read.txn, || request.shared.env.now()).is_some()
+    replica.in_flight.below(key, at, reader, || request.shared.env.now()).is_some()
         || replica.intents.get(key).is_some()
 }
 
@@ -135,13 +165,28 @@ pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> K
 
 /// Reads a key at a timestamp that is fetched here.
 pub async fn fresh_get(request: &Evaluation<'_>, key: Key, layer: Option<Box<Layer>>) -> KvResult<RangeReply> {
+    let (timestamp, value) = get_at_fresh_timestamp(request, key, layer).await?;
+    Ok(RangeReply::FreshValue { timestamp, value })
+}
+
+/// The general path of [`undated_get`].
+pub async fn latest_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
+    let (_, value) = get_at_fresh_timestamp(request, key, None).await?;
+    Ok(RangeReply::LatestValue { value })
+}
+
+async fn get_at_fresh_timestamp(
+    request: &Evaluation<'_>,
+    key: Key,
+    layer: Option<Box<Layer>>,
+) -> KvResult<(TimestampReply, Option<Bytes>)> {
     let timestamp = senders_timestamp(request).await?;
     probe!("read_at_leaders_timestamp");
     let reads = vec![ReadOp::Get { key, program: None }];
     let reply =
         serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0, layer }).await?;
     let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
-    Ok(RangeReply::FreshValue { timestamp, value })
+    Ok((timestamp, value))
 }
 
 /// Locks and reads a contended row. If it has a newer version, it is read again at a fresh timestamp, so that the restarted

@@ -313,6 +313,7 @@ impl Evaluation<'_> {
                 pushed = Some((key.clone(), above));
             }
         };
+        self.enter_undated_reads(writes.mutations.iter().map(|mutation| &mutation.key), writes.at);
         let is_vacant = self.is_vacant(snapshot, writes)?;
         let is_new = is_vacant && self.replica.cache.is_below(writes.at);
         let recent = if is_vacant { None } else { self.known_from_recent_writes(writes) };

@@ -14,6 +14,7 @@ pub mod records;
 pub mod sequences;
 pub mod stale_flag;
 pub mod timestamp_cache;
+pub mod undated_reads;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ use self::records::Records;
 use self::sequences::Sequences;
 use self::stale_flag::StaleFlag;
 use self::timestamp_cache::TimestampCache;
+use self::undated_reads::UndatedReads;
 use crate::admission::RangeAdmission;
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, Identity};
@@ -65,6 +67,7 @@ pub struct Replica {
     pub id: ReplicaId,
     pub leadership: Leadership,
     pub cache: TimestampCache,
+    pub undated_reads: UndatedReads,
     pub in_flight: Arc<InFlightWrites>,
     pub intents: IntentIndex,
     pub locks: Locks,
@@ -114,6 +117,7 @@ impl Replica {
             id: identity.replica,
             leadership: Leadership::new(leading),
             cache: TimestampCache::new(env.knobs().timestamp_cache_spans),
+            undated_reads: UndatedReads::default(),
             in_flight: Arc::default(),
             intents: IntentIndex::charged_to(lock_memory.sibling()),
             locks: Locks::new(env.clone(), range, deadlocks, lock_memory),

@@ -22,6 +22,7 @@ use ranges::format::state;
 use ranges::peer_message::PeerMessage;
 use ranges::{ClusterAccess, Store, StoreConfig};
 use rpc::cluster::TimestampReply;
+use rpc::fetch_log::FetchLog;
 use rpc::range::*;
 use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
 use storage::memory::Faults;
@@ -45,6 +46,8 @@ pub struct World {
     /// The delay of the responses to requests between nodes.
     answers_take: Mutex<Duration>,
     clock: AtomicU64,
+    /// The requests of all stores for a timestamp.
+    timestamps_fetched: AtomicU64,
     /// The count of messages between replicas, without node heartbeats.
     raft_messages: AtomicU64,
     /// The most bytes that one turn of a log loop has sent to one node.
@@ -82,6 +85,10 @@ impl World {
 
     pub fn txn(&self) -> TxnId {
         self.now().into()
+    }
+
+    pub fn timestamps_fetched(&self) -> u64 {
+        self.timestamps_fetched.load(Ordering::SeqCst)
     }
 
     pub fn raft_messages(&self) -> u64 {
@@ -197,7 +204,7 @@ impl Network for Wires {
     }
 }
 
-struct Around(Arc<World>);
+struct Around(Arc<World>, Env, FetchLog);
 
 impl ClusterAccess for Around {
     fn fresh_timestamp(&self) -> BoxFuture<'_, KvResult<TimestampReply>> {
@@ -205,10 +212,19 @@ impl ClusterAccess for Around {
             match self.0.oracle_down.load(Ordering::SeqCst) {
                 true => Err(KvError::OracleUnavailable),
                 false => {
-                    Ok(TimestampReply { first: self.0.now(), count: 1, catalog: Timestamp::ZERO, unsettled: false })
+                    let Around(world, env, log) = self;
+                    let (fetch, first) = (log.begin(), world.now());
+                    world.timestamps_fetched.fetch_add(1, Ordering::SeqCst);
+                    log.finish(fetch, first);
+                    log.note_response(env.now());
+                    Ok(TimestampReply { first, count: 1, catalog: Timestamp::ZERO, unsettled: false })
                 }
             }
         })
+    }
+
+    fn fetches(&self) -> &FetchLog {
+        &self.2
     }
 
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse> {
@@ -242,6 +258,7 @@ impl Cluster {
         knobs(&mut all);
         let world = Arc::new(World {
             stores: Mutex::default(),
+            timestamps_fetched: AtomicU64::new(0),
             ended: Mutex::default(),
             random: Mutex::new(SmallRng::seed_from_u64(seed)),
             loss_permille: AtomicU64::new(0),
@@ -292,9 +309,10 @@ impl Cluster {
             }),
         };
         entry.host = Some(host);
-        entry.metrics = config.env.metrics().clone();
+        let env = config.env.clone();
+        entry.metrics = env.metrics().clone();
         let store = Store::open(config).expect("the store opens");
-        store.connect(Arc::new(Around(self.world.clone())));
+        store.connect(Arc::new(Around(self.world.clone(), env, FetchLog::default())));
         self.world.stores.lock().insert(id, store);
     }
 

@@ -40,6 +40,7 @@ wire_enum!(RangeBody {
     50 => StoreLocks(request),
     26 => IntendInserts { txn, keys },
     27 => ResolveLater(request),
+    28 => LatestGet { key },
 });
 wire_enum!(RangeReply {
     1 => Read(reply),
@@ -61,6 +62,7 @@ wire_enum!(RangeReply {
     40 => FreshLock { timestamp, read },
     21 => Changed(reply),
     22 => Intended(intention),
+    23 => LatestValue { value },
 });
 
 wire_struct!(ReadRequest { at, txn, reads, lock, bytes_max, layer });

@@ -176,6 +176,7 @@ fn is_brief(request: &Request) -> bool {
         RangeBody::Record(_)
         | RangeBody::LockRow(_)
         | RangeBody::FreshGet { .. }
+        | RangeBody::LatestGet { .. }
         | RangeBody::FreshGetInBranch { .. }
         | RangeBody::FreshLock { .. }
         | RangeBody::Sequence(_) => true,

@@ -249,7 +249,7 @@ impl Fake {
         let deliver = |body| self.deliver(to, Request::Range(RangeRequest { range, epoch, body }));
         let key = match body {
             RangeBody::LockRow(read) => return deliver(RangeBody::Read(read)).await,
-            RangeBody::FreshGet { key } => key,
+            RangeBody::FreshGet { key } | RangeBody::LatestGet { key } => key,
             body => return deliver(body).await,
         };
         let Ok(CatalogTimestamp { at, catalog, unsettled }) = self.oracle().fresh().await else {

@@ -59,8 +59,8 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         },
         RangeBody::Export(export) => export.after.is_none() && !export.span.is_empty() && test(&export.span.start),
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
-        // This request already carries its inherited row.
-        RangeBody::FreshGetInBranch { .. } => false,
+        // The first already carries its inherited row, and the second is for keys without a base.
+        RangeBody::FreshGetInBranch { .. } | RangeBody::LatestGet { .. } => false,
         // An insert has read its key before, if that may be inherited.
         RangeBody::CommitOneRange(_)
         | RangeBody::CommitColocated(_)

@@ -315,7 +315,7 @@ impl Router {
     /// Adds what only the gateway knows to a range's error.
     #[cold]
     fn explain(&self, error: KvError, request: &dyn Fn() -> RangeBody) -> KvError {
-        use RangeBody::{FreshGet, Ingest, LockRow, Read, Refresh, SkipLocked};
+        use RangeBody::{FreshGet, Ingest, LatestGet, LockRow, Read, Refresh, SkipLocked};
         match error {
             KvError::DiskFull { why } => {
                 KvError::DiskFull { why: format!("{why} {}", self.space_holders.read()).trim_end().to_owned() }
@@ -325,7 +325,13 @@ impl Router {
                 if self.readers.has_covered(at)
                     && matches!(
                         request(),
-                        Read(_) | LockRow(_) | FreshGet { .. } | Refresh(_) | SkipLocked(_) | Ingest(_)
+                        Read(_)
+                            | LockRow(_)
+                            | FreshGet { .. }
+                            | LatestGet { .. }
+                            | Refresh(_)
+                            | SkipLocked(_)
+                            | Ingest(_)
                     ) =>
             {
                 KvError::TxnAborted

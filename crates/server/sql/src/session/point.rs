@@ -1,7 +1,7 @@
 //! The fast path for a query that is alone in its transaction and reads one row by its primary key.
 //!
-//! It needs only a read timestamp and one lookup, so no transaction state is created. If the oracle is on another node,
-//! the row's leader fetches the timestamp, which makes it one round trip.
+//! It needs only one lookup, so no transaction state is created. If the oracle is on another node, the gateway fetches no timestamp
+//! and asks the row's leader for the newest version.
 
 use std::sync::Arc;
 
@@ -11,7 +11,6 @@ use env::FastPath;
 use keyspace::Key;
 use sqlstate::{Retry, SqlResult};
 use statement_cache::Planned;
-use txn::CatalogTimestamp;
 
 use crate::statement::{Execution, Request, StatementContext, snapshot};
 
@@ -22,6 +21,7 @@ pub async fn read_without_transaction(cx: &StatementContext, request: Request<'_
         && cx.fast_paths().are_enabled()
         && request.prepared.is_point_read()
         && !cx.session().has_block()
+        && !cx.state().is_job
         && !cx.server().locks.tables.are_announced();
     if !applies {
         return Ok(None);
@@ -37,9 +37,9 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
     let prefetched = cx.session().transaction().prefetched.take();
     let timestamp = match prefetched.map(|prefetched| prefetched.timestamp).or_else(|| client.local_timestamp()) {
         Some(timestamp) => timestamp,
-        None => match Box::pin(read_ahead_of_the_timestamp(cx, request)).await? {
-            Optimistic::Done(execution) => return Ok(execution),
-            Optimistic::ReadAt(timestamp) => timestamp,
+        None => match Box::pin(read_latest(cx, request)).await? {
+            Some((lookup, value)) => return lookup.finish(cx, value),
+            None => client.timestamp().await?,
         },
     };
     let Some(lookup) = Lookup::plan(cx, request, &snapshot::catalog_at(cx, timestamp).await?)? else { return Ok(None) };
@@ -47,24 +47,12 @@ async fn read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<E
     lookup.finish(cx, value)
 }
 
-enum Optimistic {
-    Done(Option<Execution>),
-    /// The statement must be planned under the catalog at this timestamp.
-    ReadAt(CatalogTimestamp),
-}
-
-/// Plans under the session's last catalog. The result is used only if that is still the catalog at the read timestamp.
-async fn read_ahead_of_the_timestamp(cx: &StatementContext, request: Request<'_>) -> SqlResult<Optimistic> {
-    let client = &cx.server().config.txn;
+/// Plans under the session's last catalog, and reads the row. `None` unless that catalog is still the latest one afterwards.
+async fn read_latest(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<(Lookup, Option<Bytes>)>> {
     let assumed = cx.catalog();
-    let Ok(Some(lookup)) = Lookup::plan(cx, request, &assumed) else {
-        return Ok(Optimistic::ReadAt(client.timestamp().await?));
-    };
-    let (timestamp, value) = client.read_fresh(&lookup.key).await?;
-    match Arc::ptr_eq(&snapshot::catalog_at(cx, timestamp).await?, &assumed) {
-        true => lookup.finish(cx, value).map(Optimistic::Done),
-        false => Ok(Optimistic::ReadAt(timestamp)),
-    }
+    let Ok(Some(lookup)) = Lookup::plan(cx, request, &assumed) else { return Ok(None) };
+    let value = cx.server().config.txn.read_latest(&lookup.key).await?;
+    Ok(Arc::ptr_eq(&cx.latest_catalog().await?, &assumed).then_some((lookup, value)))
 }
 
 /// A plan that is a point read, with its key.
