@@ -75,6 +75,25 @@ async fn a_lost_lock_is_not_silently_reacquired() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_second_prewrite_does_not_wait_for_the_transaction_that_waits_for_its_intent() {
+    let (_cluster, client, _) = three_nodes(1).await;
+    let (writer, waiter) = (client.0.txn(), client.0.txn());
+    let attempt = |attempt| Writes { attempt, ..writes(writer, client.0.now(), &[("parent", Some("2"))]) };
+    client.prewrite(attempt(1), "parent", Some(&["parent", "other"])).await.unwrap();
+    let release = ReleaseLocksRequest { txn: writer, keys: Some(vec!["parent".into()]), weaken: Vec::new() };
+    client.0.ask(&"parent".into(), RangeBody::ReleaseLocks(release)).await.unwrap();
+    let retry = async {
+        sleep(Duration::from_millis(50)).await;
+        client.prewrite(attempt(2), "parent", Some(&["parent", "other"])).await
+    };
+    tokio::select! {
+        biased;
+        locked = client.lock(waiter, "parent", LockMode::Update, LockWait::Block { timeout: None }) => panic!("{locked:?}"),
+        retried = retry => assert_eq!(retried, Ok(())),
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_transfer_moves_the_locks() {
     for seed in 0..10 {
         let (cluster, client, leader) = three_nodes(seed).await;

@@ -114,6 +114,10 @@ impl Evaluation<'_> {
         }
         self.must_be_held_still(writes, key, mutation.lock_table, taken)?;
         let Taken::Busy { mut holder } = taken else { return Ok(()) };
+        // The lock was lost after an earlier attempt. Its new holder waits for the intent, so a wait for it would be a deadlock.
+        if self.is_prewritten(key, txn) {
+            return Ok(());
+        }
         let may_wait = |holder| match wait_policy {
             WaitPolicy::Wait => true,
             WaitPolicy::WaitDie => txn < holder,
@@ -178,9 +182,7 @@ impl Evaluation<'_> {
             Taken::New => false,
             Taken::Busy { .. } => locks.holds(writes.txn, key, LockMode::KeyShare),
         };
-        // After the first prewrite, the intent blocks other writers.
-        let is_prewritten = || self.replica.intents.get(key).is_some_and(|intent| intent.txn == writes.txn);
-        if (is_there && locks.table_ids(writes.txn).at(key) == table) || is_prewritten() {
+        if (is_there && locks.table_ids(writes.txn).at(key) == table) || self.is_prewritten(key, writes.txn) {
             return Ok(());
         }
         // A committed transaction has released its locks too.
@@ -190,6 +192,11 @@ impl Evaluation<'_> {
         probe!("lock_lost_before_commit");
         let by = if let Taken::Busy { holder } = taken { holder } else { writes.txn };
         Err(KvError::LockLost { key: key.clone(), by })
+    }
+
+    /// True if the transaction has an intent on the key, which blocks other writers as its lock does.
+    fn is_prewritten(&self, key: &Key, txn: TxnId) -> bool {
+        self.replica.intents.get(key).is_some_and(|intent| intent.txn == txn)
     }
 
     async fn settle_foreign(
