@@ -17,8 +17,8 @@ const FACTOR: u32 = 5;
 /// A symptom must last for this time and for these consecutive reports. A process that was paused makes only one or two.
 const SYMPTOM_TIME_MIN: Duration = Duration::from_secs(3);
 const SYMPTOM_REPORTS_MIN: u32 = 4;
-/// If too many nodes are slow, one whose symptom has lasted this long takes the place of one that is slow only by its penalty.
-const PERSISTENT_AFTER: Duration = Duration::from_secs(10);
+/// If too many nodes are slow, one whose symptom was last seen this long ago gives way to the others.
+const RECOVERED_AFTER: Duration = Duration::from_secs(10);
 const PENALTY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -31,7 +31,6 @@ pub struct SlowNodes {
 #[derive(Debug)]
 struct Symptom {
     since: Mono,
-    lasted: Duration,
     reports: u32,
 }
 
@@ -50,7 +49,8 @@ impl SlowNodes {
         if self.speeds.insert(node, speed).is_none() {
             for &SlowNode { node, slowness, remaining } in &report.slow {
                 let until = now + remaining.min(PENALTY);
-                self.penalties.entry(node).or_insert(Penalty { slowness, since: now, until });
+                let penalty = self.penalties.entry(node).or_insert(Penalty { slowness, since: now, until });
+                penalty.until = penalty.until.max(until);
             }
         }
         if speed.is_idle {
@@ -60,9 +60,9 @@ impl SlowNodes {
             self.symptoms.remove(&node);
             return;
         };
-        let symptom = self.symptoms.entry(node).or_insert(Symptom { since: now, lasted: Duration::ZERO, reports: 0 });
-        (symptom.lasted, symptom.reports) = (now.since(symptom.since), symptom.reports.saturating_add(1));
-        if symptom.lasted >= SYMPTOM_TIME_MIN && symptom.reports >= SYMPTOM_REPORTS_MIN {
+        let symptom = self.symptoms.entry(node).or_insert(Symptom { since: now, reports: 0 });
+        symptom.reports = symptom.reports.saturating_add(1);
+        if now.since(symptom.since) >= SYMPTOM_TIME_MIN && symptom.reports >= SYMPTOM_REPORTS_MIN {
             probe!("node_found_slow");
             let since = self.penalties.get(&node).map_or(now, |penalty| penalty.since);
             self.penalties.insert(node, Penalty { slowness, since, until: now + PENALTY });
@@ -87,8 +87,7 @@ impl SlowNodes {
     pub fn list(&self, in_use: &BTreeSet<NodeId>, members: usize, now: Mono) -> Vec<SlowNode> {
         let mut slow: Vec<(NodeId, &Penalty)> = self.penalties.iter().map(|(node, penalty)| (*node, penalty)).collect();
         slow.retain(|(node, penalty)| in_use.contains(node) && now < penalty.until);
-        let is_persistent = |node| self.symptoms.get(&node).is_some_and(|symptom| symptom.lasted >= PERSISTENT_AFTER);
-        slow.sort_by_key(|(node, penalty)| (!is_persistent(*node), penalty.since));
+        slow.sort_by_key(|(_, penalty)| (penalty.until.since(now) + RECOVERED_AFTER <= PENALTY, penalty.since));
         slow.truncate(in_use.len().saturating_sub(members / 2 + 1));
         slow.sort_by_key(|(node, _)| *node);
         slow.into_iter()
@@ -136,6 +135,18 @@ mod tests {
         leader.nodes = SlowNodes::default();
         assert_eq!(leader.run(28, [1, 1, 1]), [3]);
         assert_eq!(leader.run(4, [1, 1, 1]), NONE);
+    }
+
+    #[test]
+    fn a_new_leader_prefers_the_newer_of_two_lists() {
+        let mut leader = Leader::default();
+        leader.run(5, [1, 900, 1]);
+        leader.run(9, [1, 1, 900]);
+        let older = leader.known.clone();
+        assert_eq!((older[0].node, leader.run(3, [1, 1, 900])), (NodeId(2), vec![3]));
+        leader.nodes = SlowNodes::default();
+        leader.known.extend(older);
+        assert_eq!(leader.run(2, [1, 1, 900]), [3]);
     }
 
     #[test]
