@@ -45,7 +45,7 @@ impl Load {
         self.gateways.iter().find(|(gateway, _)| *gateway == node).map_or(0.0, |(_, load)| *load)
     }
 
-    fn scale(&mut self, factor: f64) {
+    pub(crate) fn scale(&mut self, factor: f64) {
         let parts = [&mut self.leader, &mut self.follower, &mut self.timestamps, &mut self.requests];
         let gateways = self.gateways.iter_mut().map(|(_, load)| load);
         let partners = self.partners.iter_mut().map(|(_, commits)| commits);

@@ -80,6 +80,7 @@ impl<'a> NodeModel<'a> {
     }
 
     fn balance_counts(&mut self, mut led: Vec<(&'a Entry, NodeId)>, decisions: &mut Vec<Decision>) {
+        led.retain(|(entry, from)| !self.loads.is_heavy(entry.descriptor.id) && !self.loads.is_adapting(*from));
         led.sort_by_cached_key(|(entry, _)| self.load(entry));
         let (mut transfers, mut moved) = (Transfers::new(), BTreeSet::new());
         for (entry, from) in led {

@@ -8,9 +8,12 @@
 //!   leading it beside the ranges that it commits with.
 //!
 //! A move is made if it relieves an overloaded node or raises the affinity, and only for a clear gain. The move back then has
-//! the opposite gain, so fluctuations undo nothing. Balancing by count and size avoids the moves that would be undone.
+//! the opposite gain, so small fluctuations undo nothing.
+//!
+//! Balancing by count and size leaves the *heavy* ranges to this model, because their measurements vary too much to predict what it
+//! would undo. It also spares the nodes on which such a range has just changed, whose new halves have no measurement yet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
@@ -23,6 +26,11 @@ use crate::loads::{Load, NodeLoads};
 
 /// The multiple of the mean from which a node is overloaded.
 const OVERLOAD: f64 = 1.1;
+/// The further load, as a share of the floor, from which an overloaded node sheds replicas. A small load consists of few requests.
+const COPY_MARGIN: f64 = 0.25;
+/// The share of the mean from which a range is heavy, and the share of the floor that the busiest node needs for that.
+const HEAVY_SHARE: f64 = 0.01;
+const HEAVY_FLOOR_SHARE: f64 = 0.5;
 /// The least gain of a relief, as a share of the load that it moves.
 const RELIEF_GAIN_MIN: f64 = 0.08;
 /// The least load that a relief moves, as a share of the highest load. Lighter ranges are balanced by their count.
@@ -44,9 +52,9 @@ const PARTNERS_KEPT: f64 = 1.2;
 const AFFINITY_MIN: f64 = 3_000.0;
 const AFFINITY_SHARE_MIN: f64 = 0.3;
 
-/// How long a range must have been observed to be moved for a relief, and for its affinity.
-const OBSERVED_FOR_RELIEF: Duration = Duration::from_millis(2_500);
-const OBSERVED_FOR_AFFINITY: Duration = Duration::from_secs(10);
+/// How long a range must have been observed for its leader to move for a relief, and for any other move.
+const OBSERVED_BRIEFLY: Duration = Duration::from_millis(2_500);
+const OBSERVED_FULLY: Duration = Duration::from_secs(10);
 
 /// The work of a gateway's requests for timestamps, as a share of that of its other requests.
 const GATEWAY_TIMESTAMPS: f64 = 0.1;
@@ -95,6 +103,9 @@ pub(super) struct LoadModel<'a> {
     sharing: usize,
     mean: f64,
     highest: f64,
+    heavy: BTreeSet<RangeId>,
+    /// The nodes with a heavy range that has not been fully observed.
+    adapting: BTreeSet<NodeId>,
 }
 
 fn leader_of(entry: &Entry) -> Option<NodeId> {
@@ -138,6 +149,8 @@ impl<'a> LoadModel<'a> {
             sharing: sharing.len(),
             mean: 0.0,
             highest: 0.0,
+            heavy: BTreeSet::new(),
+            adapting: BTreeSet::new(),
         };
         for (gateway, requests) in gateway_loads(situation.loads.values()) {
             // The statement behind a request costs its gateway about as much as the hop.
@@ -158,8 +171,22 @@ impl<'a> LoadModel<'a> {
             }
         }
         model.mean = sharing.iter().map(|node| model.of_node(*node)).sum::<f64>() / sharing.len().max(1) as f64;
-        model.highest = sharing.iter().map(|node| model.of_node(*node)).fold(model.floor(), f64::max);
+        let busiest = sharing.iter().map(|node| model.of_node(*node)).fold(0.0, f64::max);
+        model.highest = busiest.max(model.floor());
+        if busiest >= HEAVY_FLOOR_SHARE * model.floor() {
+            model.find_heavy_ranges();
+        }
         model
+    }
+
+    fn find_heavy_ranges(&mut self) {
+        let (situation, load_min) = (self.situation, self.limit(HEAVY_SHARE));
+        for (range, load) in situation.loads.iter().filter(|(_, load)| load.leader + load.requests >= load_min) {
+            self.heavy.insert(*range);
+            if let Some(entry) = situation.directory.get(*range).filter(|_| load.observed < OBSERVED_FULLY) {
+                self.adapting.extend(entry.descriptor.replicas.iter().map(|replica| replica.node));
+            }
+        }
     }
 
     fn add(&mut self, node: NodeId, load: f64) {
@@ -212,6 +239,18 @@ impl<'a> LoadModel<'a> {
         self.of_node(node) > self.limit(OVERLOAD)
     }
 
+    pub fn has_heavy_ranges(&self) -> bool {
+        !self.heavy.is_empty()
+    }
+
+    pub fn is_heavy(&self, range: RangeId) -> bool {
+        self.heavy.contains(&range)
+    }
+
+    pub fn is_adapting(&self, node: NodeId) -> bool {
+        self.adapting.contains(&node)
+    }
+
     pub fn planned(&self, range: RangeId) -> Option<Shift> {
         self.planned.get(&range).copied()
     }
@@ -229,7 +268,7 @@ impl<'a> LoadModel<'a> {
 
     /// The node that fetches most timestamps, or will when the leaders have followed their gateways, with its percentage.
     pub fn main_oracle_client(&self) -> Option<(NodeId, u64)> {
-        let observed = || self.situation.loads.iter().filter(|(_, load)| load.observed >= OBSERVED_FOR_AFFINITY);
+        let observed = || self.situation.loads.iter().filter(|(_, load)| load.observed >= OBSERVED_FULLY);
         let mut clients = gateway_loads(observed().map(|(_, load)| load));
         if clients.values().sum::<f64>() < ORACLE_REQUESTS_MIN {
             return None;
@@ -290,25 +329,27 @@ impl<'a> LoadModel<'a> {
         };
 
         let is_start = stage == Stage::Start;
-        let copied = if is_start && from.replica != to.replica { entry.size_bytes } else { 0 };
+        let is_copy = is_start && from.replica != to.replica;
+        let (copied, margin) = if is_copy { (entry.size_bytes, COPY_MARGIN * self.floor()) } else { (0, 0.0) };
         let gain = balance / (2.0 * self.highest) + affinity - copied as f64 / COPIED_BYTES_PER_GAIN;
         let (strictness, overload) = if is_start { (1.0, OVERLOAD) } else { (0.5, 1.0) };
         let is_observed = |time: Duration| !is_start || load.observed >= time;
 
-        let relieved =
-            nodes.iter().filter(|(_, [before, after])| after + 1.0 < *before && *before > self.limit(overload));
+        let relieved = nodes
+            .iter()
+            .filter(|(_, [before, after])| after + 1.0 < *before && *before > self.limit(overload) + margin);
         let relieved = relieved.max_by(|(_, a), (_, b)| a[0].total_cmp(&b[0])).map(|(node, _)| *node);
         let is_relief = relieved.is_some()
             && moved >= strictness * RELIEF_LOAD_MIN * self.highest
             && gain >= strictness * RELIEF_GAIN_MIN * moved
-            && is_observed(OBSERVED_FOR_RELIEF);
+            && is_observed(if is_copy { OBSERVED_FULLY } else { OBSERVED_BRIEFLY });
         let highest_bonus = match main_gateway(load) == Some(to.leader) {
             true => GATEWAY_BONUS * load.requests,
             false => PARTNER_BONUS * self.partners(range).map(|(.., commits)| commits).sum::<f64>(),
         };
         let is_attracted = affinity >= strictness * AFFINITY_MIN.max(AFFINITY_SHARE_MIN * highest_bonus)
             && gain >= strictness * (AFFINITY_MIN / 2.0).max(RELIEF_GAIN_MIN * moved)
-            && is_observed(OBSERVED_FOR_AFFINITY);
+            && is_observed(OBSERVED_FULLY);
         (is_attracted || is_relief).then_some(Verdict { gain, relieved: relieved.filter(|_| !is_attracted) })
     }
 

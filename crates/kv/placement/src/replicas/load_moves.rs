@@ -141,7 +141,9 @@ impl<'a> NodeModel<'a> {
     fn relocations(&self, entry: &Entry, leader: NodeId, to: NodeId) -> Vec<Shift> {
         let may_lead = self.topology.may_lead(entry.descriptor.id, to);
         let mut shifts = Vec::new();
-        for from in nodes_with(entry, ReplicaRole::Voter).filter(|from| *from != leader) {
+        // The main gateway would get its replica back.
+        let gateway = self.loads.of_range(entry.descriptor.id).and_then(main_gateway);
+        for from in nodes_with(entry, ReplicaRole::Voter).filter(|from| *from != leader && Some(*from) != gateway) {
             if self.lies_no_worse(entry, from, to) {
                 let replica = Some((from, to));
                 shifts.push(Shift { leader, replica });

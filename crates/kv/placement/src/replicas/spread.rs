@@ -24,6 +24,13 @@ use crate::directory::Entry;
 /// Nodes that differ by less than this fraction of the mean count as balanced.
 pub(super) const TOLERANCE: f64 = 0.06;
 
+/// The least differences, in replicas and in bytes, in a busy cluster. Each move for load would otherwise be followed by another.
+const BUSY_GAPS_MIN: (f64, f64) = (6.0, (256 << 20) as f64);
+
+/// The difference in size, as a fraction of the mean and in bytes, from which disk space goes before the load.
+const URGENT_GAP: f64 = 0.25;
+const URGENT_GAP_BYTES_MIN: f64 = (1 << 30) as f64;
+
 /// The most ranges in one plan that wait for a node which accepts no replicas now.
 const WAITING_MAX: usize = 1_000;
 
@@ -225,8 +232,15 @@ impl<'a> NodeModel<'a> {
 
     fn differ(&self, from: &NodeState, to: &NodeState) -> bool {
         let (replicas_mean, bytes_mean) = self.means();
-        let by_number = from.replicas as f64 - to.replicas as f64 >= (TOLERANCE * replicas_mean).max(2.0);
-        by_number || from.bytes as f64 - to.bytes as f64 >= TOLERANCE * bytes_mean
+        let needs_more = self.loads.has_heavy_ranges() && !self.is_nearly_empty(to);
+        let (replicas_min, bytes_min) = if needs_more { BUSY_GAPS_MIN } else { (2.0, 0.0) };
+        let by_number = from.replicas as f64 - to.replicas as f64 >= (TOLERANCE * replicas_mean).max(replicas_min);
+        by_number || from.bytes as f64 - to.bytes as f64 >= (TOLERANCE * bytes_mean).max(bytes_min)
+    }
+
+    /// Such a node gets replicas even if the load is too small to call for that.
+    fn is_nearly_empty(&self, node: &NodeState) -> bool {
+        (node.replicas as f64) < self.means().0 / 2.0
     }
 
     /// True if the range has all its voters and was not placed manually.
@@ -256,9 +270,17 @@ impl<'a> NodeModel<'a> {
             if hopeless.contains(&(from, to)) {
                 continue;
             }
+            let (_, bytes_mean) = self.means();
+            let gap = from_state.bytes as f64 - to_state.bytes as f64;
+            let is_urgent = gap >= (URGENT_GAP * bytes_mean).max(URGENT_GAP_BYTES_MIN);
+            if !is_urgent && self.loads.is_adapting(from) {
+                continue;
+            }
+            let takes_heavy = is_urgent || self.is_nearly_empty(&to_state);
             let candidates = by_node.get(&from).into_iter().flatten().copied();
             let candidates = candidates
                 .filter(|entry| !busy.contains(&entry.descriptor.id) && !has_replica(entry, to))
+                .filter(|entry| takes_heavy || !self.loads.is_heavy(entry.descriptor.id))
                 .map(|entry| (entry, self.gain(&from_state, &to_state, entry.size_bytes)))
                 .filter(|(entry, gain)| *gain > 0.0 && self.lies_no_worse(entry, from, to));
             let mut best: Option<(&Entry, f64)> = None;

@@ -62,12 +62,16 @@ impl Cluster {
 
     /// Plans under loads that vary by a tenth. Returns the count of decisions and of replica moves.
     fn fluctuate(&mut self, rounds: u64) -> (usize, usize) {
+        self.fluctuate_by(10, rounds)
+    }
+
+    fn fluctuate_by(&mut self, percent: u64, rounds: u64) -> (usize, usize) {
         let (steady, mut roll) = (self.rates.clone(), dice(rounds));
         let (mut decided, mut moved) = (0, 0);
         for _ in 0..rounds {
             for (load, steady) in self.rates.values_mut().zip(steady.values()) {
-                let factor = (90 + roll(21)) as f64 / 100.0;
-                (load.leader, load.follower) = (factor * steady.leader, factor * steady.follower);
+                *load = steady.clone();
+                load.scale((100 - percent + roll(2 * percent + 1)) as f64 / 100.0);
             }
             for decision in self.plan() {
                 decided += 1;
@@ -208,6 +212,29 @@ fn new_nodes_relieve_the_busiest_ranges_within_a_few_plans() {
     assert_eq!(cluster.fluctuate(101), (0, 0));
     assert!(cluster.excess() < 1.2, "{}", cluster.excess());
     assert!(cluster.unevenness(0..7)[1] <= 10, "{:?}", cluster.loads());
+}
+
+#[test]
+fn a_few_requests_for_each_tenant_move_nothing_back_and_forth() {
+    let mut cluster = Cluster::after_splits(7, 21);
+    cluster.ranges[1].bytes = 70 * MIB;
+    cluster.report_all();
+    cluster.load_all(|range| updates(10.0 + (range % 3) as f64 * 4.0, [1 + range % 7]));
+    cluster.settle();
+    cluster.fluctuate_by(25, 60);
+    let (_, moved) = cluster.fluctuate_by(25, 360);
+    assert!(moved <= 2, "{moved} replicas have moved in an hour");
+}
+
+#[test]
+fn the_halves_of_a_busy_range_wait_for_their_measurements_unless_disks_fill_up() {
+    for (bytes, has_moves) in [(MIB, false), (400 * MIB, true)] {
+        let mut cluster = Cluster::empty(5);
+        cluster.add_range(&[1, 2, 3, 4, 5], MIB);
+        (0..8).for_each(|_| cluster.add_range(&[1, 2, 3], bytes));
+        cluster.rates.insert(RangeId(2), Load { observed: Duration::ZERO, ..updates(1_000.0, 1..=5) });
+        assert_eq!(!cluster.plan().is_empty(), has_moves, "{bytes} bytes");
+    }
 }
 
 #[test]
