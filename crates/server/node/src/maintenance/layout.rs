@@ -28,6 +28,8 @@ pub struct Layout {
     ruled: Vec<Span>,
     /// The keys that existing relations may have.
     used: SpanSet,
+    /// The tables without a key or an index.
+    keyless: SpanSet,
 }
 
 pub struct Group {
@@ -92,7 +94,7 @@ fn concat(prefix: &[u8], rest: &[u8]) -> Key {
 
 impl Layout {
     pub fn new(catalog: &Catalog, has_groups: bool) -> Layout {
-        let (mut layout, mut used) = (Layout::default(), Vec::new());
+        let (mut layout, mut used, mut keyless) = (Layout::default(), Vec::new(), Vec::new());
         for group in if has_groups { catalog.colocation_groups() } else { Vec::new() } {
             let spans = group.members.iter().filter_map(|(table, index)| Some(index_span(table.storage()?, index.id)));
             let (members, number): (Vec<Span>, _) = (spans.collect(), layout.groups.len());
@@ -105,6 +107,9 @@ impl Layout {
             if table.placement_rules() != PlacementRules::default() {
                 layout.ruled.extend([storage].into_iter().chain(table.next_storage()).map(storage_span));
             }
+            if table.row_id().is_some() && table.indexes.len() == 1 {
+                keyless.push(index_span(storage, IndexId::PRIMARY));
+            }
             let internal = if table.stores_rows() { IndexId::REWRITE_LINKS } else { IndexId(0) };
             used.push(Span::new(index_span(storage, internal).start, table_span(storage).end));
             used.extend(table.indexes.iter().map(|index| index_span(storage, index.id)));
@@ -112,7 +117,7 @@ impl Layout {
         }
         layout.members.sort_unstable();
         layout.ruled.sort_unstable();
-        Layout { used: used.into_iter().collect(), ..layout }
+        Layout { used: used.into_iter().collect(), keyless: keyless.into_iter().collect(), ..layout }
     }
 
     pub fn groups(&self) -> &[Group] {
@@ -122,6 +127,11 @@ impl Layout {
     /// False if the span has only keys of relations that have been dropped, or that the catalog does not know yet.
     pub fn is_used(&self, span: &Span) -> bool {
         self.used.overlaps(span)
+    }
+
+    /// True if the key's table stores new rows where their transaction already writes (decision 144).
+    pub fn follows_other_writes(&self, key: &Key) -> bool {
+        self.keyless.contains(key)
     }
 
     /// False if one range with these keys would hold a table with placement rules beside other keys.

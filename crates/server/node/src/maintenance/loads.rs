@@ -22,6 +22,7 @@ use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 
 use self::busy::{Busy, Circumstances, draw};
+use super::layout::Layout;
 use super::splits::Splitter;
 use crate::timeline::Traffic;
 
@@ -147,7 +148,7 @@ impl Loads {
     async fn split_if_busy(&self, status: &ReplicaStatus, busy: &mut Busy) -> KvResult<()> {
         let Some(split) = busy.take_split() else { return Ok(()) };
         let (samples, latest) = split.spans();
-        let accept = |half: &SpanSet| split.gains(half);
+        let accept = |half: &SpanSet, layout: &Layout| split.gains(half, |key| layout.follows_other_writes(key));
         if !self.splitter.halve(&status.descriptor, &samples, &latest, split.why(), &accept).await? {
             busy.note_indivisible(&split);
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use env::{Env, Mono, probe};
-use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
+use keyspace::{RangeId, SYSTEM_RANGE, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
 use rpc::KvResult;
@@ -100,25 +100,26 @@ impl Splitter {
     }
 
     /// Splits a range so that its load is halved, and returns false if it has not. `samples` are drawn in proportion to their cost,
-    /// and `latest` are the most recent ones. `accept` may reject the split, given the keys of one half.
+    /// and `latest` are the most recent ones. `accept` may reject the split, given the keys of one half
+    /// and the layout.
     pub async fn halve(
         &self,
         range: &RangeDescriptor,
         samples: &[Span],
         latest: &[Span],
         why: String,
-        accept: &(dyn Fn(&SpanSet) -> bool + Sync),
+        accept: &(dyn Fn(&SpanSet, &Layout) -> bool + Sync),
     ) -> KvResult<bool> {
         let layout = self.layouts.current().await?;
-        let Some(cut) = halving::by_load(&layout, &without_slices(samples)) else { return Ok(false) };
+        let Some(cut) = halving::by_load(&layout, &without_keyless(&layout, samples)) else { return Ok(false) };
         // With increasing keys, all future load would be on one side.
-        if !halving::divides(&layout, &without_slices(latest), &cut) {
+        if !halving::divides(&layout, &without_keyless(&layout, latest), &cut) {
             probe!("load_split_skipped_for_sequential_keys");
             return Ok(false);
         }
         let Some(cut) = self.at_row(range.id, &layout, cut)? else { return Ok(false) };
         let upper = halving::upper_side(&layout, &cut, &range.spans);
-        let Some(upper) = upper.filter(|upper| accept(upper)) else { return Ok(false) };
+        let Some(upper) = upper.filter(|upper| accept(upper, &layout)) else { return Ok(false) };
         let is_split = self.split(range.id, &cut, upper, why).await;
         if is_split {
             probe!("split_by_load");
@@ -154,7 +155,7 @@ impl Splitter {
 }
 
 /// Leaves out the rows of tables without a key, which follow the other writes of their transactions, unless there is nothing else.
-fn without_slices(samples: &[Span]) -> Vec<Span> {
-    let others: Vec<Span> = samples.iter().filter(|span| !Slices::holds(&span.start)).cloned().collect();
+fn without_keyless(layout: &Layout, samples: &[Span]) -> Vec<Span> {
+    let others: Vec<Span> = samples.iter().filter(|span| !layout.follows_other_writes(&span.start)).cloned().collect();
     if others.is_empty() { samples.to_vec() } else { others }
 }

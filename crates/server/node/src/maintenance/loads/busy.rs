@@ -188,12 +188,13 @@ impl Split {
         (from(0), from(self.windows.len() - 1))
     }
 
-    /// True if it pays to separate `half` from the range's other keys.
-    pub fn gains(&self, half: &SpanSet) -> bool {
+    /// True if it pays to separate `half` from the range's other keys. A key that `follows` will be written on the side of its
+    /// transaction's other keys.
+    pub fn gains(&self, half: &SpanSet, follows: impl Fn(&Key) -> bool) -> bool {
         let (rates, Circumstances { is_oracle, voters, .. }) = (self.rates(), self.circumstances);
         let (mut at_leaders, mut in_all) = (0.0, 0.0);
         for sample in self.windows.iter().flat_map(|(window, _)| &window.samples) {
-            let commits = added_commits(sample, half) / seconds(self.windows.iter());
+            let commits = added_commits(sample, half, &follows) / seconds(self.windows.iter());
             let at_leader = (sample.cost.leader + sample.cost.hop) as f64;
             at_leaders += commits * at_leader;
             in_all += commits * (at_leader + (voters - 1) as f64 * sample.cost.follower as f64);
@@ -216,10 +217,9 @@ impl Split {
 
 /// The work that a split adds to a sample's commits, as a count of such commits. A commit in one range becomes two prewrites,
 /// each half as costly again, and a prewrite becomes two.
-fn added_commits(sample: &Sample, half: &SpanSet) -> f64 {
+fn added_commits(sample: &Sample, half: &SpanSet, follows: impl Fn(&Key) -> bool) -> f64 {
     let Some(commit) = &sample.commit else { return 0.0 };
-    // A row without a key goes where its transaction's other rows are.
-    let sides = || commit.keys.iter().filter(|key| !Slices::holds(key)).map(|key| half.contains(key));
+    let sides = || commit.keys.iter().filter(|key| !follows(key)).map(|key| half.contains(key));
     match (sides().any(|inside| inside) && sides().any(|inside| !inside), &commit.anchor) {
         (false, _) => 0.0,
         (true, Some(_)) => sample.requests(),
@@ -283,6 +283,8 @@ mod tests {
     use super::*;
 
     const COMMITS: u64 = 64;
+    /// Stands for the rows of a table without a key.
+    const KEYLESS: u64 = 2000;
     const COST: Cost = Cost { leader: 220, follower: 150, hop: 2 * HOP, keys: 1 };
 
     fn key(number: u64) -> Key {
@@ -321,7 +323,8 @@ mod tests {
     }
 
     fn is_split(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> bool {
-        observe(nodes, commit).take_split().is_some_and(|split| split.gains(&Span::new(key(0), key(500)).into()))
+        let (half, follows) = (Span::new(key(0), key(500)).into(), |it: &Key| *it == key(KEYLESS));
+        observe(nodes, commit).take_split().is_some_and(|split| split.gains(&half, follows))
     }
 
     #[test]
@@ -333,6 +336,7 @@ mod tests {
             !is_split(7, |number| (1 + number % 7, vec![scattered(number) / 2, 900])),
             "both halves commit together"
         );
+        assert!(is_split(7, |number| (1 + number % 7, vec![scattered(number) / 2, KEYLESS])));
     }
 
     #[test]
