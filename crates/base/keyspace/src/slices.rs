@@ -72,6 +72,14 @@ impl Slices {
     }
 }
 
+impl SpanSet {
+    /// The first key that is not in a slice, if there is one. Slices of a lower table join a range later, and change neither its
+    /// name nor the key of its manual split.
+    pub fn main_start(&self) -> &Key {
+        self.iter().map(|span| &span.start).find(|start| !Slices::holds(start)).unwrap_or(self.start())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -206,7 +206,7 @@ impl StatusInput<'_> {
             let replicas = range.descriptor.replicas.iter().filter(|replica| replica.role == role);
             replicas.map(|replica| replica.node.0.to_string()).collect::<Vec<_>>().join(",")
         };
-        let (start, end) = (range.descriptor.spans.start(), range.descriptor.spans.end());
+        let (start, end) = (range.descriptor.spans.main_start(), range.descriptor.spans.end());
         let table = encoding::take_uint(&mut &start[..]).and_then(|table| self.tables.get(&TableId(table)));
         let missing: Vec<String> = missing(range, &self.cluster_state.nodes).iter().map(ToString::to_string).collect();
         json!({

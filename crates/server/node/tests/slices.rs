@@ -101,6 +101,8 @@ async fn a_row_goes_to_the_range_in_which_its_transaction_writes() {
         load.run(32, |n| payment(table, n)).await;
         assert_eq!(load.intents(table).await, 0, "{table}");
         assert_eq!(load.ranges().await, ranges, "no slice is left over");
+        let named = "SELECT count(*) FROM cairn.ranges WHERE table_name = 'account'";
+        assert_eq!(run(&load.clients[0], named).await, "4", "a slice renames no range");
 
         execute(&load.clients[0], &["SET cairn.fast_paths = off"]).await;
         let before = load.rows_in_slices().await;

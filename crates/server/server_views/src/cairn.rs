@@ -69,11 +69,11 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
         Some(sharding_statements(cx.catalog, name.table?, name.index?, loads.nodes.len()))
     };
     let ranges = cluster.ranges().await?.into_iter().map(|range| {
-        let start = names.name(range.spans.start());
+        let start = names.name(range.spans.main_start());
         let table = start.table;
         row! { equal.relation;
             range_id: range.range as i64,
-            start_key: range.spans.start().to_string(),
+            start_key: range.spans.main_start().to_string(),
             end_key: range.spans.end().to_string(),
             table_id: table.map(|table| table.oid),
             table_name: table.map(|table| &table.name),

@@ -15,7 +15,7 @@ use rpc::cluster::ReplicaStatus;
 use tokio::sync::watch;
 
 use super::layout::Layouts;
-use super::moves::{Mover, sticky_key};
+use super::moves::Mover;
 
 /// The longest pause between two searches that found nothing to merge.
 const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ impl IdleMerges {
             };
             seen = seen.union(&other.spans);
             if status.size_bytes + bytes > self.bytes_max()
-                || sticky_key(&other.spans) < sticky_key(&own.spans) && merges.is_sticky(own).await?
+                || other.spans.main_start() < own.spans.main_start() && merges.is_sticky(own).await?
                 || !self.layouts.current().await?.may_share_range(&own.spans.union(&other.spans))
             {
                 continue;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use keyspace::cluster_version::V9;
-use keyspace::{Key, NodeId, RANGE_SPANS_MAX, SYSTEM_RANGE, Slices, SpanSet};
+use keyspace::{Key, NodeId, RANGE_SPANS_MAX, SYSTEM_RANGE, SpanSet};
 use placement::can_colocate;
 use ranges::format::merging::are_colocated;
 use rpc::KvResult;
@@ -27,11 +27,6 @@ const MERGE_ATTEMPTS: u32 = 3;
 pub struct Mover {
     pub merges: Merges,
     pub contact: Arc<Contact>,
-}
-
-/// The key at which a manual split of this range lies, if it has one. Lower slices of tables without a key have joined it later.
-pub fn sticky_key(spans: &SpanSet) -> &Key {
-    spans.iter().map(|span| &span.start).find(|start| !Slices::holds(start)).unwrap_or(spans.start())
 }
 
 impl Mover {

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use super::layout::{Layout, Layouts};
 use super::merges::{Merges, refused};
 use super::misplaced::{self, Kind, Move, MoveId, Owners};
-use super::moves::{Mover, sticky_key};
+use super::moves::Mover;
 
 /// Each look at the directory is followed by a pause of a heartbeat and of this much for each range.
 const PAUSE_PER_RANGE: Duration = Duration::from_micros(500);
@@ -179,8 +179,8 @@ impl Regrouping {
     /// A range that was split off manually keeps its first key, and takes no lower one.
     async fn keeps_manual_splits(&self, from: &RangeSummary, moving: &SpanSet, to: &RangeSummary) -> KvResult<bool> {
         let (merges, from, to) = (&self.mover.merges, &from.descriptor, &to.descriptor);
-        let gives_first = moving.contains(from.spans.start()) || moving.contains(sticky_key(&from.spans));
-        let takes_lower = moving.start() < sticky_key(&to.spans);
+        let gives_first = moving.contains(from.spans.start()) || moving.contains(from.spans.main_start());
+        let takes_lower = moving.start() < to.spans.main_start();
         Ok(!(gives_first && merges.is_sticky(from).await? || takes_lower && merges.is_sticky(to).await?))
     }
 
