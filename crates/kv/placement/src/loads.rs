@@ -36,8 +36,9 @@ pub struct Load {
     pub gateways: Vec<(NodeId, f64)>,
     /// The ranges that have the anchors of this range's transactions, each with the commits per second.
     pub partners: Vec<(RangeId, f64)>,
-    /// For how long the current leader has measured the range's current keys.
+    /// For how long the range's current keys have been measured, and for how much of that time by the current leader.
     pub observed: Duration,
+    pub led_for: Duration,
 }
 
 impl Load {
@@ -131,8 +132,9 @@ impl Loads {
             let partner = |(anchor, commits): &(Key, u64)| Some((directory.locate(anchor)?.descriptor.id, *commits));
             let partners = anchors.iter().filter_map(partner).filter(|(partner, _)| *partner != range);
             average.load.add(&work, partners, (1.0 - kept / weight) / during.as_secs_f64());
-            let earlier = if average.leader == leader { average.load.observed } else { Duration::ZERO };
-            let load = Load { observed: earlier.saturating_add(during), ..std::mem::take(&mut average.load) };
+            let mut load = std::mem::take(&mut average.load);
+            load.observed = load.observed.saturating_add(during);
+            load.led_for = if average.leader == leader { load.led_for.saturating_add(during) } else { during };
             *average = Average { load, weight, as_of: now, leader, span_version, ascending };
         }
     }
@@ -164,9 +166,10 @@ impl Loads {
             load.scale(average.fading(now, Duration::ZERO));
             let joint: f64 = load.partners.iter().map(|(_, commits)| commits).sum();
             load.partners.retain(|(_, commits)| *commits >= PARTNER_SHARE_MIN * joint);
-            let has_same_leader = entry.leader.is_some_and(|(_, leader)| leader == average.leader);
-            if !has_same_leader || entry.descriptor.epoch.span != average.span_version {
-                load.observed = Duration::ZERO;
+            if entry.descriptor.epoch.span != average.span_version {
+                (load.observed, load.led_for) = Default::default();
+            } else if entry.leader.is_none_or(|(_, leader)| leader != average.leader) {
+                load.led_for = Duration::ZERO;
             }
             Some((*range, load))
         };

@@ -52,7 +52,7 @@ const PARTNERS_KEPT: f64 = 1.2;
 const AFFINITY_MIN: f64 = 3_000.0;
 const AFFINITY_SHARE_MIN: f64 = 0.3;
 
-/// How long a range must have been observed for its leader to move for a relief, and for any other move.
+/// How long a range must have been observed for its first leader to move for a relief, and for any other move.
 const OBSERVED_BRIEFLY: Duration = Duration::from_millis(2_500);
 const OBSERVED_FULLY: Duration = Duration::from_secs(10);
 
@@ -268,9 +268,10 @@ impl<'a> LoadModel<'a> {
 
     /// The node that fetches most timestamps, or will when the leaders have followed their gateways, with its percentage.
     pub fn main_oracle_client(&self) -> Option<(NodeId, u64)> {
-        let observed = || self.situation.loads.iter().filter(|(_, load)| load.observed >= OBSERVED_FULLY);
-        let mut clients = gateway_loads(observed().map(|(_, load)| load));
-        if clients.values().sum::<f64>() < ORACLE_REQUESTS_MIN {
+        let all = || self.situation.loads.values();
+        let mut clients = gateway_loads(all().filter(|load| load.led_for >= OBSERVED_FULLY));
+        let requests: f64 = all().map(|load| load.requests).sum();
+        if clients.values().sum::<f64>() < ORACLE_REQUESTS_MIN.max(ORACLE_SHARE_MIN * requests) {
             return None;
         }
         clients.values_mut().for_each(|requests| *requests *= GATEWAY_TIMESTAMPS);
@@ -333,7 +334,10 @@ impl<'a> LoadModel<'a> {
         let (copied, margin) = if is_copy { (entry.size_bytes, COPY_MARGIN * self.floor()) } else { (0, 0.0) };
         let gain = balance / (2.0 * self.highest) + affinity - copied as f64 / COPIED_BYTES_PER_GAIN;
         let (strictness, overload) = if is_start { (1.0, OVERLOAD) } else { (0.5, 1.0) };
-        let is_observed = |time: Duration| !is_start || load.observed >= time;
+        let is_observed = !is_start || load.observed >= OBSERVED_FULLY;
+        let has_first_leader = load.led_for >= load.observed;
+        let may_transfer =
+            !is_start || load.led_for >= if has_first_leader { OBSERVED_BRIEFLY } else { OBSERVED_FULLY };
 
         let relieved = nodes
             .iter()
@@ -342,14 +346,14 @@ impl<'a> LoadModel<'a> {
         let is_relief = relieved.is_some()
             && moved >= strictness * RELIEF_LOAD_MIN * self.highest
             && gain >= strictness * RELIEF_GAIN_MIN * moved
-            && is_observed(if is_copy { OBSERVED_FULLY } else { OBSERVED_BRIEFLY });
+            && if is_copy { is_observed } else { may_transfer };
         let highest_bonus = match main_gateway(load) == Some(to.leader) {
             true => GATEWAY_BONUS * load.requests,
             false => PARTNER_BONUS * self.partners(range).map(|(.., commits)| commits).sum::<f64>(),
         };
         let is_attracted = affinity >= strictness * AFFINITY_MIN.max(AFFINITY_SHARE_MIN * highest_bonus)
             && gain >= strictness * (AFFINITY_MIN / 2.0).max(RELIEF_GAIN_MIN * moved)
-            && is_observed(OBSERVED_FULLY);
+            && is_observed;
         (is_attracted || is_relief).then_some(Verdict { gain, relieved: relieved.filter(|_| !is_attracted) })
     }
 

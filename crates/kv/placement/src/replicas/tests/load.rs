@@ -21,6 +21,7 @@ fn updates(per_second: f64, gateways: impl IntoIterator<Item = u64>) -> Load {
         gateways: gateways.iter().map(|node| (NodeId(*node), requests / gateways.len() as f64)).collect(),
         partners: Vec::new(),
         observed: Duration::from_secs(60),
+        led_for: Duration::from_secs(60),
     }
 }
 
@@ -100,8 +101,9 @@ fn busy_leaders_are_spread_and_idle_ones_even_out_the_counts() {
 
 #[test]
 fn nothing_moves_for_a_small_load_a_single_hot_range_or_a_new_measurement() {
-    let new = Load { observed: Duration::from_secs(1), ..updates(1_000.0, 1..=3) };
-    for (count, load) in [(3, updates(10.0, 1..=3)), (1, updates(10_000.0, 1..=3)), (3, new)] {
+    let moved = Load { led_for: Duration::from_secs(5), ..updates(1_000.0, 1..=3) };
+    let new = Load { observed: Duration::from_secs(1), led_for: Duration::from_secs(1), ..moved.clone() };
+    for (count, load) in [(3, updates(10.0, 1..=3)), (1, updates(10_000.0, 1..=3)), (3, new), (3, moved)] {
         let mut cluster = Cluster::new(3, 12);
         cluster.settle();
         cluster.rates = cluster.led_by(2, count).into_iter().map(|range| (range, load.clone())).collect();
@@ -232,7 +234,9 @@ fn the_halves_of_a_busy_range_wait_for_their_measurements_unless_disks_fill_up()
         let mut cluster = Cluster::empty(5);
         cluster.add_range(&[1, 2, 3, 4, 5], MIB);
         (0..8).for_each(|_| cluster.add_range(&[1, 2, 3], bytes));
-        cluster.rates.insert(RangeId(2), Load { observed: Duration::ZERO, ..updates(1_000.0, 1..=5) });
+        cluster
+            .rates
+            .insert(RangeId(2), Load { observed: Duration::ZERO, led_for: Duration::ZERO, ..updates(1_000.0, 1..=5) });
         assert_eq!(!cluster.plan().is_empty(), has_moves, "{bytes} bytes");
     }
 }
