@@ -107,6 +107,12 @@ fn cut_between(before: &Position, at: &Position) -> Option<(Level, Position)> {
     (before != at && is_within_value).then(|| (Level::Row, at.clone()))
 }
 
+/// The cut between two positions, unless they have the same value in a group.
+pub fn between_values(before: &Position, at: &Position) -> Option<Position> {
+    let (level, cut) = cut_between(before, at)?;
+    (level <= Level::Value && cut.label().len() <= SPLIT_KEY_BYTES_MAX).then_some(cut)
+}
+
 /// The keys that a cut gives away. `None` if one side would have no keys, or too many spans.
 pub fn upper_side(layout: &Layout, cut: &Position, spans: &SpanSet) -> Option<SpanSet> {
     let upper = layout.keys_from(cut, spans);

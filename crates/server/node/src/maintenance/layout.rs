@@ -8,7 +8,8 @@ use std::sync::Arc;
 use catalog::{Catalog, Descriptor, ValueEncoding};
 use keyspace::cluster_version::V9;
 use keyspace::{
-    IndexId, Key, PlacementRules, Span, SpanSet, Timestamp, encoding, index_prefix, index_span, table_span,
+    IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix, index_span,
+    table_span,
 };
 use ranges::Store;
 use rpc::{KvError, KvResult};
@@ -132,6 +133,11 @@ impl Layout {
     /// True if the key's table stores new rows where their transaction already writes (decision 144).
     pub fn follows_other_writes(&self, key: &Key) -> bool {
         self.keyless.contains(key)
+    }
+
+    /// The slices of the key's table, if it is such a table.
+    pub fn slices_at(&self, key: &Key) -> Option<Slices> {
+        encoding::take_uint(&mut &key[..]).filter(|_| self.follows_other_writes(key)).map(|id| Slices(TableId(id)))
     }
 
     /// False if one range with these keys would hold a table with placement rules beside other keys.

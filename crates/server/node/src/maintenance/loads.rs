@@ -4,8 +4,9 @@
 //! and its samples, the leader decides when a range is too busy (`busy.rs`). The system range is neither measured nor split.
 
 mod busy;
+mod gateways;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,8 +23,7 @@ use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 
 use self::busy::{Busy, Circumstances, draw};
-use super::layout::Layout;
-use super::splits::Splitter;
+use super::splits::{LoadSplit, Splitter};
 use crate::timeline::Traffic;
 
 /// The time over which requests are counted.
@@ -146,10 +146,25 @@ impl Loads {
     }
 
     async fn split_if_busy(&self, status: &ReplicaStatus, busy: &mut Busy) -> KvResult<()> {
-        let Some(split) = busy.take_split() else { return Ok(()) };
-        let (samples, latest) = split.spans();
-        let accept = |half: &SpanSet, layout: &Layout| split.gains(half, |key| layout.follows_other_writes(key));
-        if !self.splitter.halve(&status.descriptor, &samples, &latest, split.why(), &accept).await? {
+        if !busy.is_due() {
+            return Ok(());
+        }
+        let (range, layout) = (&status.descriptor, &*self.splitter.layout().await?);
+        let Some(split) = busy.take_split(layout) else { return Ok(()) };
+        let cuts = match split.cuts.is_empty() {
+            true => {
+                let (samples, latest) = split.spans();
+                Vec::from_iter(Splitter::halving_cut(layout, &samples, &latest))
+            }
+            false => split.cuts.clone(),
+        };
+        let logs: BTreeSet<_> = split.written().filter_map(|key| layout.slices_at(key)).collect();
+        let accept = |half: &SpanSet| split.gains(half, |key| layout.follows_other_writes(key));
+        if !self
+            .splitter
+            .split_for_load(range, layout, LoadSplit { cuts, logs, why: split.why(), accept: &accept })
+            .await?
+        {
             busy.note_indivisible(&split);
         }
         Ok(())

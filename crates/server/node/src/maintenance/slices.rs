@@ -27,6 +27,9 @@ const BACKOFF: Duration = Duration::from_secs(10);
 /// Slices give a range at most this many spans. The rest of its limit is left to colocation groups.
 const TARGET_SPANS_MAX: usize = RANGE_SPANS_MAX / 2;
 
+/// The slices that a split takes from a table's tail. Later splits halve them.
+const SHARED_SLICES: u32 = 256;
+
 pub struct SliceAllocator {
     env: Env,
     txn: TxnClient,
@@ -179,4 +182,53 @@ impl SliceAllocator {
 
 fn refused(what: &str) -> TxnError {
     TxnError::NotSupported { what: what.to_owned() }
+}
+
+/// Changes the `upper` side of a split of `spans` so that both sides can take new rows of the table, and no slice has to move.
+pub fn share(slices: Slices, spans: &SpanSet, upper: SpanSet) -> SpanSet {
+    let Some((used, spare)) = spare_slices(slices, spans) else { return upper };
+    let shared = if upper.contains(&used) { upper.difference(&spare) } else { upper.union(&spare) };
+    let is_valid = |side: &SpanSet| (1..=TARGET_SPANS_MAX).contains(&side.len());
+    if is_valid(&shared) && is_valid(&spans.difference(&shared)) { shared } else { upper }
+}
+
+/// A key at which a range stores new rows, and slices that it can do without.
+fn spare_slices(slices: Slices, spans: &SpanSet) -> Option<(Key, SpanSet)> {
+    let (used, first, last) = if spans.contains(&slices.tail()) {
+        let last = slices.next_unused(spans).filter(|last| *last >= SHARED_SLICES)?;
+        (slices.tail(), last + 1 - SHARED_SLICES, last)
+    } else {
+        let own = slices.owned_by(spans)?;
+        let is_owned = |number: &u32| slices.owned_by(&spans.intersection(&slices.span(*number).into())).is_some();
+        let last = (own + 1..own + SHARED_SLICES).take_while(is_owned).last()?;
+        (slices.span(own).start, (own + last).div_ceil(2), last)
+    };
+    Some((used, Span::new(slices.span(first).start, slices.span(last).end).into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use keyspace::TableId;
+
+    use super::*;
+    use crate::maintenance::layout::fixture::{key, user_keys};
+
+    #[test]
+    fn both_sides_of_nine_nested_splits_take_new_rows() {
+        for slices in [1000, 1002].map(|table| Slices(TableId(table))) {
+            let takes_rows = |side: &SpanSet| side.contains(&slices.tail()) || slices.owned_by(side).is_some();
+            let (mut spans, mut depth) = (user_keys(), 0);
+            loop {
+                let cut = if slices.0.0 == 1000 { depth } else { 100 - depth };
+                let upper = share(slices, &spans, spans.intersection(&Span::new(key(1001, &[cut]), Key::MAX).into()));
+                let sides = [spans.difference(&upper), upper];
+                if !sides.iter().all(takes_rows) {
+                    break;
+                }
+                spans = sides.into_iter().find(|side| side.contains(&key(1001, &[50]))).unwrap();
+                depth += 1;
+            }
+            assert_eq!(depth, 9, "{slices:?}");
+        }
+    }
 }

@@ -4,11 +4,13 @@
 //! a range after each split (`ranges/format/size.rs`) and again before it splits it. `loads.rs` decides when a range is split for
 //! its load. A failed split is decided again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono, probe};
-use keyspace::{RangeId, SYSTEM_RANGE, Span, SpanSet, index_prefix};
+use keyspace::cluster_version::V9;
+use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
 use rpc::KvResult;
@@ -16,8 +18,8 @@ use rpc::cluster::ReplicaStatus;
 use rpc::range::RangeDescriptor;
 use txn::TxnClient;
 
-use super::halving;
 use super::layout::{Layout, Layouts, Position};
+use super::{halving, slices};
 
 /// The growth, in percent, after which a range that could not be split is measured again.
 const STUCK_GROWTH_PERCENT: u64 = 25;
@@ -31,6 +33,16 @@ pub struct Splitter {
     placement: Placement,
     layouts: Layouts,
     sizes: BTreeMap<RangeId, KnownSize>,
+}
+
+pub struct LoadSplit<'s> {
+    /// In order.
+    pub cuts: Vec<Position>,
+    /// The tables without a key that the range's transactions write.
+    pub logs: BTreeSet<Slices>,
+    pub why: String,
+    /// It may reject a cut, given the keys of one side.
+    pub accept: &'s (dyn Fn(&SpanSet) -> bool + Sync),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -99,30 +111,43 @@ impl Splitter {
         Ok(None)
     }
 
-    /// Splits a range so that its load is halved, and returns false if it has not. `samples` are drawn in proportion to their cost,
-    /// and `latest` are the most recent ones. `accept` may reject the split, given the keys of one half
-    /// and the layout.
-    pub async fn halve(
+    pub async fn layout(&self) -> KvResult<Arc<Layout>> {
+        self.layouts.current().await
+    }
+
+    /// The cut that halves a load. `samples` are drawn in proportion to their cost, and `latest` are the most recent ones.
+    pub fn halving_cut(layout: &Layout, samples: &[Span], latest: &[Span]) -> Option<Position> {
+        let cut = halving::by_load(layout, &without_keyless(layout, samples))?;
+        // With increasing keys, all future load would be on one side.
+        if !halving::divides(layout, &without_keyless(layout, latest), &cut) {
+            probe!("load_split_skipped_for_sequential_keys");
+            return None;
+        }
+        Some(cut)
+    }
+
+    /// Returns false if it has made none of the cuts. The middle one comes first, so that slices are shared evenly.
+    pub async fn split_for_load(
         &self,
         range: &RangeDescriptor,
-        samples: &[Span],
-        latest: &[Span],
-        why: String,
-        accept: &(dyn Fn(&SpanSet, &Layout) -> bool + Sync),
+        layout: &Layout,
+        split: LoadSplit<'_>,
     ) -> KvResult<bool> {
-        let layout = self.layouts.current().await?;
-        let Some(cut) = halving::by_load(&layout, &without_keyless(&layout, samples)) else { return Ok(false) };
-        // With increasing keys, all future load would be on one side.
-        if !halving::divides(&layout, &without_keyless(&layout, latest), &cut) {
-            probe!("load_split_skipped_for_sequential_keys");
-            return Ok(false);
-        }
-        let Some(cut) = self.at_row(range.id, &layout, cut)? else { return Ok(false) };
-        let upper = halving::upper_side(&layout, &cut, &range.spans);
-        let Some(upper) = upper.filter(|upper| accept(upper, &layout)) else { return Ok(false) };
-        let is_split = self.split(range.id, &cut, upper, why).await;
-        if is_split {
+        let LoadSplit { cuts, mut logs, why, accept } = split;
+        let cuts = cuts.into_iter().filter_map(|cut| self.at_row(range.id, layout, cut).transpose());
+        let cuts = cuts.collect::<KvResult<Vec<Position>>>()?;
+        logs.retain(|_| self.store.cluster_version() >= V9);
+        let (mut parts, mut is_split) = (VecDeque::from([(range.spans.clone(), &cuts[..])]), false);
+        while let Some((spans, cuts)) = parts.pop_front() {
+            let (before, [cut, after @ ..]) = cuts.split_at(cuts.len() / 2) else { continue };
+            let Some(upper) = halving::upper_side(layout, cut, &spans).filter(|upper| accept(upper)) else { continue };
+            let upper = logs.iter().fold(upper, |upper, slices| slices::share(*slices, &spans, upper));
+            if !self.split(range.id, cut, upper.clone(), why.clone()).await {
+                break;
+            }
             probe!("split_by_load");
+            is_split = true;
+            parts.extend([(spans.difference(&upper), before), (upper, after)]);
         }
         Ok(is_split)
     }

@@ -5,12 +5,15 @@
 //! intents, a node with both halves batches its entries less well, and a half that leaves the oracle's node needs remote timestamps.
 //! It is refused if that would use up the gain.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use keyspace::{Key, NodeId, Slices, Span, SpanSet};
 use ranges::replica::load::{Sample, Window};
 use rpc::load::NodeShare;
+
+use super::gateways::GatewayOrder;
+use crate::maintenance::layout::{Layout, Position};
 
 /// The seconds of samples that a split needs, and the most that it uses.
 const WINDOWS_MIN: usize = 3;
@@ -27,7 +30,7 @@ const HOPS_SHARE: f64 = 0.06;
 const LOCAL_SHARE: f64 = 0.75;
 /// The share by which the work of replication grows on a node that keeps both halves.
 const BATCHING_LOSS: f64 = 0.5;
-/// The fewest samples, or pairs of them, that show a pattern.
+/// The fewest samples that show a pattern.
 const EVIDENCE_MIN: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +67,8 @@ pub struct Busy {
 /// A split that is wanted, with the windows that it is judged by.
 pub struct Split {
     reason: Reason,
+    /// The cuts between the parts of different gateways. Without any, the range is halved.
+    pub cuts: Vec<Position>,
     windows: VecDeque<(Window, Duration)>,
     circumstances: Circumstances,
 }
@@ -132,23 +137,27 @@ impl Busy {
         }
     }
 
+    /// True if there are enough samples to decide.
+    pub fn is_due(&self) -> bool {
+        self.circumstances.is_some_and(|it| self.windows.len() >= WINDOWS_MIN.min(it.seconds).max(1))
+    }
+
     /// The split that is due. The next one needs new samples.
-    pub fn take_split(&mut self) -> Option<Split> {
-        let circumstances = self.circumstances?;
-        if self.windows.len() < WINDOWS_MIN.min(circumstances.seconds).max(1) {
-            return None;
-        }
+    pub fn take_split(&mut self, layout: &Layout) -> Option<Split> {
+        let circumstances = self.circumstances.filter(|_| self.is_due())?;
+        let order = GatewayOrder::new(layout, self.windows.iter().map(|(window, _)| window));
         let rates = Rates::of(self.windows.iter(), circumstances.node);
         let reason = match circumstances.share {
             _ if self.seconds_above_keys_max >= circumstances.seconds => Reason::Keys,
-            Some(share) if rates.has_many_hops(share) && is_divided_by_gateway(&self.windows) => Reason::Gateways,
+            Some(share) if rates.has_many_hops(share) && order.is_divided() => Reason::Gateways,
             Some(share) if rates.overloads(share) => Reason::Overload(share),
             _ => {
                 self.ascending = None;
                 return None;
             }
         };
-        Some(Split { reason, windows: std::mem::take(&mut self.windows), circumstances })
+        let cuts = if matches!(reason, Reason::Gateways) { order.cuts() } else { Vec::new() };
+        Some(Split { reason, cuts, windows: std::mem::take(&mut self.windows), circumstances })
     }
 
     /// Records that the range was not split.
@@ -186,6 +195,12 @@ impl Split {
             draw(&spans, spans.len())
         };
         (from(0), from(self.windows.len() - 1))
+    }
+
+    /// The keys that the sampled commits have written.
+    pub fn written(&self) -> impl Iterator<Item = &Key> {
+        let samples = self.windows.iter().flat_map(|(window, _)| &window.samples);
+        samples.filter_map(|sample| sample.commit.as_deref()).flat_map(|commit| &commit.keys)
     }
 
     /// True if it pays to separate `half` from the range's other keys. A key that `follows` will be written on the side of its
@@ -237,18 +252,6 @@ fn in_key_order(windows: &VecDeque<(Window, Duration)>) -> Vec<(&Sample, usize)>
     samples
 }
 
-/// True if neighbouring keys come from the same gateway far more often than by chance. Only samples of different seconds are
-/// compared, because others may belong to one request.
-fn is_divided_by_gateway(windows: &VecDeque<(Window, Duration)>) -> bool {
-    let samples = in_key_order(windows);
-    let mut counts = BTreeMap::<NodeId, f64>::new();
-    samples.iter().for_each(|(sample, _)| *counts.entry(sample.gateway).or_default() += 1.0);
-    let chance: f64 = counts.values().map(|count| (count / samples.len() as f64).powi(2)).sum();
-    let pairs = || samples.windows(2).filter(|pair| pair[0].1 != pair[1].1);
-    let alike = pairs().filter(|pair| pair[0].0.gateway == pair[1].0.gateway).count() as f64 / pairs().count() as f64;
-    pairs().count() >= 2 * EVIDENCE_MIN && chance < LOCAL_SHARE * LOCAL_SHARE && alike >= (1.0 + chance) / 2.0
-}
-
 /// The end of the longest run of keys that were all written in the last second, if most of that second's writes are in such runs.
 fn ascending_key(windows: &VecDeque<(Window, Duration)>) -> Option<Key> {
     let mut writes = in_key_order(windows);
@@ -275,6 +278,7 @@ pub fn draw<T: Clone>(items: &[(T, f64)], count: usize) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::sync::Arc;
 
     use ranges::replica::load::{Commit, Cost};
@@ -316,7 +320,7 @@ mod tests {
             let voters = if nodes < 3 { 1 } else { 3 };
             let circumstances =
                 Circumstances { node: NodeId(1), is_oracle: true, voters, share, keys_max: 100_000, seconds: 10 };
-            assert!(busy.take_split().is_none());
+            assert!(busy.take_split(&Layout::default()).is_none());
             busy.observe(Window { work, samples }, Duration::from_secs(1), circumstances);
         }
         busy
@@ -324,7 +328,7 @@ mod tests {
 
     fn is_split(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> bool {
         let (half, follows) = (Span::new(key(0), key(500)).into(), |it: &Key| *it == key(KEYLESS));
-        observe(nodes, commit).take_split().is_some_and(|split| split.gains(&half, follows))
+        observe(nodes, commit).take_split(&Layout::default()).is_some_and(|split| split.gains(&half, follows))
     }
 
     #[test]
@@ -348,7 +352,7 @@ mod tests {
     fn ascending_keys_are_told_from_random_ones_and_from_a_hot_key() {
         let ascending = |row: fn(u64) -> u64| {
             let mut busy = observe(7, |number| (1 + number % 7, vec![row(number)]));
-            let split = busy.take_split().expect("the node is overloaded");
+            let split = busy.take_split(&Layout::default()).expect("the node is overloaded");
             busy.note_indivisible(&split);
             busy.ascending().cloned()
         };
