@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use tokio_postgres::Client;
+use tokio_postgres::error::SqlState;
 
 use crate::cert;
 use crate::connect::{self, Target, with_client};
@@ -197,7 +198,11 @@ pub fn run_range(arguments: RangeArguments) -> Result<(), Failure> {
         RangeVerb::Check { range: Some(range), target } => call(&target, &format!("check_range({range})")),
         RangeVerb::Check { range: None, target } => with_client(&target, async |client| {
             for range in rows(client, "SELECT range_id FROM cairn.ranges ORDER BY range_id").await? {
-                call_on(client, &format!("check_range({})", range[0])).await?;
+                match client.simple_query(&format!("CALL cairn.check_range({})", range[0])).await {
+                    // It has been merged meanwhile.
+                    Err(error) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => {}
+                    checked => drop(checked.map_err(|error| connect::describe(&error))?),
+                }
             }
             Ok(())
         }),

@@ -98,7 +98,11 @@ impl Regrouping {
                 break;
             }
             let delay = self.carry_out(&survey, &planned).await.unwrap_or_else(|error| {
-                tracing::debug!(ranges = ?planned.ranges, %error, "keys were not regrouped");
+                self.mover.merges.placement.note(
+                    planned.ranges[0],
+                    "postponed regrouping".to_owned(),
+                    error.to_string(),
+                );
                 Some(RETRY_AFTER)
             });
             self.postponed.extend(delay.map(|delay| (planned.id(), env.now() + delay)));
