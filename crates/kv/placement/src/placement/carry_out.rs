@@ -92,10 +92,18 @@ impl Shared {
             }
             _ => None,
         };
-        self.ask_range(leading, &entry, decision.leader, admin).await?;
+        let ask = |descriptor, admin| self.ask_range(leading, descriptor, decision.leader, admin);
+        let known = entry.descriptor;
+        match ask(known.clone(), admin.clone()).await {
+            // A stalled leader may not have applied a change that its followers have reported.
+            Err(KvError::StaleEpoch { mut current }) if !is_membership && is_behind(&current, &known) => {
+                ask(current.swap_remove(0), admin).await?;
+            }
+            outcome => outcome?,
+        }
         if is_membership {
             // Both kinds of response carry the current descriptor, which the next decision needs.
-            match self.ask_range(leading, &entry, decision.leader, AdminRequest::Describe).await {
+            match ask(known, AdminRequest::Describe).await {
                 Ok(()) | Err(KvError::StaleEpoch { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -113,9 +121,14 @@ impl Shared {
     }
 
     /// Sends a request to the range's leader, and updates the directory from the response.
-    async fn ask_range(&self, leading: &Leading, entry: &Entry, leader: NodeId, admin: AdminRequest) -> KvResult<()> {
-        let request =
-            RangeRequest { range: entry.descriptor.id, epoch: entry.descriptor.epoch, body: RangeBody::Admin(admin) };
+    async fn ask_range(
+        &self,
+        leading: &Leading,
+        range: RangeDescriptor,
+        leader: NodeId,
+        admin: AdminRequest,
+    ) -> KvResult<()> {
+        let request = RangeRequest { range: range.id, epoch: range.epoch, body: RangeBody::Admin(admin) };
         match self.call(leader, Request::Range(request), CHANGE_TIMEOUT).await? {
             Response::Range(Ok(RangeReply::Admin(AdminReply::Descriptors(now)))) => leading.observe(self, now).await,
             Response::Range(Ok(_)) => Ok(()),
@@ -181,4 +194,9 @@ impl Shared {
             .unwrap_or(Err(NetworkError::Timeout(node)))
             .map_err(|error| KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: error.to_string() })
     }
+}
+
+/// True if the first descriptor of a response is an older one of this range.
+fn is_behind(current: &[RangeDescriptor], known: &RangeDescriptor) -> bool {
+    current.first().is_some_and(|own| own.id == known.id && own.epoch < known.epoch)
 }
