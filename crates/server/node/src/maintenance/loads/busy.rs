@@ -220,6 +220,8 @@ impl Split {
             Reason::Overload(share) => {
                 let (batching, overload) = match share.nodes > voters as u64 {
                     true => (0.0, OVERLOAD),
+                    // Small requests would gain about a tenth, and a later commit across the split loses more.
+                    false if rates.leader - rates.follower < rates.local + rates.remote => return false,
                     false => (BATCHING_LOSS * voters as f64 * rates.follower, OVERLOAD_WITHOUT_SPARE_NODES),
                 };
                 let timestamps = if is_oracle { 2.0 * rates.timestamps } else { 0.0 };
@@ -302,19 +304,23 @@ mod tests {
 
     /// Three seconds of a cluster's only range, which node 1 leads. `commit` returns the gateway and the keys of each.
     fn observe(nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> Busy {
+        observe_costing(COST, nodes, commit)
+    }
+
+    fn observe_costing(cost: Cost, nodes: u64, commit: impl Fn(u64) -> (u64, Vec<u64>)) -> Busy {
         let mut busy = Busy::default();
         for second in 0..3 {
             let (mut gateways, mut samples) = (BTreeMap::new(), Vec::new());
             for (gateway, keys) in (second * COMMITS..(second + 1) * COMMITS).map(&commit) {
-                *gateways.entry(NodeId(gateway)).or_insert(0) += COST.hop;
-                let (span, weight) = (Span::point(key(keys[0])), (COST.leader + 2 * COST.follower + COST.hop) as f64);
+                *gateways.entry(NodeId(gateway)).or_insert(0) += cost.hop;
+                let (span, weight) = (Span::point(key(keys[0])), (cost.leader + 2 * cost.follower + cost.hop) as f64);
                 let commit = Some(Arc::new(Commit { keys: keys.into_iter().map(key).collect(), anchor: None }));
-                samples.push(Sample { span, gateway: NodeId(gateway), cost: COST, commit, weight });
+                samples.push(Sample { span, gateway: NodeId(gateway), cost, commit, weight });
             }
-            let (leader, follower) = (COMMITS * COST.leader, COMMITS * COST.follower);
-            let work =
-                Work { leader, follower, gateways: gateways.into_iter().collect(), timestamps: COMMITS * HOP / 2 };
-            let hops = COMMITS * COST.hop;
+            let (leader, follower) = (COMMITS * cost.leader, COMMITS * cost.follower);
+            let timestamps = if follower > 0 { COMMITS * HOP / 2 } else { 0 };
+            let work = Work { leader, follower, gateways: gateways.into_iter().collect(), timestamps };
+            let hops = COMMITS * cost.hop;
             let mean = (leader + 2 * follower + hops + 2 * hops * (nodes - 1) / nodes) / nodes;
             let share = Some(NodeShare { load: leader + hops, mean, nodes });
             let voters = if nodes < 3 { 1 } else { 3 };
@@ -341,6 +347,17 @@ mod tests {
             "both halves commit together"
         );
         assert!(is_split(7, |number| (1 + number % 7, vec![scattered(number) / 2, KEYLESS])));
+    }
+
+    #[test]
+    fn three_nodes_split_for_scans_but_not_for_point_reads() {
+        let is_split = |(nodes, leader): (u64, u64)| {
+            let read = Cost { leader, follower: 0, hop: HOP, keys: 1 };
+            let mut busy = observe_costing(read, nodes, |number| (1 + number % nodes, vec![scattered(number)]));
+            let half = Span::new(key(0), key(500)).into();
+            busy.take_split(&Layout::default()).is_some_and(|split| split.gains(&half, |_| false))
+        };
+        assert_eq!([(3, 10), (3, 1_000), (5, 10)].map(is_split), [false, true, true]);
     }
 
     #[test]
