@@ -69,6 +69,10 @@ async fn groups_follow_keys_and_declarations() {
         ("CREATE TABLE t (id int PRIMARY KEY WITH (hash_shards = 2)) WITH (colocate_with = 'tenant')", "22023"),
         ("CREATE TABLE t (id int PRIMARY KEY) WITH (colocate_with = 'tenant', replicas = 1)", "22023"),
         ("CREATE TABLE t (id int PRIMARY KEY) WITH (colocate_with = 'missing')", "42P01"),
+        (
+            "SET LOCAL check_function_bodies = off; CREATE TABLE dumped (id int) WITH (colocate_with = 'missing')",
+            "0 rows",
+        ),
         ("CREATE TEMP TABLE t (id int PRIMARY KEY) WITH (colocate_with = 'tenant')", "0A000"),
         ("ALTER TABLE tenant SET (colocate_with = 'note')", "22023"),
         ("ALTER TABLE tenant RENAME TO \"Customer\"", "0 rows"),

@@ -278,6 +278,10 @@ async fn a_table_is_restored_beside_the_original_or_into_another_cluster() {
     let result = source.run("RESTORE TABLE items AS stock.old FROM 'file:a'").await;
     assert!(result.ends_with("without foreign key \"items_maker_fkey\", view public.large"), "{result}");
     source.run("RESTORE TABLE sales AS sales2 FROM 'file:a'").await;
+    source.run("CREATE TABLE host (id int PRIMARY KEY); CREATE TABLE guest (id int PRIMARY KEY) WITH (colocate_with = 'host')").await;
+    source.run("BACKUP TO 'file:b'").await;
+    let result = source.run("RESTORE TABLE guest AS guest2 FROM 'file:b'").await;
+    assert!(result.ends_with("without parameter colocate_with"), "{result}");
     source.run("DROP TABLE items, sales CASCADE").await;
     assert_eq!(source.run("SELECT * FROM stock.old ORDER BY id").await, expected);
     assert_eq!(source.run("INSERT INTO stock.old (note) VALUES ('x') RETURNING id, note").await, "3|X");

@@ -109,8 +109,7 @@ fn members(source: &Catalog, root: &Table) -> Vec<TableDescriptor> {
     [root].into_iter().chain(partitions).chain(sequences).map(|table| TableDescriptor::clone(table)).collect()
 }
 
-/// Removes the links to tables that are not restored. Returns the foreign keys that are lost, since the rows that they
-/// referenced may be gone.
+/// Removes the links to tables that are not restored. Returns those that the user has to declare again.
 fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
     (table.database, table.schema) = (Oid(0), Oid(0));
     if table.partition_of.take_if(|parent| !own.contains(parent)).is_some() {
@@ -125,11 +124,17 @@ fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
         table.checks.iter_mut().for_each(|check| check.inherited = false);
     }
     (table.inherits, table.children, table.had_children) = Default::default();
-    table.colocate_with = table.colocate_with.filter(|target| own.contains(target));
+    let colocation =
+        table.colocate_with.take_if(|target| !own.contains(target)).map(|_| "parameter colocate_with".to_owned());
+    // The rows that these keys referenced may be gone.
     let is_lost = |key: &&catalog::ForeignKeyDescriptor| !own.contains(&table.declared_key(key).target);
     let lost: Vec<_> = table.foreign_keys.iter().filter(is_lost).cloned().collect();
     table.foreign_keys.retain(|key| !lost.contains(key));
-    lost.iter().filter(|key| key.parent.is_none()).map(|key| format!("foreign key \"{}\"", key.name)).collect()
+    lost.iter()
+        .filter(|key| key.parent.is_none())
+        .map(|key| format!("foreign key \"{}\"", key.name))
+        .chain(colocation)
+        .collect()
 }
 
 /// Leaves in `referenced_by` only the restored tables that have kept their foreign key. Partitions lose a key to an ancestor

@@ -35,7 +35,17 @@ pub fn declare(editor: &Editor<'_>, table: &mut TableDescriptor, settings: &[Set
     if !(1..=3).contains(&names.len()) {
         return Err(SqlError::new(sqlstate::INVALID_NAME, "invalid name syntax"));
     }
-    let target = editor.lookup().user_relation(&lookup::object_name(&names))?;
+    let name = lookup::object_name(&names);
+    // A dump of some tables may lack the target. Its script turns this check off, and should not lose the table and its rows.
+    if editor.lookup().find_relation(&name).is_none()
+        && editor.cx.settings.current_setting("check_function_bodies")? == "off"
+    {
+        let message =
+            format!("parameter \"{PARAMETER}\" is not set, because relation \"{}\" does not exist", name.name.as_str());
+        editor.notices().warning(sqlstate::UNDEFINED_TABLE, message);
+        return Ok(());
+    }
+    let target = editor.lookup().user_relation(&name)?;
     for relation in [&*table, &*target] {
         if relation.is_temporary() {
             return Err(SqlError::not_supported(format!("parameter \"{PARAMETER}\" with a temporary table")));
