@@ -26,8 +26,9 @@ pub const GROUPS: &[Group] = &[
     group("tpcc", "bench --rounds 1 --seconds 20 tpcc"),
     group("pgbench-3", "bench --nodes 3 --rounds 1 --seconds 8 pgbench"),
     group("spread-3", "bench --nodes 3 --rounds 1 --seconds 8 spread"),
-    // The busiest node depends on where the history's range and the oracle happen to be led, so rounds can differ by a third.
-    group("capacity", "capacity"),
+    // The busiest node depends on where the ranges and the oracle happen to be led, so rounds differ.
+    group("capacity", "capacity --warm 40 --seconds 8"),
+    group("join", "join"),
     group("orm-3", "bench --nodes 3 --rounds 1 --seconds 8 orm"),
     group("queue-3", "bench --nodes 3 --rounds 1 --seconds 8 queue"),
     group("scan", "bench scan"),

@@ -29,7 +29,8 @@ const CAIRN_ONLY: Columns = &[None, Some(RESULT), None];
 
 const COST: Columns = &[Some(ENTRIES), Some(PACKETS), Some(SYNCS), Some(CONTEXT_SWITCHES), Some("CPU time in Cairn")];
 
-const SIZES: Columns = &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7")];
+const SIZES: Columns =
+    &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7"), Some("cluster of 9")];
 
 const MAIN_RATES: Table = Table {
     name: "rates",
@@ -46,10 +47,11 @@ const MAIN_RATES: Table = Table {
 
 const MAIN_CAPACITY: Table = Table {
     name: "capacity",
-    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes"],
+    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes", "9 nodes"],
     rows: &[
         ("reads", "capacity", "select-prepared, capacity", SIZES),
         ("simple-update", "capacity", "simple-update, capacity", SIZES),
+        ("TPC-C", "capacity", "tpcc, capacity", SIZES),
     ],
 };
 
@@ -76,6 +78,7 @@ const RATES: Table = Table {
         ("three nodes, several ranges: INSERT", "spread-3", "spread-insert", BOTH),
         ("three nodes: loading a million rows", "pgbench-3", "load", BOTH),
         ("three nodes: write outage after a leader is killed", "outage", "kill-leader, median of 7", CAIRN_ONLY),
+        ("two nodes join five under TPC-C: time until balanced", "join", "time until balanced", CAIRN_ONLY),
         ("lag of an incremental view under TPC-B, p99", "views", "scale 20, lag, p99", CAIRN_ONLY),
         ("creating a branch of 8.5 million rows", "branch", "creating the branch", CAIRN_ONLY),
     ],
@@ -97,13 +100,19 @@ const COSTS: Table = Table {
 
 const CAPACITY: Table = Table {
     name: "capacity",
-    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes"],
+    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes", "9 nodes"],
     rows: &[
         ("prepared read: time of all nodes", "capacity", "select-prepared, all nodes", SIZES),
         ("prepared read: time of the busiest", "capacity", "select-prepared, busiest node", SIZES),
         ("prepared read: **capacity**", "capacity", "select-prepared, capacity", SIZES),
         ("simple-update: time of all nodes", "capacity", "simple-update, all nodes", SIZES),
         ("simple-update: time of the busiest", "capacity", "simple-update, busiest node", SIZES),
+        ("simple-update: commits in one range", "capacity", "simple-update, commits in one range", SIZES),
         ("simple-update: **capacity**", "capacity", "simple-update, capacity", SIZES),
+        ("TPC-C: time of all nodes", "capacity", "tpcc, all nodes", SIZES),
+        ("TPC-C: time of the busiest", "capacity", "tpcc, busiest node", SIZES),
+        ("TPC-C: commits in one range", "capacity", "tpcc, commits in one range", SIZES),
+        ("TPC-C: intents", "capacity", "tpcc, intents", SIZES),
+        ("TPC-C: **capacity**", "capacity", "tpcc, capacity", SIZES),
     ],
 };
