@@ -1,9 +1,9 @@
-//! Builds the server's messages, which `pgwire` encodes.
+//! Builds the server's messages. `pgwire` encodes most of them. It needs owned strings and buffers, so the messages of a result
+//! are encoded here and in `rows.rs`.
 
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::Message;
 use pgwire::messages::copy::{CopyInResponse, CopyOutResponse};
-use pgwire::messages::data::{FieldDescription, RowDescription};
 use pgwire::messages::response::{self, ErrorResponse, NoticeResponse, NotificationResponse, ReadyForQuery};
 use pgwire::messages::startup::{BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey};
 use planner::plan::Field;
@@ -12,6 +12,9 @@ use sql::{Severity, SqlError, SqlFailure};
 use types::SqlType;
 
 const PROTOCOL_3_0: i32 = 3 << 16;
+
+/// What follows the name of a column in RowDescription.
+pub(crate) const COLUMN_ATTRIBUTE_BYTES: usize = 18;
 
 /// Appends a message. `Message::encode` is not used, because it enforces size limits that PostgreSQL does not have.
 pub(crate) fn put<M: Message>(out: &mut BytesMut, message: &M) {
@@ -42,23 +45,26 @@ pub(crate) fn ready_for_query(out: &mut BytesMut, status: TransactionStatus) {
     put(out, &ReadyForQuery::new(status));
 }
 
-pub(crate) fn row_description(out: &mut BytesMut, fields: Vec<Field>, formats: &Formats) {
-    let describe = |(position, field): (usize, Field)| {
-        let (table, column) = field.origin.unwrap_or_default();
-        let size = field.ty.entry().map_or(if field.ty.is_enum() { 4 } else { -1 }, |entry| entry.len);
+pub(crate) fn row_description(out: &mut BytesMut, fields: &[Field], formats: &Formats) {
+    let columns_bytes: usize = fields.iter().map(|field| field.name.len() + 1 + COLUMN_ATTRIBUTE_BYTES).sum();
+    put_header(out, b'T', size_of::<i16>() + columns_bytes);
+    out.put_i16(fields.len() as i16);
+    for (position, Field { name, ty, origin }) in fields.iter().enumerate() {
+        let (table, column) = origin.unwrap_or_default();
+        put_string(out, name);
+        out.put_u32(table.0);
+        out.put_i16(column);
+        out.put_u32(ty.oid.0);
+        out.put_i16(ty.entry().map_or(if ty.is_enum() { 4 } else { -1 }, |entry| entry.len));
         // A record's modifier has a meaning only within this process.
-        let modifier = if field.ty.base() == SqlType::RECORD { -1 } else { field.ty.typmod };
-        FieldDescription::new(
-            field.name,
-            table.0.cast_signed(),
-            column,
-            field.ty.oid.0,
-            size,
-            modifier,
-            formats.of(position),
-        )
-    };
-    put(out, &RowDescription::new(fields.into_iter().enumerate().map(describe).collect()));
+        out.put_i32(if ty.base() == SqlType::RECORD { -1 } else { ty.typmod });
+        out.put_i16(formats.of(position));
+    }
+}
+
+pub(crate) fn command_complete(out: &mut BytesMut, tag: &str) {
+    put_header(out, b'C', tag.len() + 1);
+    put_string(out, tag);
 }
 
 pub(crate) fn copy_in_response(out: &mut BytesMut, format: CopyFormat, columns: usize) {
@@ -71,20 +77,19 @@ pub(crate) fn copy_out_response(out: &mut BytesMut, format: CopyFormat, columns:
     put(out, &CopyOutResponse::new(binary.into(), columns as i16, vec![binary.into(); columns]));
 }
 
-/// Encoded here, because `pgwire` would need an owned buffer for each row.
 pub(crate) fn copy_data(out: &mut BytesMut, row: &[u8]) {
-    put_raw(out, b'd', row);
+    put_header(out, b'd', row.len());
+    out.extend_from_slice(row);
 }
 
-/// `value` is encoded as in a DataRow.
-pub(crate) fn function_call_response(out: &mut BytesMut, value: &[u8]) {
-    put_raw(out, b'V', value);
-}
-
-fn put_raw(out: &mut BytesMut, kind: u8, body: &[u8]) {
+fn put_header(out: &mut BytesMut, kind: u8, body_bytes: usize) {
     out.put_u8(kind);
-    out.put_i32(i32::try_from(size_of::<i32>() + body.len()).expect("messages stay below PostgreSQL's limit of 1 GiB"));
-    out.extend_from_slice(body);
+    out.put_i32(i32::try_from(size_of::<i32>() + body_bytes).expect("messages stay below PostgreSQL's limit of 1 GiB"));
+}
+
+fn put_string(out: &mut BytesMut, text: &str) {
+    out.extend_from_slice(text.as_bytes());
+    out.put_u8(0);
 }
 
 pub(crate) fn error(out: &mut BytesMut, error: &SqlError) {

@@ -15,7 +15,7 @@ use futures::FutureExt;
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
 use sql::session::replication::Replication;
-use sql::session::{Session, TransactionStatus};
+use sql::session::{ResultShape, Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use types::Oid;
@@ -253,7 +253,7 @@ where
         let Bind { portal, statement, parameter_formats, parameters, result_formats } = bind;
         self.session.bind(&portal, &statement, parameters, &parameter_formats).await?;
         if result_formats.len() > 1 {
-            let columns = self.session.describe_portal(&portal).await?.map_or(0, |fields| fields.len());
+            let columns = self.session.describe_portal(&portal).await?.fields().map_or(0, <[_]>::len);
             if result_formats.len() != columns {
                 self.session.close_portal(&portal);
                 let message =
@@ -288,14 +288,10 @@ where
 
     async fn describe_statement(&mut self, name: &str) -> Next {
         match self.session.describe_statement(name).await {
-            Ok((types, fields)) => {
+            Ok((types, shape)) => {
                 let types: Vec<u32> = types.iter().map(|oid| oid.0).collect();
                 backend::put(self.out.buffer(), &ParameterDescription::new(types));
-                match fields {
-                    Some(fields) => backend::row_description(self.out.buffer(), fields, &Formats::default()),
-                    None => backend::put(self.out.buffer(), &NoData::new()),
-                }
-                Next::Go
+                self.describe(&shape, &Formats::default())
             }
             Err(error) => self.fail(error).await,
         }
@@ -303,17 +299,17 @@ where
 
     async fn describe_portal(&mut self, name: &str) -> Next {
         match self.session.describe_portal(name).await {
-            Ok(Some(fields)) => {
-                let formats = self.formats_of(name);
-                backend::row_description(self.out.buffer(), fields, &formats);
-                Next::Go
-            }
-            Ok(None) => {
-                backend::put(self.out.buffer(), &NoData::new());
-                Next::Go
-            }
+            Ok(shape) => self.describe(&shape, &self.formats_of(name)),
             Err(error) => self.fail(error).await,
         }
+    }
+
+    fn describe(&mut self, shape: &ResultShape, formats: &Formats) -> Next {
+        match shape.fields() {
+            Some(fields) => backend::row_description(self.out.buffer(), fields, formats),
+            None => backend::put(self.out.buffer(), &NoData::new()),
+        }
+        Next::Go
     }
 
     async fn execute(&mut self, portal: &str, rows_max: u32) -> Next {

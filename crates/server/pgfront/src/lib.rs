@@ -31,6 +31,7 @@ pub mod fuzzing;
 mod negotiation;
 mod output;
 mod replication;
+mod rows;
 mod scram;
 mod startup;
 mod transcode;

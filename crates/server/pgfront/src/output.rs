@@ -1,11 +1,10 @@
 //! Encodes results into the connection's buffer as they are produced.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use env::BoxFuture;
 use pgwire::messages::copy::CopyDone;
-use pgwire::messages::data::DataRow;
 use pgwire::messages::extendedquery::PortalSuspended;
-use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
+use pgwire::messages::response::EmptyQueryResponse;
 use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output};
 use sql::{SqlError, SqlResult};
@@ -14,21 +13,18 @@ use types::{EvalContext, Row};
 
 use crate::backend::{self, Formats};
 use crate::frontend::Message;
+use crate::rows::RowEncoder;
 use crate::transcode::Transcoder;
 use crate::wire::{Wire, WireError};
 
 /// The buffer size at which output is written while a statement is still producing rows.
 const WRITE_BYTES: usize = 32 << 10;
 
-/// Leaves room for the lengths of all columns within a 32-bit message length.
-const ROW_BYTES_MAX: usize = i32::MAX as usize - (1 << 20);
-
 pub(crate) struct SocketOutput<S> {
     wire: Wire<S>,
     buffer: BytesMut,
-    /// Reused for every row and for every value, so that sending one allocates nothing.
-    row: DataRow,
-    value: Vec<u8>,
+    /// Empty between two calls. It is reused, so that sending a row allocates nothing.
+    encoded_rows: Vec<u8>,
     /// The number of writes and changes of the encoding so far. Neither can be rewound.
     writes: u64,
     /// The result formats of the running portal. A simple query uses text, or binary for a BINARY cursor.
@@ -45,8 +41,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
         SocketOutput {
             wire,
             buffer: BytesMut::with_capacity(1024),
-            row: DataRow::default(),
-            value: Vec::new(),
+            encoded_rows: Vec::new(),
             writes: 0,
             formats: Formats::default(),
             is_function_call: false,
@@ -85,43 +80,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
         if self.is_large() { self.write().await.map_err(client_gone) } else { Ok(()) }
     }
 
-    fn put_row(&mut self, fields: &[Field], row: &Row, ctx: &EvalContext<'_>) -> SqlResult<()> {
-        let (data, encoded) = (&mut self.row.data, &mut self.value);
-        let converter = ctx.environment.client_encoding();
-        data.clear();
-        for (position, (value, field)) in row.iter().zip(fields).enumerate() {
-            if value.is_null() {
-                data.put_i32(-1);
-                continue;
-            }
+    /// Moves the leading rows into the buffer, until it is large. The rows before one that fails are sent too.
+    fn put_rows(&mut self, fields: &[Field], rows: &mut &[Row], ctx: &EvalContext<'_>) -> SqlResult<()> {
+        let encoder = RowEncoder::new(fields, &self.formats, ctx);
+        // It is taken out, because a checkpoint may unwind in the middle of a row.
+        let (mut encoded, mut outcome) = (std::mem::take(&mut self.encoded_rows), Ok(()));
+        while outcome.is_ok()
+            && self.buffer.len() + encoded.len() < WRITE_BYTES
+            && let Some(row) = rows.split_off_first()
+        {
+            outcome = match self.is_function_call {
+                true => encoder.function_call_response(row, &mut encoded),
+                false => encoder.data_row(row, &mut encoded),
+            };
+        }
+        self.buffer.extend_from_slice(&encoded);
+        // A large row must not pin its memory for the life of the connection.
+        if encoded.capacity() <= 2 * WRITE_BYTES {
             encoded.clear();
-            interrupt::reserve_encoded(value.shallow_bytes())?;
-            match self.formats.of(position) {
-                0 => {
-                    value.to_text_bytes(field.ty, ctx, encoded)?;
-                    converter.encode(encoded, 0)?;
-                }
-                1 => value.to_binary(field.ty, ctx, encoded)?,
-                other => {
-                    return Err(SqlError::invalid_parameter(format!("unsupported format code: {other}")));
-                }
-            }
-            if data.len() + encoded.len() > ROW_BYTES_MAX {
-                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"));
-            }
-            interrupt::reserve_encoded(data.len() + encoded.len())?;
-            data.put_i32(encoded.len() as i32);
-            data.put_slice(encoded);
+            self.encoded_rows = encoded;
         }
-        self.row.field_count = row.len() as i16;
-        match self.is_function_call {
-            true => backend::function_call_response(&mut self.buffer, &self.row.data),
-            false => backend::put(&mut self.buffer, &self.row),
-        }
-        if self.row.data.len() > WRITE_BYTES {
-            (self.row, self.value) = Default::default();
-        }
-        Ok(())
+        outcome
     }
 }
 
@@ -135,20 +114,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
-        backend::row_description(&mut self.buffer, fields.to_vec(), &self.formats);
+        backend::row_description(&mut self.buffer, fields, &self.formats);
         Ok(())
     }
 
     fn rows<'a>(
         &'a mut self,
         fields: &'a [Field],
-        rows: &'a [Row],
+        mut rows: &'a [Row],
         ctx: &'a EvalContext<'a>,
     ) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            for row in rows {
-                // A row that fails must not leave its large buffers to the connection.
-                self.put_row(fields, row, ctx).inspect_err(|_| (self.row, self.value) = Default::default())?;
+            while !rows.is_empty() {
+                self.put_rows(fields, &mut rows, ctx)?;
                 self.write_if_large().await?;
             }
             Ok(())
@@ -157,7 +135,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
         if !self.is_function_call {
-            backend::put(&mut self.buffer, &CommandComplete::new(tag.to_owned()));
+            backend::command_complete(&mut self.buffer, tag);
         }
         Ok(())
     }

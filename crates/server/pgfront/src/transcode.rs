@@ -7,13 +7,11 @@ use bytes::{BufMut, BytesMut};
 use sql::SqlResult;
 use types::encoding::{Converter, Encoding};
 
+use crate::backend::COLUMN_ATTRIBUTE_BYTES;
 use crate::frontend::{self, Frame, Message};
 
 /// The type byte and the length of a message.
 const HEADER_BYTES: usize = 5;
-
-/// What follows the name of a column in RowDescription.
-const COLUMN_ATTRIBUTE_BYTES: usize = 18;
 
 #[derive(Default)]
 pub(crate) struct Transcoder {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use gateway::{Effect, Phase};
-use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -58,25 +57,27 @@ impl Session {
         self.context.statements.insert(name, statement, &self.context.state.memory)
     }
 
-    /// Describe for a statement: its parameter types, and its result columns unless it has none.
-    pub async fn describe_statement(&mut self, name: &str) -> SqlResult<(Vec<Oid>, Option<Vec<Field>>)> {
+    /// Describe for a statement: its parameter types and its result columns.
+    pub async fn describe_statement(&mut self, name: &str) -> SqlResult<(Vec<Oid>, ResultShape)> {
         let statement = self.context.statements.get(name)?;
-        let fields = self.fields_of(&statement.prepared, statement.described.as_deref()).await?;
-        Ok((statement.param_types().iter().map(|ty| ty.oid).collect(), fields))
+        let shape = self.shape_of(&statement.prepared, statement.described.clone()).await?;
+        Ok((statement.param_types().iter().map(|ty| ty.oid).collect(), shape))
     }
 
     /// Describe for a portal.
-    pub async fn describe_portal(&mut self, name: &str) -> SqlResult<Option<Vec<Field>>> {
+    pub async fn describe_portal(&mut self, name: &str) -> SqlResult<ResultShape> {
         let (prepared, described) = self.statement_of(name)?;
-        self.fields_of(&prepared, described.as_deref()).await
+        self.shape_of(&prepared, described).await
     }
 
-    async fn fields_of(&mut self, prepared: &Prepared, described: Option<&Planned>) -> SqlResult<Option<Vec<Field>>> {
+    /// A command has no tag until it has run.
+    async fn shape_of(&mut self, prepared: &Prepared, described: Option<Arc<Planned>>) -> SqlResult<ResultShape> {
         self.check_block(prepared)?;
-        match described {
-            Some(planned) => Ok(planned.fields().map(<[Field]>::to_vec)),
-            None => commands::result_fields(&self.statement_context(Placement::default()), prepared).await,
+        if let Some(planned) = described {
+            return Ok(ResultShape::Planned(planned));
         }
+        let fields = commands::result_fields(&self.statement_context(Placement::default()), prepared).await?;
+        Ok(ResultShape::Command { tag: "".into(), fields })
     }
 
     /// Bind. `param_formats` is as in the message: empty for all text, one code for all, or one for each parameter.

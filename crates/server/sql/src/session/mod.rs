@@ -34,7 +34,7 @@ pub use self::forwarded::proxy_for;
 pub use self::job::{JobSession, Outcome};
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::statement::owner_settings::view_settings;
-pub use crate::statement::{Mark, Output, TransactionStatus};
+pub use crate::statement::{Mark, Output, ResultShape, TransactionStatus};
 use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
 /// One connection. One task uses it at a time; others can only cancel its statement or terminate it.

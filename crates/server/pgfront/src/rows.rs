@@ -1,0 +1,96 @@
+//! Encodes result rows. Each value is written once, into its place in the message, and its length is filled in afterwards.
+
+use planner::plan::Field;
+use sql::{SqlError, SqlResult};
+use types::encoding::Converter;
+use types::{Datum, EvalContext};
+
+use crate::backend::Formats;
+
+/// Leaves room for the lengths of all columns within a 32-bit message length.
+const ROW_BYTES_MAX: usize = i32::MAX as usize - (1 << 20);
+
+const LENGTH_BYTES: usize = size_of::<i32>();
+
+pub(crate) struct RowEncoder<'a> {
+    fields: &'a [Field],
+    formats: &'a Formats,
+    converter: Converter,
+    ctx: &'a EvalContext<'a>,
+}
+
+impl<'a> RowEncoder<'a> {
+    pub fn new(fields: &'a [Field], formats: &'a Formats, ctx: &'a EvalContext<'a>) -> RowEncoder<'a> {
+        RowEncoder { fields, formats, converter: ctx.environment.client_encoding(), ctx }
+    }
+
+    /// Appends a DataRow, or nothing if it fails.
+    pub fn data_row(&self, row: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+        let [high, low] = (row.len() as i16).to_be_bytes();
+        self.message([b'D', 0, 0, 0, 0, high, low], row, out)
+    }
+
+    /// Appends a FunctionCallResponse with the only value of `row`, or nothing if it fails.
+    pub fn function_call_response(&self, row: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+        self.message([b'V', 0, 0, 0, 0], row, out)
+    }
+
+    /// `header` begins with the type of the message and the place for its length.
+    fn message<const N: usize>(&self, header: [u8; N], row: &[Datum], out: &mut Vec<u8>) -> SqlResult<()> {
+        let start = out.len();
+        out.extend_from_slice(&header);
+        self.values(row, start, out).inspect_err(|_| out.truncate(start))?;
+        fill_length(out, start + 1, start + 1);
+        Ok(())
+    }
+
+    fn values(&self, row: &[Datum], message_start: usize, out: &mut Vec<u8>) -> SqlResult<()> {
+        for (position, (value, field)) in row.iter().zip(self.fields).enumerate() {
+            out.extend_from_slice(&(-1_i32).to_be_bytes());
+            if value.is_null() {
+                continue;
+            }
+            let start = out.len();
+            interrupt::reserve_encoded(value.shallow_bytes())?;
+            match self.formats.of(position) {
+                0 => {
+                    value.to_text_bytes(field.ty, self.ctx, out)?;
+                    self.converter.encode(out, start)?;
+                }
+                1 => value.to_binary(field.ty, self.ctx, out)?,
+                other => return Err(SqlError::invalid_parameter(format!("unsupported format code: {other}"))),
+            }
+            if out.len() - message_start > ROW_BYTES_MAX {
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a row is larger than a message can be"));
+            }
+            interrupt::reserve_encoded(out.len() - message_start)?;
+            fill_length(out, start - LENGTH_BYTES, start);
+        }
+        Ok(())
+    }
+}
+
+/// Writes at `position` the number of bytes from `start` on.
+fn fill_length(out: &mut [u8], position: usize, start: usize) {
+    let length = (out.len() - start) as i32;
+    out[position..][..LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use types::SqlType;
+
+    use super::*;
+
+    #[test]
+    fn a_row_that_fails_leaves_the_earlier_ones_whole() {
+        let fields = [SqlType::TEXT, SqlType::INT4, SqlType::INT4];
+        let fields = fields.map(|ty| Field { name: "x".into(), ty, origin: None });
+        let (ctx, formats) = (EvalContext::detached(), Formats(vec![0, 1, 7]));
+        let (encoder, mut out) = (RowEncoder::new(&fields, &formats, &ctx), Vec::new());
+        encoder.data_row(&[Datum::text("ab"), Datum::Int4(5), Datum::Null], &mut out).unwrap();
+        let error = encoder.data_row(&[Datum::text("cd"), Datum::Int4(6), Datum::Int4(7)], &mut out).unwrap_err();
+        assert_eq!(error.state(), sqlstate::INVALID_PARAMETER_VALUE);
+        assert_eq!(out, b"D\0\0\0\x18\0\x03\0\0\0\x02ab\0\0\0\x04\0\0\0\x05\xff\xff\xff\xff");
+    }
+}
