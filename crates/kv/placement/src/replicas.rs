@@ -115,6 +115,8 @@ pub struct Situation<'a> {
     pub low_disks: &'a BTreeSet<NodeId>,
     /// Nodes that are much slower than their peers.
     pub slow: &'a BTreeMap<NodeId, Slowness>,
+    /// These and the nodes that do not count as slow only because a majority needs them.
+    pub penalised: &'a BTreeSet<NodeId>,
     /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
     /// `cairn.primary_region`.

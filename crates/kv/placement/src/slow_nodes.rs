@@ -83,6 +83,11 @@ impl SlowNodes {
         }
     }
 
+    /// The nodes that would be [listed](SlowNodes::list) if there were enough others.
+    pub fn penalised(&self, now: Mono) -> BTreeSet<NodeId> {
+        self.penalties.iter().filter(|(_, penalty)| now < penalty.until).map(|(node, _)| *node).collect()
+    }
+
     /// The slow ones among the nodes that are `in_use`. The others in use are always a majority of the `members`.
     pub fn list(&self, in_use: &BTreeSet<NodeId>, members: usize, now: Mono) -> Vec<SlowNode> {
         let mut slow: Vec<(NodeId, &Penalty)> = self.penalties.iter().map(|(node, penalty)| (*node, penalty)).collect();

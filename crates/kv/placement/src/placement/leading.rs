@@ -110,6 +110,7 @@ impl State {
             localities: &self.registry.localities(),
             low_disks: &self.registry.low_disks(shared.env.now()).into_keys().collect(),
             slow: &self.slow(shared.env.now()),
+            penalised: &self.slow_nodes.penalised(shared.env.now()),
             unheard: &self.registry.unheard(),
             rules: &self.rules,
             primary_region: self.primary_region.as_deref(),

@@ -63,7 +63,8 @@ impl<'a> NodeModel<'a> {
         if self.topology.may_lead(id, from) {
             return None;
         }
-        let to = self.successor(entry, from).filter(|to| self.takes_leaders(*to) && self.topology.may_lead(id, *to))?;
+        let to =
+            self.successor(entry, from).filter(|to| self.attracts_leaders(*to) && self.topology.may_lead(id, *to))?;
         let eligible = self.topology.rules(id)?;
         let owner = if eligible.is_primary { "the cluster" } else { "its table" };
         let why = format!("{owner} prefers {}", eligible.rules.leader_preference);
@@ -120,6 +121,6 @@ impl<'a> NodeModel<'a> {
         let is_preferred = |node: NodeId| self.topology.may_lead(entry.descriptor.id, node);
         let able = entry.descriptor.replicas.iter().filter(|replica| self.can_lead(entry, replica));
         able.map(|replica| replica.node)
-            .filter(move |to| *to != from && self.takes_leaders(*to) && (is_preferred(*to) || !is_preferred(from)))
+            .filter(move |to| *to != from && self.attracts_leaders(*to) && (is_preferred(*to) || !is_preferred(from)))
     }
 }

@@ -180,6 +180,12 @@ impl<'a> NodeModel<'a> {
         self.node_states.get(&node).is_some_and(NodeState::takes_leaders)
     }
 
+    /// True if leaders may move to the node by choice. A penalised node would lose them again once there is a majority without
+    /// it, as there seems to be whenever the system range has a new leader.
+    pub fn attracts_leaders(&self, node: NodeId) -> bool {
+        self.takes_leaders(node) && !self.situation.penalised.contains(&node)
+    }
+
     /// A node that is no longer a member counts too.
     pub fn must_drain(&self, node: NodeId) -> bool {
         self.node_states.get(&node).is_none_or(|state| state.must_drain)

@@ -25,6 +25,7 @@ struct Cluster {
     unheard: BTreeSet<NodeId>,
     low_disks: BTreeSet<NodeId>,
     slow: BTreeMap<NodeId, Slowness>,
+    penalised: BTreeSet<NodeId>,
     rules: Vec<(Span, PlacementRules)>,
     primary_region: Option<&'static str>,
     manual_moves: BTreeMap<RangeId, (NodeId, NodeId)>,
@@ -62,6 +63,7 @@ impl Cluster {
             unheard: BTreeSet::new(),
             low_disks: BTreeSet::new(),
             slow: BTreeMap::new(),
+            penalised: BTreeSet::new(),
             rules: Vec::new(),
             primary_region: None,
             manual_moves: BTreeMap::new(),
@@ -191,6 +193,7 @@ impl Cluster {
             unheard: &self.unheard,
             low_disks: &self.low_disks,
             slow: &self.slow,
+            penalised: &self.penalised,
             rules: &self.rules,
             primary_region: self.primary_region,
             directory: &self.directory,
@@ -560,6 +563,20 @@ fn a_slow_node_leads_nothing_and_keeps_its_replicas() {
     let done = cluster.settle();
     assert!(done[0].ends_with("because n1 is slow: its storage engine stalled writes"), "{done:?}");
     assert!(cluster.ranges.iter().all(|range| range.leader != NodeId(1)) && cluster.holds(1));
+}
+
+#[test]
+fn a_slow_node_that_a_majority_needs_keeps_its_leaders_and_gets_no_more() {
+    let mut cluster = Cluster::new(3, 12);
+    cluster.settle();
+    cluster.penalised.insert(NodeId(1));
+    assert!(cluster.settle().is_empty());
+    cluster.slow.insert(NodeId(1), Slowness::WriteStall);
+    cluster.settle();
+    cluster.slow.clear();
+    assert!(cluster.settle().is_empty());
+    cluster.penalised.clear();
+    assert!(!cluster.settle().is_empty());
 }
 
 #[test]
