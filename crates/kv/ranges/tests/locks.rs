@@ -94,6 +94,30 @@ async fn a_second_prewrite_does_not_wait_for_the_transaction_that_waits_for_its_
 }
 
 #[tokio::test(start_paused = true)]
+async fn prewrites_that_queue_for_one_lock_give_way_instead_of_reporting_a_deadlock() {
+    let (_cluster, client, _) = three_nodes(1).await;
+    let [oldest, middle, youngest] = [(); 3].map(|()| client.0.txn());
+    update_lock(&client, youngest).await;
+    let prewrite = async |txn, after_ms, rows: &[(&str, Option<&str>)]| {
+        sleep(Duration::from_millis(after_ms)).await;
+        client.prewrite(writes(txn, client.0.now(), rows), "second", None).await
+    };
+    prewrite(middle, 0, &[("second", Some("1"))]).await.unwrap();
+    let release = async {
+        sleep(Duration::from_millis(100)).await;
+        let release = ReleaseLocksRequest { txn: youngest, keys: None, weaken: Vec::new() };
+        client.0.ask(&"parent".into(), RangeBody::ReleaseLocks(release)).await.unwrap();
+    };
+    let (first, second, ()) = tokio::join!(
+        prewrite(oldest, 0, &[("parent", Some("2")), ("second", Some("2"))]),
+        prewrite(middle, 50, &[("parent", Some("1"))]),
+        release,
+    );
+    assert!(matches!(first, Err(KvError::GaveWay { .. })), "{first:?}");
+    assert_eq!(second, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_transfer_moves_the_locks() {
     for seed in 0..10 {
         let (cluster, client, leader) = three_nodes(seed).await;

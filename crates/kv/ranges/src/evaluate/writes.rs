@@ -153,6 +153,10 @@ impl Evaluation<'_> {
                 Ok(())
             }
             Err(KvError::LockNotAvailable { .. }) => Err(KvError::GaveWay { key: key.clone(), holder }),
+            // Wait-die does not rule this out, because the lock may have passed to an older transaction that queued earlier.
+            Err(KvError::Deadlock { .. }) if wait_policy == WaitPolicy::WaitDie => {
+                Err(KvError::GaveWay { key: key.clone(), holder })
+            }
             Err(error) => Err(error),
         }
     }
