@@ -198,6 +198,26 @@ impl Descriptor {
         }
     }
 
+    /// The database that contains the object. A comment does not record it.
+    pub fn database(&self) -> Option<Oid> {
+        match self {
+            Descriptor::Schema(schema) => Some(schema.database),
+            Descriptor::Relation(table) => Some(table.database),
+            Descriptor::Extension(extension) => Some(extension.database),
+            Descriptor::Type(ty) => Some(ty.database),
+            Descriptor::Routine(routine) => Some(routine.database),
+            Descriptor::Operator(operator) => Some(operator.database),
+            Descriptor::Cast(cast) => Some(cast.database),
+            Descriptor::Collation(collation) => Some(collation.database),
+            Descriptor::EventTrigger(trigger) => Some(trigger.database),
+            Descriptor::TextSearch(object) => Some(object.database),
+            Descriptor::Statistics(statistics) => Some(statistics.database),
+            Descriptor::Publication(publication) => Some(publication.database),
+            Descriptor::Subscription(subscription) => Some(subscription.database),
+            Descriptor::Database(_) | Descriptor::Role(_) | Descriptor::Comment(_) => None,
+        }
+    }
+
     /// The database of an object that belongs to it directly, without a schema.
     pub(crate) fn own_database(&self) -> Option<Oid> {
         match self {

@@ -146,17 +146,6 @@ impl Catalog {
         self.find_children(NameClass::Relation, schema)
     }
 
-    /// The user relations of a database, sorted by OID.
-    pub fn relations(&self, database: Oid) -> Vec<&Table> {
-        self.find_all::<TableDescriptor>().filter(|table| table.database == database).collect()
-    }
-
-    /// The tables of a database that an online rewrite is copying, sorted by OID.
-    pub fn rewritten_tables(&self, database: Oid) -> impl Iterator<Item = &Table> {
-        let tables = self.all_objects().rewritten.iter().filter_map(|oid| self.table(*oid));
-        tables.filter(move |table| table.database == database)
-    }
-
     /// The partitioned table of a partition, and the partition's bound.
     pub fn partition_bound(&self, partition: &TableDescriptor) -> Option<(&Table, &PartitionBound)> {
         let parent = self.table(partition.partition_of?)?;
@@ -236,12 +225,6 @@ impl Catalog {
         self.table(table)
     }
 
-    /// True if any table of the schema has a constraint with this name.
-    pub fn has_constraint_named(&self, schema: Oid, name: &str) -> bool {
-        let [first, last] = [0, u32::MAX].map(|oid| (schema, name.to_owned(), Oid(oid)));
-        self.all_objects().constraint_names.range(first..=last).next().is_some()
-    }
-
     pub fn domain_constraint(&self, oid: Oid) -> Option<(&Arc<TypeDescriptor>, &CheckDescriptor)> {
         let ObjectId::DomainConstraint { domain, .. } = self.part(oid)? else { return None };
         let ty = self.user_type(domain)?;
@@ -279,11 +262,6 @@ impl Catalog {
         self.named(NameClass::Type, schema, name).last().copied().or_else(of_system_relation)
     }
 
-    /// The enums, domains and ranges of a database.
-    pub fn user_types(&self, database: Oid) -> Vec<&Arc<TypeDescriptor>> {
-        self.find_all::<TypeDescriptor>().filter(|ty| ty.database == database).collect()
-    }
-
     /// The domain with this OID, then the domain that it is based on, and so on.
     pub fn domain_chain(&self, ty: Oid) -> impl Iterator<Item = (&Arc<TypeDescriptor>, &DomainDefinition)> {
         let domain = |oid: Oid| {
@@ -318,10 +296,6 @@ impl Catalog {
         user.map(|found| found.oid).or(built_in.map(Collation::oid))
     }
 
-    pub fn collations(&self, database: Oid) -> Vec<&Arc<CollationDescriptor>> {
-        self.find_all::<CollationDescriptor>().filter(|collation| collation.database == database).collect()
-    }
-
     // ---- routines, operators and casts ----
 
     pub fn routine(&self, oid: Oid) -> Option<&Arc<RoutineDescriptor>> {
@@ -351,10 +325,6 @@ impl Catalog {
         found
     }
 
-    pub fn routines(&self, database: Oid) -> Vec<&Arc<RoutineDescriptor>> {
-        self.find_all::<RoutineDescriptor>().filter(|routine| routine.database == database).collect()
-    }
-
     pub fn operator(&self, oid: Oid) -> Option<&Arc<OperatorDescriptor>> {
         self.find(oid)
     }
@@ -362,10 +332,6 @@ impl Catalog {
     /// The overloads of an operator in one schema, sorted by OID.
     pub fn operators_in(&self, schema: Oid, name: &str) -> Vec<&Arc<OperatorDescriptor>> {
         self.overloads(NameClass::Operator, schema, name)
-    }
-
-    pub fn operators(&self, database: Oid) -> Vec<&Arc<OperatorDescriptor>> {
-        self.find_all::<OperatorDescriptor>().filter(|operator| operator.database == database).collect()
     }
 
     fn overloads<T: DescriptorVariant>(&self, class: NameClass, schema: Oid, name: &str) -> Vec<&Arc<T>> {

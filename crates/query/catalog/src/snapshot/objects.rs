@@ -10,6 +10,7 @@ use types::{Oid, UserType};
 
 use super::derived::DerivedValues;
 use super::edges::edges_of;
+use super::index::Index;
 use super::size::Size;
 use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};
 
@@ -43,10 +44,7 @@ pub(super) struct Objects {
     pub parts: OrdMap<Oid, ObjectId>,
     /// Sorted by the referenced object, so that its dependents are adjacent.
     pub dependencies: OrdSet<Dependency>,
-    /// The constraints of tables by schema and name.
-    pub constraint_names: OrdSet<(Oid, String, Oid)>,
-    /// The tables that an online rewrite is copying.
-    pub rewritten: OrdSet<Oid>,
+    pub index: Index,
     /// The sizes of the descriptors, and the sum of the permanent ones. Only the code that reads or writes them sets these.
     pub sizes: OrdMap<DescriptorId, Arc<Size>>,
     pub total_bytes: usize,
@@ -74,9 +72,8 @@ impl Objects {
             self.names.entry((class, parent)).or_default().entry(name).or_default().push(oid);
         }
         self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
-        self.constraint_names.extend(constraint_names_of(descriptor));
         self.dependencies.extend(edges_of(descriptor));
-        self.rewritten.extend(rewritten_table(descriptor));
+        self.index.insert(descriptor);
         self.descriptors.insert(descriptor.id(), entry);
     }
 
@@ -90,15 +87,10 @@ impl Objects {
         for part in parts_of(&descriptor) {
             self.parts.remove(&part.oid());
         }
-        for name in constraint_names_of(&descriptor) {
-            self.constraint_names.remove(&name);
-        }
         for edge in edges_of(&descriptor) {
             self.dependencies.remove(&edge);
         }
-        if let Some(table) = rewritten_table(&descriptor) {
-            self.rewritten.remove(&table);
-        }
+        self.index.remove(&descriptor);
     }
 
     fn remove_name(&mut self, entry: &NameEntry) {
@@ -112,16 +104,6 @@ impl Objects {
             self.names.remove(&(entry.class, entry.parent));
         }
     }
-}
-
-fn constraint_names_of(descriptor: &Descriptor) -> Vec<(Oid, String, Oid)> {
-    let Descriptor::Relation(table) = descriptor else { return Vec::new() };
-    table.constraints().map(|(oid, name)| (table.schema, name.to_owned(), oid)).collect()
-}
-
-fn rewritten_table(descriptor: &Descriptor) -> Option<Oid> {
-    let Descriptor::Relation(table) = descriptor else { return None };
-    table.rewrite.is_some().then_some(table.oid)
 }
 
 fn parts_of(descriptor: &Descriptor) -> Vec<ObjectId> {

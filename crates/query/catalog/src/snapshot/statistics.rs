@@ -31,10 +31,6 @@ impl Catalog {
         self.resolve_statistics(path, None, &object.name).is_some_and(|found| found.oid == object.oid)
     }
 
-    pub fn statistics_objects(&self, database: Oid) -> Vec<&Arc<StatisticsDescriptor>> {
-        self.find_all::<StatisticsDescriptor>().filter(|object| object.database == database).collect()
-    }
-
     /// The objects that are defined on a table.
     pub fn statistics_on(&self, table: Oid) -> Vec<&Arc<StatisticsDescriptor>> {
         let dependents = self.dependents(ObjectId::Relation(table)).into_iter().map(|edge| edge.dependent);

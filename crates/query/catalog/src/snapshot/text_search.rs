@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use types::{Oid, text_search};
 
+use super::index::IndexKey;
 use super::{Catalog, SearchPath};
 use crate::builtin::ROOT;
 use crate::descriptor::{ObjectId, TextSearchDescriptor, TextSearchKind};
@@ -54,7 +55,7 @@ impl Catalog {
 
     /// Sorted by OID.
     pub fn text_search_objects(&self, database: Oid, kind: TextSearchKind) -> Vec<Object> {
-        let stored = self.find_all::<TextSearchDescriptor>().map(|object| object.oid);
+        let stored = self.find_by::<TextSearchDescriptor>(IndexKey::Database(database)).map(|object| object.oid);
         let oids = text_search::built_in().keys().copied().chain(stored);
         oids.filter_map(|oid| self.text_search(database, oid)).filter(|object| object.kind() == kind).collect()
     }

@@ -1,0 +1,103 @@
+//! The secondary index of a set of descriptors. [`keys_of`] is the one place that decides under which keys a descriptor is
+//! found, and a listing costs time in proportion to its result.
+
+use std::sync::Arc;
+
+use imbl::OrdSet;
+use keyspace::TableId;
+use types::Oid;
+
+use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, NameClass, TableDescriptor};
+
+/// The names that a listing selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameMatch<'n> {
+    Exact(&'n str),
+    Prefix(&'n str),
+}
+
+impl NameMatch<'_> {
+    pub fn matches(self, name: &str) -> bool {
+        match self {
+            NameMatch::Exact(exact) => name == exact,
+            NameMatch::Prefix(prefix) => name.starts_with(prefix),
+        }
+    }
+}
+
+/// The names of one class in all schemas of a database, or the names of constraints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Namespace {
+    Database(Oid, NameClass),
+    ConstraintsOfDatabase(Oid),
+    ConstraintsOfSchema(Oid),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum IndexKey {
+    Database(Oid),
+    Schema(Oid),
+    /// The name of the object or of one of its parts.
+    Name(Namespace, Arc<str>),
+    /// The storage of a relation, and the one that an online rewrite is filling.
+    Storage(TableId),
+    /// The tables of a database that an online rewrite is copying.
+    Rewritten(Oid),
+}
+
+fn keys_of(descriptor: &Descriptor) -> Vec<IndexKey> {
+    let Some(database) = descriptor.database() else { return Vec::new() };
+    let mut keys = vec![IndexKey::Database(database)];
+    keys.extend(descriptor.schema().map(IndexKey::Schema));
+    let names = descriptor.names().into_iter();
+    keys.extend(names.map(|it| IndexKey::Name(Namespace::Database(database, it.class), it.name.into())));
+    if let Descriptor::Relation(table) = descriptor {
+        add_relation_keys(table, &mut keys);
+    }
+    keys
+}
+
+fn add_relation_keys(table: &TableDescriptor, keys: &mut Vec<IndexKey>) {
+    let namespaces = [Namespace::ConstraintsOfDatabase(table.database), Namespace::ConstraintsOfSchema(table.schema)];
+    for (_, name) in table.constraints() {
+        let name: Arc<str> = name.into();
+        keys.extend(namespaces.map(|namespace| IndexKey::Name(namespace, name.clone())));
+    }
+    keys.extend(table.storage().into_iter().chain(table.next_storage()).map(IndexKey::Storage));
+    keys.extend(table.rewrite.is_some().then_some(IndexKey::Rewritten(table.database)));
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Index(OrdSet<(DescriptorKind, IndexKey, Oid)>);
+
+impl Index {
+    pub fn insert(&mut self, descriptor: &Descriptor) {
+        let (kind, oid) = descriptor.id();
+        self.0.extend(keys_of(descriptor).into_iter().map(|key| (kind, key, oid)));
+    }
+
+    pub fn remove(&mut self, descriptor: &Descriptor) {
+        let (kind, oid) = descriptor.id();
+        for key in keys_of(descriptor) {
+            self.0.remove(&(kind, key, oid));
+        }
+    }
+
+    /// The descriptors of one kind that have the key, sorted by OID.
+    pub fn get(&self, kind: DescriptorKind, key: IndexKey) -> impl Iterator<Item = DescriptorId> {
+        self.0.range((kind, key.clone(), Oid(0))..=(kind, key, Oid(u32::MAX))).map(|(kind, _, oid)| (*kind, *oid))
+    }
+
+    /// The descriptors of one kind that have a matching name, sorted by OID.
+    pub fn named(&self, kind: DescriptorKind, namespace: Namespace, name: NameMatch<'_>) -> Vec<DescriptorId> {
+        let (NameMatch::Exact(first) | NameMatch::Prefix(first)) = name;
+        let matches =
+            |key: &IndexKey| matches!(key, IndexKey::Name(within, it) if *within == namespace && name.matches(it));
+        let rest = self.0.range((kind, IndexKey::Name(namespace, first.into()), Oid(0))..);
+        let mut ids: Vec<DescriptorId> =
+            rest.take_while(|(of, key, _)| *of == kind && matches(key)).map(|(_, _, oid)| (kind, *oid)).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+}

@@ -1,0 +1,111 @@
+//! Lists of user objects by database, schema, name and storage. Each is sorted by OID, and costs time in proportion to its
+//! length. Built-in objects are not listed.
+
+use std::sync::Arc;
+
+use keyspace::TableId;
+use types::Oid;
+
+use super::Catalog;
+use super::index::{IndexKey, NameMatch, Namespace};
+use crate::descriptor::*;
+
+impl Catalog {
+    // ---- by database ----
+
+    pub fn relations(&self, database: Oid) -> Vec<&Table> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    /// The enums, domains and ranges of a database.
+    pub fn user_types(&self, database: Oid) -> Vec<&Arc<TypeDescriptor>> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    pub fn collations(&self, database: Oid) -> Vec<&Arc<CollationDescriptor>> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    pub fn routines(&self, database: Oid) -> Vec<&Arc<RoutineDescriptor>> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    pub fn operators(&self, database: Oid) -> Vec<&Arc<OperatorDescriptor>> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    pub fn statistics_objects(&self, database: Oid) -> Vec<&Arc<StatisticsDescriptor>> {
+        self.find_by(IndexKey::Database(database)).collect()
+    }
+
+    /// The tables of a database that an online rewrite is copying.
+    pub fn rewritten_tables(&self, database: Oid) -> impl Iterator<Item = &Table> {
+        self.find_by(IndexKey::Rewritten(database))
+    }
+
+    // ---- by schema ----
+
+    pub fn relations_of_schema(&self, schema: Oid) -> Vec<&Table> {
+        self.find_by(IndexKey::Schema(schema)).collect()
+    }
+
+    /// A range type is listed in its own schema, even if its multirange is in another.
+    pub fn user_types_of_schema(&self, schema: Oid) -> Vec<&Arc<TypeDescriptor>> {
+        self.find_by(IndexKey::Schema(schema)).collect()
+    }
+
+    pub fn routines_of_schema(&self, schema: Oid) -> Vec<&Arc<RoutineDescriptor>> {
+        self.find_by(IndexKey::Schema(schema)).collect()
+    }
+
+    // ---- by name, in all schemas of a database ----
+
+    /// The relations that have a matching name, or an index with one.
+    pub fn relations_by_name(&self, database: Oid, name: NameMatch<'_>) -> Vec<&Table> {
+        self.find_by_name(Namespace::Database(database, NameClass::Relation), name)
+    }
+
+    /// The relations that have a constraint with a matching name.
+    pub fn relations_by_constraint_name(&self, database: Oid, name: NameMatch<'_>) -> Vec<&Table> {
+        self.find_by_name(Namespace::ConstraintsOfDatabase(database), name)
+    }
+
+    /// The enums, domains and ranges that have a matching name, or a multirange with one. The names of arrays do not count.
+    pub fn user_types_by_name(&self, database: Oid, name: NameMatch<'_>) -> Vec<&Arc<TypeDescriptor>> {
+        self.find_by_name(Namespace::Database(database, NameClass::Type), name)
+    }
+
+    pub fn routines_by_name(&self, database: Oid, name: NameMatch<'_>) -> Vec<&Arc<RoutineDescriptor>> {
+        self.find_by_name(Namespace::Database(database, NameClass::Routine), name)
+    }
+
+    pub fn schemas_by_name(&self, database: Oid, name: NameMatch<'_>) -> Vec<&Arc<SchemaDescriptor>> {
+        self.find_by_name(Namespace::Database(database, NameClass::Schema), name)
+    }
+
+    /// True if any table of the schema has a constraint with this name.
+    pub fn has_constraint_named(&self, schema: Oid, name: &str) -> bool {
+        let key = IndexKey::Name(Namespace::ConstraintsOfSchema(schema), name.into());
+        self.find_by::<TableDescriptor>(key).next().is_some()
+    }
+
+    // ---- by storage ----
+
+    /// The relation that has this storage, or whose online rewrite is filling it.
+    pub fn relation_with_storage(&self, storage: TableId) -> Option<&Table> {
+        self.find_by(IndexKey::Storage(storage)).next()
+    }
+
+    pub(super) fn find_by<T: DescriptorVariant>(&self, key: IndexKey) -> impl Iterator<Item = &Arc<T>> {
+        self.all_objects().index.get(T::KIND, key).map(|id| self.indexed(id))
+    }
+
+    fn find_by_name<T: DescriptorVariant>(&self, namespace: Namespace, name: NameMatch<'_>) -> Vec<&Arc<T>> {
+        self.all_objects().index.named(T::KIND, namespace, name).into_iter().map(|id| self.indexed(id)).collect()
+    }
+
+    fn indexed<T: DescriptorVariant>(&self, id: DescriptorId) -> &Arc<T> {
+        let entry = self.objects.descriptors.get(&id);
+        entry.and_then(|entry| T::of(&entry.descriptor)).expect("the index lists only existing descriptors")
+    }
+}
