@@ -10,7 +10,7 @@ use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::address::{Address, class};
-use crate::row::{Equal, array, row};
+use crate::row::{Selection, array, row};
 use crate::{NodeTree, VirtualContext};
 
 /// The OIDs of system catalogs that [`class`] does not list.
@@ -20,13 +20,13 @@ const LANGUAGE: Oid = Oid(2612);
 const PARAMETER_ACL: Oid = Oid(6243);
 
 /// `None` if the relation is not one of these catalogs.
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
-    Some(match equal.relation.table.name.as_str() {
-        "pg_policy" => policy_rows(cx, equal),
-        "pg_default_acl" => default_acls(cx, equal),
-        "pg_init_privs" => initial_privileges(cx, equal),
-        "pg_parameter_acl" => parameter_acls(cx, equal),
-        "pg_shdepend" => role_dependencies(cx, equal),
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Option<Vec<Row>> {
+    Some(match selection.relation.table.name.as_str() {
+        "pg_policy" => policy_rows(cx, selection),
+        "pg_default_acl" => default_acls(cx, selection),
+        "pg_init_privs" => initial_privileges(cx, selection),
+        "pg_parameter_acl" => parameter_acls(cx, selection),
+        "pg_shdepend" => role_dependencies(cx, selection),
         _ => return None,
     })
 }
@@ -101,9 +101,9 @@ fn policies<'a>(
     cx.relations_with(table).into_iter().flat_map(|table| table.policies.iter().map(move |policy| (table, policy)))
 }
 
-fn policy_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn policy_rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(table, policy): (&Table, &PolicyDescriptor)| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: policy.oid,
             polname: &policy.name,
             polrelid: table.oid,
@@ -114,16 +114,16 @@ fn policy_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             polwithcheck: policy.with_check.as_ref().map(|_| NodeTree::PolicyCheck(policy.oid)),
         }
     };
-    policies(cx, equal.oid("polrelid")).map(make).collect()
+    policies(cx, selection.oid("polrelid")).map(make).collect()
 }
 
-pub(super) fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn policy_texts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |(table, policy): (&Table, &PolicyDescriptor)| -> SqlResult<Row> {
         let name = |role: &Oid| if *role == PUBLIC_ROLE { "public" } else { cx.role_name(*role) };
         let mut roles: Vec<&str> = policy.roles.iter().map(name).collect();
         roles.sort_unstable();
         let print = |condition: &StoredQuery| cx.deparser().policy_condition(condition, table);
-        Ok(row! { equal.relation;
+        Ok(row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             policyname: &policy.name,
@@ -139,9 +139,9 @@ pub(super) fn policy_texts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlRes
 
 // ---- other catalogs ----
 
-fn default_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn default_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |entry: &DefaultAcl| {
-        row! { equal.relation;
+        row! { selection.relation;
                     oid: entry.oid,
                     defaclrole: entry.role,
                     defaclnamespace: entry.schema.unwrap_or_default(),
@@ -160,7 +160,7 @@ fn default_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 /// `pg_dump` writes only the difference between an ACL and its entry here.
-fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn initial_privileges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of_builtin =
         |object: Securable, class: Oid, oid: Oid| Some((class, oid, builtin::acls::initial(&object).items?));
     let relations =
@@ -170,7 +170,7 @@ fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     let public =
         cx.catalog.schema(cx.database(), "public").map(|it| (class::SCHEMA, it.oid, catalog::public_schema_acl()));
     let make = |Address { class, object, .. }: Address, kind: char, items: &[AclItem]| {
-        row! { equal.relation; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
+        row! { selection.relation; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
     };
     let initial = relations.chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG)).chain(public);
     let mut rows: Vec<Row> = initial.map(|(class, oid, items)| make(Address::new(class, oid), 'i', &items)).collect();
@@ -190,18 +190,18 @@ fn initial_privileges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     rows
 }
 
-fn parameter_acls(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn parameter_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let acls = cx.catalog.role_by_oid(builtin::ROOT).into_iter().flat_map(|root| &root.builtin_acls);
     let make = |(ordinal, (object, acl)): (u32, &(Securable, catalog::Acl))| {
         let Securable::Parameter(name) = object else { return None };
         let items = acl.items.as_ref().filter(|items| **items != AclClass::Parameter.default_items(builtin::ROOT))?;
-        Some(row! { equal.relation; oid: Oid(ordinal), parname: name, paracl: acl_array(cx.catalog, items) })
+        Some(row! { selection.relation; oid: Oid(ordinal), parname: name, paracl: acl_array(cx.catalog, items) })
     };
     (1..).zip(acls).filter_map(make).collect()
 }
 
 /// As in PostgreSQL, dependencies on the bootstrap superuser and the predefined roles are not listed.
-fn role_dependencies(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn role_dependencies(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let stored = |object: ObjectId| Address::of(cx.catalog, object);
     let make = |(role, database, used): (Oid, Option<Oid>, RoleUse)| {
         let (address, kind) = match used {
@@ -213,7 +213,7 @@ fn role_dependencies(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             RoleUse::DefaultOwner(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'o'),
             RoleUse::DefaultPrivileges(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'a'),
         };
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             dbid: database.unwrap_or_default(),
             classid: address.class,
             objid: address.object,

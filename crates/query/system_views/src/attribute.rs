@@ -9,11 +9,11 @@ use crate::VirtualContext;
 use crate::index::Key;
 use crate::node_tree::NodeTree;
 use crate::pg_type::{Layout, type_collation};
-use crate::row::{Equal, array, row};
+use crate::row::{Selection, array, row};
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let mut out = Attributes { catalog: cx.catalog, relation: equal.relation, rows: Vec::new() };
-    match equal.oid("attrelid") {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let mut out = Attributes { catalog: cx.catalog, relation: selection.relation, rows: Vec::new() };
+    match selection.oid("attrelid") {
         Some(oid) => {
             cx.catalog.table(oid).into_iter().for_each(|table| out.add_table(table));
             cx.catalog.index(oid).into_iter().for_each(|(table, index)| out.add_index(table, index));
@@ -136,16 +136,16 @@ pub(super) fn default_oid(table: Oid, attnum: i16) -> Oid {
     Oid(0x8000_0000 | (table.0.wrapping_mul(1601).wrapping_add(attnum as u32) & 0x7fff_ffff))
 }
 
-pub(super) fn defaults(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn defaults(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: default_oid(table.oid, column.attnum),
             adrelid: table.oid,
             adnum: column.attnum,
             adbin: NodeTree::Default(table.oid, column.attnum),
         }
     };
-    let tables = cx.relations_with(equal.oid("adrelid")).into_iter();
+    let tables = cx.relations_with(selection.oid("adrelid")).into_iter();
     tables
         .flat_map(|table| table.columns.iter().filter(|it| has_default(it)).map(move |column| make(table, column)))
         .collect()

@@ -5,27 +5,27 @@ use catalog::{IndexDescriptor, Named, Persistence, RelationKind, SchemaDescripto
 use types::{Oid, Row, SqlType};
 
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, statistics};
 
 /// The access method of tables.
 const HEAP: Oid = Oid(2);
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let of_row_type = || equal.oid("reltype").and_then(|ty| SqlType::from(ty).user_id()).map(|id| id.object);
-    if let Some(oid) = equal.oid("oid").or_else(of_row_type) {
-        return one(cx, equal.relation, oid).into_iter().collect();
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let of_row_type = || selection.oid("reltype").and_then(|ty| SqlType::from(ty).user_id()).map(|id| id.object);
+    if let Some(oid) = selection.oid("oid").or_else(of_row_type) {
+        return one(cx, selection.relation, oid).into_iter().collect();
     }
-    let schemas = equal.oid("relnamespace").map(|schema| vec![schema]);
-    if let Some(name) = equal.text("relname") {
+    let schemas = selection.oid("relnamespace").map(|schema| vec![schema]);
+    if let Some(name) = selection.text("relname") {
         let schemas = schemas.unwrap_or_else(|| cx.schemas().iter().map(|schema| schema.oid).collect());
         let oids = schemas.into_iter().filter_map(|schema| cx.catalog.name_in(schema, name)).map(Named::oid);
-        return oids.filter_map(|oid| one(cx, equal.relation, oid)).collect();
+        return oids.filter_map(|oid| one(cx, selection.relation, oid)).collect();
     }
     let mut rows = Vec::new();
     let mut add = |table: &Table| {
-        rows.push(relation(cx, equal.relation, table));
-        rows.extend(table.named_indexes().map(|i| index(cx, equal.relation, table, i)));
+        rows.push(relation(cx, selection.relation, table));
+        rows.extend(table.named_indexes().map(|i| index(cx, selection.relation, table, i)));
     };
     match schemas {
         Some(schemas) => schemas.iter().flat_map(|schema| cx.relations_in(*schema)).for_each(&mut add),
@@ -163,24 +163,24 @@ fn index(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescr
     }
 }
 
-pub(super) fn namespaces(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn namespaces(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |schema: &SchemaDescriptor| {
-        row! { equal.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
+        row! { selection.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
     };
-    if let Some(oid) = equal.oid("oid") {
+    if let Some(oid) = selection.oid("oid") {
         let found = cx.catalog.schema_by_oid(oid);
         let here = found.filter(|schema| schema.database == cx.database() || schema.database == Oid(0));
         return here.map(|schema| make(schema)).into_iter().collect();
     }
-    if let Some(name) = equal.text("nspname") {
+    if let Some(name) = selection.text("nspname") {
         return cx.catalog.schema(cx.database(), name).map(|schema| make(schema)).into_iter().collect();
     }
     cx.schemas().into_iter().map(make).collect()
 }
 
-pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| match &table.kind {
-        RelationKind::Sequence(sequence) => Some(row! { equal.relation;
+        RelationKind::Sequence(sequence) => Some(row! { selection.relation;
             seqrelid: table.oid,
             seqtypid: sequence.ty.oid,
             seqstart: sequence.start,
@@ -192,7 +192,7 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
         }),
         _ => None,
     };
-    match equal.oid("seqrelid") {
+    match selection.oid("seqrelid") {
         Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
         None => cx.own_relations().into_iter().filter_map(make).collect(),
     }

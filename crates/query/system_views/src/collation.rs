@@ -9,18 +9,18 @@ use types::{Collation, Oid, Row};
 
 use crate::VirtualContext;
 use crate::database::UTF8;
-use crate::row::{Equal, Fixed, row};
+use crate::row::{Fixed, Selection, row};
 
 /// `collencoding` of a collation that works with every encoding.
 const ANY_ENCODING: i32 = -1;
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
         let relation = by_name(PG_CATALOG, "pg_collation").expect("pg_collation is a relation");
         Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect())
     });
-    let mut rows = BUILT_IN.rows(equal.pairs);
-    rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(equal.relation, collation)));
+    let mut rows = BUILT_IN.rows(selection.pairs);
+    rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(selection.relation, collation)));
     rows
 }
 

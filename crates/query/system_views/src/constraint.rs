@@ -10,7 +10,7 @@ use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// The columns that differ between the kinds of constraints.
 #[derive(Default)]
@@ -34,35 +34,36 @@ struct Constraint<'a> {
     foreign_key: Option<&'a ForeignKeyDescriptor>,
 }
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in tables(cx, equal) {
+    for table in tables(cx, selection) {
         let constraints = of_table(cx.catalog, table).into_iter();
         rows.extend(
-            constraints.map(|constraint| make(cx, equal.relation, table.schema, Some(table), None, constraint)),
+            constraints.map(|constraint| make(cx, selection.relation, table.schema, Some(table), None, constraint)),
         );
     }
-    if ["conrelid", "confrelid", "conindid"].iter().all(|column| equal.oid(column).is_none_or(|oid| oid == Oid(0))) {
+    if ["conrelid", "confrelid", "conindid"].iter().all(|column| selection.oid(column).is_none_or(|oid| oid == Oid(0)))
+    {
         for ty in cx.types() {
             let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks).map(|found| check(None, found));
-            rows.extend(checks.map(|constraint| make(cx, equal.relation, ty.schema, None, Some(ty), constraint)));
+            rows.extend(checks.map(|constraint| make(cx, selection.relation, ty.schema, None, Some(ty), constraint)));
         }
     }
     rows
 }
 
 /// The tables whose constraints may match.
-fn tables<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a Table> {
+fn tables<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
     let catalog = cx.catalog;
     let with_children = |table: &'a Table| {
         let children = table.referenced_by.iter().filter(|child| **child != table.oid);
         std::iter::once(table).chain(children.filter_map(|child| catalog.table(*child))).collect()
     };
-    let wanted = |column| equal.oid(column).filter(|oid| *oid != Oid(0));
-    if let Some(oid) = equal.oid("oid") {
+    let wanted = |column| selection.oid(column).filter(|oid| *oid != Oid(0));
+    if let Some(oid) = selection.oid("oid") {
         return catalog.constraint(oid).into_iter().collect();
     }
-    match (equal.oid("conrelid"), wanted("conindid"), wanted("confrelid")) {
+    match (selection.oid("conrelid"), wanted("conindid"), wanted("confrelid")) {
         (None, Some(index), _) => catalog.index(index).map(|(table, _)| with_children(table)).unwrap_or_default(),
         (None, None, Some(target)) => catalog.table(target).map(with_children).unwrap_or_default(),
         (None, None, None) if wanted("contypid").is_some() => Vec::new(),

@@ -13,7 +13,7 @@ use sqlstate::SqlResult;
 use txn::SequenceState;
 use types::{Oid, Row};
 
-use crate::row::Equal;
+use crate::row::Selection;
 
 /// The inputs from which the rows of virtual relations are computed.
 #[derive(Clone, Copy)]
@@ -152,6 +152,6 @@ pub trait ViewHost: Send + Sync {
     fn server_rows<'a>(
         &'a self,
         cx: &'a VirtualContext<'a>,
-        equal: &'a Equal<'a>,
+        selection: &'a Selection<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>>;
 }

@@ -6,16 +6,16 @@ use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::plpgsql::EXTENSION as PLPGSQL;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// `UTF8`, the only server encoding.
 pub(super) const UTF8: i32 = 6;
 /// `pg_default`.
 const TABLESPACE: Oid = Oid(1663);
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: database.oid,
             datname: &database.name,
             datdba: database.owner,
@@ -31,7 +31,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             datctype: database.ctype(),
         }
     };
-    match equal.text("datname") {
+    match selection.text("datname") {
         Some(name) => cx.catalog.database(name).map(|database| make(database)).into_iter().collect(),
         None => cx.catalog.databases().into_iter().map(|database| make(database)).collect(),
     }
@@ -50,10 +50,10 @@ fn plpgsql(database: Oid) -> ExtensionDescriptor {
     }
 }
 
-pub(super) fn extensions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn extensions(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |extension: &ExtensionDescriptor| {
         let (relations, conditions): (Vec<Oid>, Vec<String>) = extension.dumped.iter().cloned().unzip();
-        row! { equal.relation;
+        row! { selection.relation;
             oid: extension.oid,
             extname: &extension.name,
             extowner: extension.owner.unwrap_or(ROOT),

@@ -10,15 +10,15 @@ use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
 use crate::rewrite::{rule_oid, view_of_rule};
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, address, plpgsql};
 
 /// The dependent, the referenced object, and `deptype`.
 type Edge = (Address, Address, char);
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let catalog = cx.catalog;
-    let (stored, relations) = candidates(cx, equal);
+    let (stored, relations) = candidates(cx, selection);
     let here = stored.into_iter().filter(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
     let mut here: Vec<Dependency> = here.collect();
     here.extend(on_implied_casts(cx, &here));
@@ -31,7 +31,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
         [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
     }));
-    if equal.text("deptype").is_none_or(|kind| kind == "e") && equal.oid("objid").is_none_or(is_built_in) {
+    if selection.text("deptype").is_none_or(|kind| kind == "e") && selection.oid("objid").is_none_or(is_built_in) {
         edges.extend(extension_members(cx));
     }
     for extension in catalog.extensions(cx.database()) {
@@ -40,7 +40,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         edges.extend(extension.requires.iter().map(|required| (this, Address::new(class::EXTENSION, *required), 'n')));
     }
     let make = |(dependent, referenced, kind): Edge| {
-        row! { equal.relation;
+        row! { selection.relation;
             classid: dependent.class,
             objid: dependent.object,
             objsubid: dependent.column,
@@ -50,7 +50,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             deptype: kind,
         }
     };
-    let matches = |column: &str, oid: Oid| equal.oid(column).is_none_or(|wanted| wanted == oid);
+    let matches = |column: &str, oid: Oid| selection.oid(column).is_none_or(|wanted| wanted == oid);
     edges
         .into_iter()
         .filter(|edge| matches("objid", edge.0.object) && matches("refobjid", edge.1.object))
@@ -59,10 +59,11 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 /// The edges of the graph and the relations from which the wanted rows can come.
-fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
+fn candidates<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
     let catalog = cx.catalog;
-    let object =
-        |column| equal.oid(column).and_then(|oid| catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid))));
+    let object = |column| {
+        selection.oid(column).and_then(|oid| catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid))))
+    };
     let relation_of = |object: ObjectId| cx.relations_with(Some(object.descriptor().1));
     match (object("objid"), object("refobjid")) {
         (Some(dependent), _) => {
@@ -76,7 +77,7 @@ fn candidates<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> (Vec<Dependency
         (None, Some(ObjectId::Extension(_))) => (Vec::new(), Vec::new()),
         (None, Some(ObjectId::Cast(_))) => (catalog.dependencies(), Vec::new()),
         (None, Some(referenced)) => (catalog.dependents(referenced), relation_of(referenced)),
-        (None, None) if equal.text("deptype") == Some("e") || equal.oid("objid").is_some_and(is_built_in) => {
+        (None, None) if selection.text("deptype") == Some("e") || selection.oid("objid").is_some_and(is_built_in) => {
             (Vec::new(), Vec::new())
         }
         (None, None) => (catalog.dependencies(), cx.own_relations()),

@@ -7,7 +7,7 @@ use catalog::{Catalog, CommentDescriptor, ObjectId};
 use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, fixed};
 
 /// The comments on built-in objects by OID, each with its system catalog.
@@ -51,34 +51,34 @@ pub fn shared_description(catalog: &Catalog, object: Oid) -> Option<(Oid, &str)>
     shared_class_of(catalog, object).zip(catalog.comment(object, 0))
 }
 
-fn comments<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<&'a CommentDescriptor> {
-    match equal.oid("objoid") {
+fn comments<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a CommentDescriptor> {
+    match selection.oid("objoid") {
         Some(oid) => cx.catalog.comments_on(oid).map(|comment| &**comment).into_iter().collect(),
         None => cx.catalog.comments().into_iter().map(|comment| &**comment).collect(),
     }
 }
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |object: Oid, class: Oid, sub: i16, text: &str| {
-        row! { equal.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
+        row! { selection.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
     };
-    let wanted = equal.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
+    let wanted = selection.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
     let built_in = BUILT_IN.range(wanted).filter_map(|(object, _)| {
         let (class, text) = built_in_description(cx.catalog, cx.database(), *object)?;
         Some(make(*object, class, 0, text))
     });
     let mut rows: Vec<Row> = built_in.collect();
-    for comment in comments(cx, equal) {
+    for comment in comments(cx, selection) {
         let Some(class) = class_of(cx.catalog, cx.database(), comment.object) else { continue };
         rows.extend(comment.texts.iter().map(|(sub, text)| make(comment.object, class, *sub, text)));
     }
     rows
 }
 
-pub(super) fn shared_rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn shared_rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |comment: &CommentDescriptor| {
         let (class, text) = shared_description(cx.catalog, comment.object)?;
-        Some(row! { equal.relation; objoid: comment.object, classoid: class, description: text })
+        Some(row! { selection.relation; objoid: comment.object, classoid: class, description: text })
     };
-    comments(cx, equal).into_iter().filter_map(make).collect()
+    comments(cx, selection).into_iter().filter_map(make).collect()
 }

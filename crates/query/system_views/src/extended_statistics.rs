@@ -8,12 +8,12 @@ use types::{ArrayValue, Datum, EvalContext, Row, SqlType, WithDefinitions};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Int2Vector, array, row};
+use crate::row::{Int2Vector, Selection, array, row};
 use crate::statistics::with_distribution;
 
-pub(super) fn objects(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn objects(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(object, table): (&StatisticsDescriptor, &Table)| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: object.oid,
             stxrelid: object.table,
             stxname: &object.name,
@@ -28,7 +28,7 @@ pub(super) fn objects(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     all(cx).into_iter().map(make).collect()
 }
 
-pub(super) fn groups(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let definitions = cx.catalog.definitions(cx.path);
     let environment = WithDefinitions(&definitions);
     let eval = EvalContext::new(EvalContext::detached().settings, &environment);
@@ -50,7 +50,7 @@ pub(super) fn groups(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         let (distinct, dependencies) = (braced(distinct.collect()), braced(dependencies.collect()));
         let names: Vec<Datum> =
             object.columns.iter().filter_map(|id| Some(Datum::text(table.column(*id)?.name.as_str()))).collect();
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             statistics_schemaname: cx.schema_name(object.schema),
@@ -71,12 +71,12 @@ pub(super) fn groups(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     readable(cx).into_iter().filter_map(make).collect()
 }
 
-pub(super) fn expressions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn expressions(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for (object, table) in readable(cx) {
         let statistics = cx.host.statistics(table);
         for expr in &object.expressions {
-            let names = row! { equal.relation;
+            let names = row! { selection.relation;
                 schemaname: cx.schema_name(table.schema),
                 tablename: &table.name,
                 statistics_schemaname: cx.schema_name(object.schema),
@@ -85,7 +85,7 @@ pub(super) fn expressions(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
                 expr: cx.deparser().expression(expr, table),
             };
             rows.push(match statistics.as_ref().and_then(|it| Some((it.expression(expr)?, it.rows))) {
-                Some((known, table_rows)) => with_distribution(names, equal, known, table_rows),
+                Some((known, table_rows)) => with_distribution(names, selection, known, table_rows),
                 None => names,
             });
         }

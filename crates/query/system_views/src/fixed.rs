@@ -8,7 +8,7 @@ use catalog::virtual_relations::{VirtualRelation, by_name};
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, Row};
 
-use crate::row::{Equal, Fixed, row};
+use crate::row::{Fixed, Selection, row};
 
 const LANGUAGE: &str = include_str!("../data/language.tsv");
 const TABLESPACE: &str = include_str!("../data/tablespace.tsv");
@@ -45,7 +45,7 @@ const EMPTY: &[&str] = &[
     "pg_user_mappings",
 ];
 
-pub(super) fn rows(name: &str, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn rows(name: &str, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     if EMPTY.contains(&name) {
         return Ok(Vec::new());
     }
@@ -59,7 +59,7 @@ pub(super) fn rows(name: &str, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
                         let make: fn(&'static VirtualRelation) -> Vec<Row> = $make;
                         Fixed::new(make(relation))
                     });
-                    Some(ROWS.rows(equal.pairs))
+                    Some(ROWS.rows(selection.pairs))
                 })*
                 _ => None,
             }

@@ -8,15 +8,21 @@ use types::{Oid, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Int2Vector, OidVector, row};
+use crate::row::{Int2Vector, OidVector, Selection, row};
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    if let Some(oid) = equal.oid("indexrelid") {
-        return cx.catalog.index(oid).map(|(table, index)| one(cx, equal.relation, table, index)).into_iter().collect();
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    if let Some(oid) = selection.oid("indexrelid") {
+        return cx
+            .catalog
+            .index(oid)
+            .map(|(table, index)| one(cx, selection.relation, table, index))
+            .into_iter()
+            .collect();
     }
-    let of =
-        |table: &Table| table.named_indexes().map(|index| one(cx, equal.relation, table, index)).collect::<Vec<_>>();
-    cx.relations_with(equal.oid("indrelid")).into_iter().flat_map(of).collect()
+    let of = |table: &Table| {
+        table.named_indexes().map(|index| one(cx, selection.relation, table, index)).collect::<Vec<_>>()
+    };
+    cx.relations_with(selection.oid("indrelid")).into_iter().flat_map(of).collect()
 }
 
 fn one(cx: &VirtualContext<'_>, pg_index: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {

@@ -45,7 +45,7 @@ use env::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, Row};
 
-use self::row::Equal;
+use self::row::Selection;
 
 pub use access::acl_array;
 pub use address::{Address, class as address_class};
@@ -65,7 +65,7 @@ pub use view::view_definition;
 pub fn rows<'a>(
     cx: &'a VirtualContext<'a>,
     table: Oid,
-    equal: &'a [(ColumnId, Datum)],
+    selection: &'a [(ColumnId, Datum)],
 ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
     Box::pin(async move {
         if let Some(RelationKind::Sequence(descriptor)) = cx.catalog.table(table).map(|table| &table.kind) {
@@ -74,19 +74,19 @@ pub fn rows<'a>(
         }
         let relation = virtual_relations::by_oid(table)
             .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, format!("{table} is not a virtual relation")))?;
-        if equal.iter().any(|(_, value)| value.is_null()) {
+        if selection.iter().any(|(_, value)| value.is_null()) {
             return Ok(Vec::new());
         }
         let position = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
         let mut pairs: Vec<(usize, Datum)> =
-            equal.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
+            selection.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
         let Some((position, values)) = lookup_lists::take_best(relation, &mut pairs) else {
-            return matching(cx, &Equal { relation, pairs: &pairs }).await;
+            return matching(cx, &Selection { relation, pairs: &pairs }).await;
         };
         let mut rows = Vec::new();
         for value in values {
             pairs.insert(0, (position, value));
-            rows.extend(matching(cx, &Equal { relation, pairs: &pairs }).await?);
+            rows.extend(matching(cx, &Selection { relation, pairs: &pairs }).await?);
             pairs.remove(0);
         }
         Ok(rows)
@@ -94,96 +94,96 @@ pub fn rows<'a>(
 }
 
 /// True if a system catalog of this database is asked for an object of another one, which a lookup by OID would find.
-fn asks_for_other_database(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> bool {
+fn asks_for_other_database(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> bool {
     let is_other = |oid: u32| cx.catalog.is_in_other_database(cx.database(), Oid(oid));
-    let table = &equal.relation.table;
+    let table = &selection.relation.table;
     // The OID of a large object may equal that of any other object.
     let has_large_objects = table.name.starts_with("pg_largeobject") || table.name == "pg_description";
-    equal.relation.relkind == 'r'
+    selection.relation.relkind == 'r'
         && table.schema == PG_CATALOG
-        && !equal.relation.is_shared
+        && !selection.relation.is_shared
         && !has_large_objects
-        && equal.pairs.iter().any(|(_, value)| matches!(value, Datum::Oid(oid) if is_other(*oid)))
+        && selection.pairs.iter().any(|(_, value)| matches!(value, Datum::Oid(oid) if is_other(*oid)))
 }
 
-async fn matching(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    if asks_for_other_database(cx, equal) {
+async fn matching(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
+    if asks_for_other_database(cx, selection) {
         return Ok(Vec::new());
     }
-    let mut rows = match access::rows(cx, equal) {
+    let mut rows = match access::rows(cx, selection) {
         Some(rows) => rows,
-        None => make(cx, equal).await?,
+        None => make(cx, selection).await?,
     };
-    access::fill_acls(cx, equal.relation, &mut rows);
-    visibility::restrict(cx, equal.relation, &mut rows);
-    rows.retain(|row| equal.holds(row));
+    access::fill_acls(cx, selection.relation, &mut rows);
+    visibility::restrict(cx, selection.relation, &mut rows);
+    rows.retain(|row| selection.holds(row));
     Ok(rows)
 }
 
-async fn make(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    let table = &equal.relation.table;
+async fn make(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
+    let table = &selection.relation.table;
     if table.schema == CAIRN {
-        let rows = cx.host.server_rows(cx, equal).await?;
+        let rows = cx.host.server_rows(cx, selection).await?;
         return rows.ok_or_else(|| SqlError::not_supported(format!("relation \"cairn.{}\"", table.name)));
     }
     if table.schema == INFORMATION_SCHEMA {
-        return information_schema::rows(cx, equal);
+        return information_schema::rows(cx, selection);
     }
     let rows = match table.name.as_str() {
-        "pg_class" => class::rows(cx, equal),
-        "pg_attribute" => attribute::rows(cx, equal),
-        "pg_attrdef" => attribute::defaults(cx, equal),
-        "pg_index" => index::rows(cx, equal),
-        "pg_constraint" => constraint::rows(cx, equal),
-        "pg_namespace" => class::namespaces(cx, equal),
-        "pg_sequence" => class::sequences(cx, equal),
-        "pg_type" => pg_type::rows(cx, equal),
-        "pg_enum" => pg_type::enums(cx, equal),
-        "pg_range" => pg_type::ranges(cx, equal),
-        "pg_proc" => routine::rows(cx, equal),
-        "pg_aggregate" => routine::aggregates(cx, equal),
-        "pg_operator" => operator::operators(cx, equal),
-        "pg_cast" => operator::casts(cx, equal),
-        "pg_am" => [fixed::rows("pg_am", equal)?, operator::added_methods(cx, equal)].concat(),
-        "pg_opclass" => operator::classes(cx, equal),
-        "pg_opfamily" => operator::families(cx, equal),
-        "pg_collation" => collation::rows(cx, equal),
-        "pg_trigger" => trigger::rows(cx, equal),
-        "pg_ts_config" => text_search::configurations(cx, equal),
-        "pg_ts_config_map" => text_search::mappings(cx, equal),
-        "pg_ts_dict" => text_search::dictionaries(cx, equal),
-        "pg_ts_parser" => text_search::parsers(equal),
-        "pg_ts_template" => text_search::templates(cx, equal),
-        "pg_partitioned_table" => partition::partitioned_tables(cx, equal),
-        "pg_inherits" => partition::inherits(cx, equal),
-        "pg_matviews" => view::materialized_views(cx, equal)?,
-        "pg_depend" => depend::rows(cx, equal),
-        "pg_rewrite" => rewrite::rows(cx, equal),
-        "pg_description" => description::rows(cx, equal),
-        "pg_shdescription" => description::shared_rows(cx, equal),
-        "pg_database" => database::rows(cx, equal),
-        "pg_extension" => database::extensions(cx, equal),
-        "pg_event_trigger" => trigger::event_triggers(cx, equal),
-        "pg_authid" => role::authid(cx, equal),
-        "pg_roles" => role::roles(cx, equal),
-        "pg_user" => role::users(cx, equal),
-        "pg_shadow" => role::shadow(cx, equal),
-        "pg_group" => role::groups(cx, equal),
-        "pg_auth_members" => role::members(cx, equal),
-        "pg_db_role_setting" => role::settings(cx, equal),
-        "pg_tables" => view::tables(cx, equal),
-        "pg_views" => view::views(cx, equal)?,
-        "pg_policies" => access::policy_texts(cx, equal)?,
-        "pg_indexes" => view::indexes(cx, equal),
-        "pg_sequences" => return view::sequences(cx, equal).await,
-        "pg_statistic_ext" => extended_statistics::objects(cx, equal),
-        "pg_stats_ext" => extended_statistics::groups(cx, equal),
-        "pg_stats_ext_exprs" => extended_statistics::expressions(cx, equal),
-        "pg_stats" => statistics::rows(cx, equal),
+        "pg_class" => class::rows(cx, selection),
+        "pg_attribute" => attribute::rows(cx, selection),
+        "pg_attrdef" => attribute::defaults(cx, selection),
+        "pg_index" => index::rows(cx, selection),
+        "pg_constraint" => constraint::rows(cx, selection),
+        "pg_namespace" => class::namespaces(cx, selection),
+        "pg_sequence" => class::sequences(cx, selection),
+        "pg_type" => pg_type::rows(cx, selection),
+        "pg_enum" => pg_type::enums(cx, selection),
+        "pg_range" => pg_type::ranges(cx, selection),
+        "pg_proc" => routine::rows(cx, selection),
+        "pg_aggregate" => routine::aggregates(cx, selection),
+        "pg_operator" => operator::operators(cx, selection),
+        "pg_cast" => operator::casts(cx, selection),
+        "pg_am" => [fixed::rows("pg_am", selection)?, operator::added_methods(cx, selection)].concat(),
+        "pg_opclass" => operator::classes(cx, selection),
+        "pg_opfamily" => operator::families(cx, selection),
+        "pg_collation" => collation::rows(cx, selection),
+        "pg_trigger" => trigger::rows(cx, selection),
+        "pg_ts_config" => text_search::configurations(cx, selection),
+        "pg_ts_config_map" => text_search::mappings(cx, selection),
+        "pg_ts_dict" => text_search::dictionaries(cx, selection),
+        "pg_ts_parser" => text_search::parsers(selection),
+        "pg_ts_template" => text_search::templates(cx, selection),
+        "pg_partitioned_table" => partition::partitioned_tables(cx, selection),
+        "pg_inherits" => partition::inherits(cx, selection),
+        "pg_matviews" => view::materialized_views(cx, selection)?,
+        "pg_depend" => depend::rows(cx, selection),
+        "pg_rewrite" => rewrite::rows(cx, selection),
+        "pg_description" => description::rows(cx, selection),
+        "pg_shdescription" => description::shared_rows(cx, selection),
+        "pg_database" => database::rows(cx, selection),
+        "pg_extension" => database::extensions(cx, selection),
+        "pg_event_trigger" => trigger::event_triggers(cx, selection),
+        "pg_authid" => role::authid(cx, selection),
+        "pg_roles" => role::roles(cx, selection),
+        "pg_user" => role::users(cx, selection),
+        "pg_shadow" => role::shadow(cx, selection),
+        "pg_group" => role::groups(cx, selection),
+        "pg_auth_members" => role::members(cx, selection),
+        "pg_db_role_setting" => role::settings(cx, selection),
+        "pg_tables" => view::tables(cx, selection),
+        "pg_views" => view::views(cx, selection)?,
+        "pg_policies" => access::policy_texts(cx, selection)?,
+        "pg_indexes" => view::indexes(cx, selection),
+        "pg_sequences" => return view::sequences(cx, selection).await,
+        "pg_statistic_ext" => extended_statistics::objects(cx, selection),
+        "pg_stats_ext" => extended_statistics::groups(cx, selection),
+        "pg_stats_ext_exprs" => extended_statistics::expressions(cx, selection),
+        "pg_stats" => statistics::rows(cx, selection),
         "pg_publication" | "pg_publication_rel" | "pg_publication_namespace" | "pg_publication_tables" => {
-            publication::rows(cx, equal)
+            publication::rows(cx, selection)
         }
-        name => return cx.host.server_rows(cx, equal).await?.map_or_else(|| fixed::rows(name, equal), Ok),
+        name => return cx.host.server_rows(cx, selection).await?.map_or_else(|| fixed::rows(name, selection), Ok),
     };
     Ok(rows)
 }

@@ -13,20 +13,20 @@ use types::{CastMethod, Oid, Row};
 
 use crate::VirtualContext;
 use crate::pg_type::function;
-use crate::row::{Equal, Fixed, row};
+use crate::row::{Fixed, Selection, row};
 
-pub(super) fn operators(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn operators(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
         let relation = by_name(PG_CATALOG, "pg_operator").expect("pg_operator is a relation");
         let mut entries: Vec<_> = operators::all().iter().filter(|entry| entry.extension.is_none()).collect();
         entries.sort_by_key(|entry| entry.oid);
         Fixed::new(entries.into_iter().map(|entry| operator(relation, &describe(entry, PG_CATALOG))).collect())
     });
-    let mut rows = BUILT_IN.rows(equal.pairs);
+    let mut rows = BUILT_IN.rows(selection.pairs);
     let of_extensions =
         operators::all().iter().filter_map(|entry| Some(describe(entry, cx.extension_schema(entry.extension)?)));
-    rows.extend(of_extensions.map(|found| operator(equal.relation, &found)));
-    rows.extend(user_operators(cx).iter().map(|found| operator(equal.relation, found)));
+    rows.extend(of_extensions.map(|found| operator(selection.relation, &found)));
+    rows.extend(user_operators(cx).iter().map(|found| operator(selection.relation, found)));
     rows
 }
 
@@ -118,11 +118,11 @@ fn operator(relation: &VirtualRelation, operator: &OperatorDescriptor) -> Row {
     }
 }
 
-pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn casts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Vec<&CastEntry>> = LazyLock::new(casts::all);
     let function = |entry: &CastEntry| Oid(entry.function.map_or(0, |function| function.0));
     let make = |entry: CastEntry| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: entry.oid,
             castsource: entry.from,
             casttarget: entry.to,
@@ -137,24 +137,24 @@ pub(super) fn casts(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     };
     let exists = |ty: Oid| cx.catalog.builtin_schema(cx.database(), ObjectId::Type(ty).extension()).is_some();
     // pg_dump looks for the casts of every function.
-    let wanted = equal.oid("castfunc");
+    let wanted = selection.oid("castfunc");
     let built_in = BUILT_IN.iter().copied().filter(|entry| wanted.is_none_or(|wanted| wanted == function(entry)));
     let built_in = built_in.filter(|entry| exists(entry.from) && exists(entry.to)).copied();
     built_in.chain(cx.catalog.casts(cx.database()).into_iter().map(|cast| cast.entry())).map(make).collect()
 }
 
 /// The access methods of the installed extensions.
-pub(super) fn added_methods(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn added_methods(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |method: IndexMethod| {
-        row! { equal.relation; oid: method.oid(), amname: method.name(), amhandler: Oid(0), amtype: "i" }
+        row! { selection.relation; oid: method.oid(), amname: method.name(), amhandler: Oid(0), amtype: "i" }
     };
     cx.extension_schema(Some("vector"))
         .map_or(Vec::new(), |_| [IndexMethod::Hnsw, IndexMethod::IvfFlat].map(make).into())
 }
 
-pub(super) fn classes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn classes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |class: &OperatorClass| {
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             oid: class.oid,
             opcmethod: class.method.oid(),
             opcname: class.name,
@@ -168,15 +168,15 @@ pub(super) fn classes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     };
     OperatorClass::all()
         .iter()
-        .filter(|class| equal.oid("oid").is_none_or(|oid| oid == class.oid))
+        .filter(|class| selection.oid("oid").is_none_or(|oid| oid == class.oid))
         .filter_map(make)
         .collect()
 }
 
 /// Each class of an extension has a family of its own.
-pub(super) fn families(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn families(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |oid: Oid, method: Oid, name: &str, schema: Oid| {
-        row! { equal.relation; oid: oid, opfmethod: method, opfname: name, opfnamespace: schema, opfowner: ROOT }
+        row! { selection.relation; oid: oid, opfmethod: method, opfname: name, opfnamespace: schema, opfowner: ROOT }
     };
     let built_in = lines(include_str!("../data/opfamily.tsv"));
     let built_in = built_in.map(|line| make(Oid(number(line[0])), Oid(number(line[1])), line[2], PG_CATALOG));

@@ -6,9 +6,9 @@ use types::{Oid, Row};
 use crate::VirtualContext;
 use crate::index::Key;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Int2Vector, OidVector, row};
+use crate::row::{Int2Vector, OidVector, Selection, row};
 
-pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
         let scheme = table.partition_scheme()?;
         let (strategy, method) = match scheme.strategy {
@@ -18,7 +18,7 @@ pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
         };
         let key = |part: &IndexColumn| Key { table, part: *part, expression: scheme.expression(part) };
         let attnum = |part: &IndexColumn| table.column(part.column).map_or(0, |column| column.attnum);
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             partrelid: table.oid,
             partstrat: strategy,
             partnatts: scheme.columns.len() as i16,
@@ -29,19 +29,19 @@ pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
             partexprs: (!scheme.expressions.is_empty()).then_some(NodeTree::PartitionKeys(table.oid)),
         })
     };
-    cx.relations_with(equal.oid("partrelid")).into_iter().filter_map(make).collect()
+    cx.relations_with(selection.oid("partrelid")).into_iter().filter_map(make).collect()
 }
 
 /// Inheritance children, partitions, and their indexes that are attached to an index of the partitioned table.
-pub(super) fn inherits(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn inherits(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let table_of = |oid: Oid| cx.catalog.table(oid).or_else(|| cx.catalog.index(oid).map(|(table, _)| table));
-    let candidates = match (equal.oid("inhrelid"), equal.oid("inhparent")) {
+    let candidates = match (selection.oid("inhrelid"), selection.oid("inhparent")) {
         (Some(child), _) => table_of(child).into_iter().collect(),
         (None, Some(parent)) => table_of(parent).map(|table| cx.catalog.child_tables(table)).unwrap_or_default(),
         (None, None) => cx.own_relations(),
     };
     let make = |(child, parent, number): (Oid, Oid, i32)| {
-        row! { equal.relation; inhrelid: child, inhparent: parent, inhseqno: number, inhdetachpending: false }
+        row! { selection.relation; inhrelid: child, inhparent: parent, inhseqno: number, inhdetachpending: false }
     };
     let links = candidates.into_iter().flat_map(|table| {
         let indexes = table.named_indexes().filter_map(|index| Some((index.oid, index.parent?, 1)));

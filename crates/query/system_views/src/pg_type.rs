@@ -10,27 +10,30 @@ use types::{Oid, Row, SqlType, TypeEntry, UserTypeKind};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Fixed, row};
+use crate::row::{Fixed, Selection, row};
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
         let relation = by_name(PG_CATALOG, "pg_type").expect("pg_type is a relation");
         let entries = types::all().iter().filter(|entry| entry.extension.is_none());
         Fixed::new(entries.map(|entry| built_in(relation, entry, PG_CATALOG)).collect())
     });
-    let mut rows = BUILT_IN.rows(equal.pairs);
-    let of_extension = |entry: &TypeEntry| Some(built_in(equal.relation, entry, cx.extension_schema(entry.extension)?));
+    let mut rows = BUILT_IN.rows(selection.pairs);
+    let of_extension =
+        |entry: &TypeEntry| Some(built_in(selection.relation, entry, cx.extension_schema(entry.extension)?));
     rows.extend(types::all().iter().filter_map(of_extension));
-    rows.extend(user_type_oids(cx, equal).into_iter().filter_map(|oid| user_type(cx, equal.relation, oid.into())));
+    rows.extend(
+        user_type_oids(cx, selection).into_iter().filter_map(|oid| user_type(cx, selection.relation, oid.into())),
+    );
     rows
 }
 
 /// The user types and row types that may match, with their array types.
-fn user_type_oids(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Oid> {
-    if let Some(oid) = equal.oid("oid") {
+fn user_type_oids(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Oid> {
+    if let Some(oid) = selection.oid("oid") {
         return vec![oid];
     }
-    if let Some(name) = equal.text("typname") {
+    if let Some(name) = selection.text("typname") {
         return cx
             .schemas()
             .iter()
@@ -190,8 +193,8 @@ fn user_type(cx: &VirtualContext<'_>, relation: &VirtualRelation, ty: SqlType) -
     })
 }
 
-pub(super) fn enums(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let types = match equal.oid("enumtypid") {
+pub(super) fn enums(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let types = match selection.oid("enumtypid") {
         Some(oid) => cx.catalog.user_type(oid).into_iter().collect(),
         None => cx.catalog.user_types(cx.database()),
     };
@@ -202,13 +205,13 @@ pub(super) fn enums(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         labels
     });
     labels
-        .map(|(ty, label)| row! { equal.relation; oid: label.oid, enumtypid: ty, enumsortorder: label.sort_order, enumlabel: &label.name })
+        .map(|(ty, label)| row! { selection.relation; oid: label.oid, enumtypid: ty, enumsortorder: label.sort_order, enumlabel: &label.name })
         .collect()
 }
 
-pub(super) fn ranges(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn ranges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |oids: [Oid; 7]| {
-        row! { equal.relation;
+        row! { selection.relation;
             rngtypid: oids[0],
             rngsubtype: oids[1],
             rngmultitypid: oids[2],

@@ -3,29 +3,29 @@
 use catalog::{PublicationDescriptor, Published, PublishedAction, PublishedSchema, PublishedTable, TableDescriptor};
 use types::{Datum, Row, SqlType};
 
-use crate::row::{Equal, Int2Vector, ToDatum, array, row};
+use crate::row::{Int2Vector, Selection, ToDatum, array, row};
 use crate::{NodeTree, VirtualContext};
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let all = cx.catalog.publications(cx.database()).into_iter();
-    match equal.relation.table.name.as_str() {
-        "pg_publication" => all.map(|it| publication(equal, it)).collect(),
+    match selection.relation.table.name.as_str() {
+        "pg_publication" => all.map(|it| publication(selection, it)).collect(),
         "pg_publication_rel" => {
-            all.flat_map(|it| it.tables.iter().filter_map(|entry| listed_table(cx, equal, it, entry))).collect()
+            all.flat_map(|it| it.tables.iter().filter_map(|entry| listed_table(cx, selection, it, entry))).collect()
         }
         "pg_publication_namespace" => {
-            all.flat_map(|it| it.schemas.iter().map(|entry| listed_schema(equal, it, entry))).collect()
+            all.flat_map(|it| it.schemas.iter().map(|entry| listed_schema(selection, it, entry))).collect()
         }
         _ => {
             let tables = all.flat_map(|it| cx.catalog.published_tables(it).into_iter().map(move |table| (it, table)));
-            tables.map(|(it, table)| published_table(cx, equal, it, table)).collect()
+            tables.map(|(it, table)| published_table(cx, selection, it, table)).collect()
         }
     }
 }
 
-fn publication(equal: &Equal<'_>, publication: &PublicationDescriptor) -> Row {
+fn publication(selection: &Selection<'_>, publication: &PublicationDescriptor) -> Row {
     let publishes = |action| publication.actions.contains(&action);
-    row! { equal.relation;
+    row! { selection.relation;
         oid: publication.oid,
         pubname: &publication.name,
         pubowner: publication.owner,
@@ -48,12 +48,12 @@ pub fn listed_columns_and_filter(table: &TableDescriptor, entry: &PublishedTable
 
 fn listed_table(
     cx: &VirtualContext<'_>,
-    equal: &Equal<'_>,
+    selection: &Selection<'_>,
     publication: &PublicationDescriptor,
     entry: &PublishedTable,
 ) -> Option<Row> {
     let [columns, filter] = listed_columns_and_filter(cx.catalog.table(entry.table)?, entry);
-    Some(row! { equal.relation;
+    Some(row! { selection.relation;
         oid: entry.oid,
         prpubid: publication.oid,
         prrelid: entry.table,
@@ -62,18 +62,18 @@ fn listed_table(
     })
 }
 
-fn listed_schema(equal: &Equal<'_>, publication: &PublicationDescriptor, entry: &PublishedSchema) -> Row {
-    row! { equal.relation; oid: entry.oid, pnpubid: publication.oid, pnnspid: entry.schema }
+fn listed_schema(selection: &Selection<'_>, publication: &PublicationDescriptor, entry: &PublishedSchema) -> Row {
+    row! { selection.relation; oid: entry.oid, pnpubid: publication.oid, pnnspid: entry.schema }
 }
 
 fn published_table(
     cx: &VirtualContext<'_>,
-    equal: &Equal<'_>,
+    selection: &Selection<'_>,
     publication: &PublicationDescriptor,
     published: Published<'_>,
 ) -> Row {
     let entry = published.filter.and(publication.entry(published.table.oid));
-    row! { equal.relation;
+    row! { selection.relation;
         pubname: &publication.name,
         schemaname: cx.schema_name(published.table.schema),
         tablename: &published.table.name,

@@ -7,7 +7,7 @@ use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::class::relkind;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// Marks the OID of a view's rule, which is derived from the view's own.
 const RULE_BITS: u32 = 0xc000_0000;
@@ -20,9 +20,9 @@ pub fn view_of_rule(rule: Oid) -> Oid {
     Oid(rule.0 ^ RULE_BITS)
 }
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |view: &Table| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: rule_oid(view.oid),
             rulename: "_RETURN",
             ev_class: view.oid,
@@ -33,7 +33,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             ev_action: action(cx, view),
         }
     };
-    let relations: Vec<&Table> = match equal.oid("ev_class").or(equal.oid("oid").map(view_of_rule)) {
+    let relations: Vec<&Table> = match selection.oid("ev_class").or(selection.oid("oid").map(view_of_rule)) {
         Some(oid) => cx.catalog.table(oid).filter(|table| cx.has_schema(table.schema)).into_iter().collect(),
         None => cx.all_relations().collect(),
     };

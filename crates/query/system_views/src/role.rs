@@ -4,16 +4,16 @@ use catalog::RoleDescriptor;
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use crate::VirtualContext;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// Shown in place of a password.
 const HIDDEN: &str = "********";
 
-fn found<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, oid: &str, name: &str) -> Vec<&'a RoleDescriptor> {
-    if let Some(oid) = equal.oid(oid) {
+fn found<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>, oid: &str, name: &str) -> Vec<&'a RoleDescriptor> {
+    if let Some(oid) = selection.oid(oid) {
         return cx.catalog.role_by_oid(oid).map(|role| &**role).into_iter().collect();
     }
-    match equal.text(name) {
+    match selection.text(name) {
         Some(name) => cx.catalog.role(name).map(|role| &**role).into_iter().collect(),
         None => cx.catalog.roles().into_iter().map(|role| &**role).collect(),
     }
@@ -28,9 +28,9 @@ fn config(settings: &[(String, String)]) -> Option<Vec<String>> {
     (!settings.is_empty()).then(|| settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
-pub(super) fn authid(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn authid(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: role.oid,
             rolname: &role.name,
             rolsuper: role.superuser,
@@ -45,12 +45,12 @@ pub(super) fn authid(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             rolvaliduntil: valid_until(role),
         }
     };
-    found(cx, equal, "oid", "rolname").into_iter().map(make).collect()
+    found(cx, selection, "oid", "rolname").into_iter().map(make).collect()
 }
 
-pub(super) fn roles(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn roles(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: role.oid,
             rolname: &role.name,
             rolsuper: role.superuser,
@@ -66,12 +66,12 @@ pub(super) fn roles(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             rolconfig: config(&role.settings),
         }
     };
-    found(cx, equal, "oid", "rolname").into_iter().map(make).collect()
+    found(cx, selection, "oid", "rolname").into_iter().map(make).collect()
 }
 
-pub(super) fn users(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn users(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             usename: &role.name,
             usesysid: role.oid,
             usecreatedb: role.create_db,
@@ -83,12 +83,12 @@ pub(super) fn users(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             useconfig: config(&role.settings),
         }
     };
-    found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
+    found(cx, selection, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
 }
 
-pub(super) fn shadow(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn shadow(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             usename: &role.name,
             usesysid: role.oid,
             usecreatedb: role.create_db,
@@ -100,7 +100,7 @@ pub(super) fn shadow(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             useconfig: config(&role.settings),
         }
     };
-    found(cx, equal, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
+    found(cx, selection, "usesysid", "usename").into_iter().filter(|role| role.login).map(make).collect()
 }
 
 /// Direct members of a role.
@@ -109,17 +109,17 @@ fn members_of(cx: &VirtualContext<'_>, group: Oid) -> Vec<Oid> {
     cx.catalog.roles().into_iter().map(|role| &**role).filter(is_in).map(|role| role.oid).collect()
 }
 
-pub(super) fn groups(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { equal.relation; groname: &role.name, grosysid: role.oid, grolist: members_of(cx, role.oid) }
+        row! { selection.relation; groname: &role.name, grosysid: role.oid, grolist: members_of(cx, role.oid) }
     };
-    found(cx, equal, "grosysid", "groname").into_iter().filter(|role| !role.login).map(make).collect()
+    found(cx, selection, "grosysid", "groname").into_iter().filter(|role| !role.login).map(make).collect()
 }
 
-pub(super) fn members(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn members(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of = |role: &RoleDescriptor| {
         let make = |membership: &catalog::Membership| {
-            row! { equal.relation;
+            row! { selection.relation;
                 roleid: membership.role,
                 member: role.oid,
                 grantor: membership.grantor,
@@ -133,10 +133,10 @@ pub(super) fn members(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     cx.catalog.roles().into_iter().flat_map(|role| of(role)).collect()
 }
 
-pub(super) fn settings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn settings(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |database: Oid, role: Oid, settings: &[(String, String)]| {
         let config = config(settings)?;
-        Some(row! { equal.relation; setdatabase: database, setrole: role, setconfig: config })
+        Some(row! { selection.relation; setdatabase: database, setrole: role, setconfig: config })
     };
     let mut rows: Vec<Row> =
         cx.catalog.roles().into_iter().filter_map(|role| make(Oid(0), role.oid, &role.settings)).collect();

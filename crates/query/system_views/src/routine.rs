@@ -9,13 +9,13 @@ use functions::{ArgMode, FunctionEntry, FunctionKind};
 use types::{Oid, Row, aggregates};
 
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Fixed, OidVector, row};
+use crate::row::{Fixed, OidVector, Selection, row};
 use crate::{VirtualContext, language_oids, plpgsql};
 
 /// `prosrc` of every aggregate.
 const AGGREGATE_SOURCE: &str = "aggregate_dummy";
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
         let relation = by_name(PG_CATALOG, "pg_proc").expect("pg_proc is a relation");
         let handlers = plpgsql::handlers();
@@ -26,12 +26,12 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     });
     static OF_EXTENSIONS: LazyLock<Vec<&FunctionEntry>> =
         LazyLock::new(|| functions::all().iter().filter(|entry| entry.extension.is_some()).collect());
-    let mut rows = BUILT_IN.rows(equal.pairs);
-    let wanted = OF_EXTENSIONS.iter().filter(|entry| equal.oid("oid").is_none_or(|oid| oid.0 == entry.id.0));
+    let mut rows = BUILT_IN.rows(selection.pairs);
+    let wanted = OF_EXTENSIONS.iter().filter(|entry| selection.oid("oid").is_none_or(|oid| oid.0 == entry.id.0));
     rows.extend(
-        wanted.filter_map(|entry| Some(built_in(equal.relation, entry, cx.extension_schema(entry.extension)?))),
+        wanted.filter_map(|entry| Some(built_in(selection.relation, entry, cx.extension_schema(entry.extension)?))),
     );
-    rows.extend(user_routines(cx, equal.oid("oid")).into_iter().map(|routine| user(equal.relation, routine)));
+    rows.extend(user_routines(cx, selection.oid("oid")).into_iter().map(|routine| user(selection.relation, routine)));
     rows
 }
 
@@ -137,7 +137,7 @@ fn user(relation: &VirtualRelation, routine: &RoutineDescriptor) -> Row {
     }
 }
 
-pub(super) fn aggregates(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn aggregates(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let built_in = aggregates::all().into_iter().map(|entry| {
         let definition = AggregateDefinition {
             initial: Some(entry.initial.to_owned()).filter(|initial| !initial.is_empty()),
@@ -145,12 +145,13 @@ pub(super) fn aggregates(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
             sort_operator: entry.sort_operator,
             ..AggregateDefinition::new(Oid(entry.transition.0), entry.state)
         };
-        aggregate(equal.relation, Oid(entry.id.0), entry.kind, entry.direct_args as i16, &definition)
+        aggregate(selection.relation, Oid(entry.id.0), entry.kind, entry.direct_args as i16, &definition)
     });
-    let routines = user_routines(cx, equal.oid("aggfnoid")).into_iter();
+    let routines = user_routines(cx, selection.oid("aggfnoid")).into_iter();
     built_in
         .chain(
-            routines.filter_map(|routine| Some(aggregate(equal.relation, routine.oid, 'n', 0, routine.aggregate()?))),
+            routines
+                .filter_map(|routine| Some(aggregate(selection.relation, routine.oid, 'n', 0, routine.aggregate()?))),
         )
         .collect()
 }

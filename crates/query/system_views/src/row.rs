@@ -151,8 +151,9 @@ impl Fixed {
     }
 
     /// The rows that satisfy the first usable condition. The caller checks the others.
-    pub fn rows(&self, equal: &[(usize, Datum)]) -> Vec<Row> {
-        let Some((column, probe)) = equal.iter().find_map(|(column, datum)| Some((*column, Probe::of(datum)?))) else {
+    pub fn rows(&self, selection: &[(usize, Datum)]) -> Vec<Row> {
+        let Some((column, probe)) = selection.iter().find_map(|(column, datum)| Some((*column, Probe::of(datum)?)))
+        else {
             return self.rows.clone();
         };
         let index = self.index(column);
@@ -177,12 +178,12 @@ impl Fixed {
 }
 
 /// Equality conditions on the columns of a relation, by name.
-pub struct Equal<'a> {
+pub struct Selection<'a> {
     pub relation: &'static VirtualRelation,
     pub pairs: &'a [(usize, Datum)],
 }
 
-impl Equal<'_> {
+impl Selection<'_> {
     fn get(&self, name: &str) -> Option<&Datum> {
         let wanted = |(position, _): &&(usize, Datum)| self.relation.table.columns[*position].name == name;
         self.pairs.iter().find(wanted).map(|(_, datum)| datum)

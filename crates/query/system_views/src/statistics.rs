@@ -6,7 +6,7 @@ use types::{Datum, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::attribute::index_column_names;
-use crate::row::{Equal, ToDatum, array, positions, row};
+use crate::row::{Selection, ToDatum, array, positions, row};
 
 const PAGE_BYTES: f64 = 8192.0;
 
@@ -14,15 +14,14 @@ const PAGE_BYTES: f64 = 8192.0;
 const SCALING_FRACTION: f64 = 0.1;
 
 /// `pg_stats`. The lists hold values of the table, so a role sees only the columns that it may read in all rows.
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let principal = cx.catalog.principal(cx.database(), cx.user);
     let mut rows = Vec::new();
     for table in cx.own_relations() {
         let Some(statistics) = cx.host.statistics(table) else { continue };
         let mut add = |relation: &str, name: &str, known: &ColumnStatistics| {
-            let names =
-                row! { equal.relation; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
-            rows.push(with_distribution(names, equal, known, statistics.rows));
+            let names = row! { selection.relation; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
+            rows.push(with_distribution(names, selection, known, statistics.rows));
         };
         for column in
             table.visible_columns().filter(|column| !column.is_virtual && principal.may_see_values(table, &[column.id]))
@@ -43,7 +42,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 /// Fills in the columns that `pg_stats` and `pg_stats_ext_exprs` share.
-pub(super) fn with_distribution(mut row: Row, equal: &Equal<'_>, known: &ColumnStatistics, rows: f64) -> Row {
+pub(super) fn with_distribution(mut row: Row, selection: &Selection<'_>, known: &ColumnStatistics, rows: f64) -> Row {
     // An array cannot hold arrays.
     let list = |ty: SqlType, values: Vec<Datum>| {
         (!values.is_empty() && ty.element().is_none()).then(|| array(ty.base(), values))
@@ -69,7 +68,7 @@ pub(super) fn with_distribution(mut row: Row, equal: &Equal<'_>, known: &ColumnS
         ("most_common_elem_freqs", elements.1),
     ];
     for (name, value) in columns {
-        row[positions(equal.relation, &[name])[0]] = value;
+        row[positions(selection.relation, &[name])[0]] = value;
     }
     row
 }

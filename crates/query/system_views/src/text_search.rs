@@ -10,33 +10,33 @@ use types::text_search::{DEFAULT_PARSER, Definition, Template};
 
 use crate::VirtualContext;
 use crate::pg_type::function;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
-pub(super) fn configurations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn configurations(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |it: Arc<TextSearchDescriptor>| {
-        row! { equal.relation; oid: it.oid, cfgname: &it.name, cfgnamespace: it.schema, cfgowner: it.owner, cfgparser: DEFAULT_PARSER }
+        row! { selection.relation; oid: it.oid, cfgname: &it.name, cfgnamespace: it.schema, cfgowner: it.owner, cfgparser: DEFAULT_PARSER }
     };
     cx.catalog.text_search_objects(cx.database(), TextSearchKind::Configuration).into_iter().map(make).collect()
 }
 
-pub(super) fn mappings(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn mappings(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for configuration in cx.catalog.text_search_objects(cx.database(), TextSearchKind::Configuration) {
         for (token, dictionaries) in configuration.definition.mappings() {
             rows.extend((1_i32..).zip(dictionaries).map(|(number, dictionary)| {
-                row! { equal.relation; mapcfg: configuration.oid, maptokentype: *token, mapseqno: number, mapdict: *dictionary }
+                row! { selection.relation; mapcfg: configuration.oid, maptokentype: *token, mapseqno: number, mapdict: *dictionary }
             }));
         }
     }
     rows
 }
 
-pub(super) fn dictionaries(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn dictionaries(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |dictionary: Arc<TextSearchDescriptor>| {
         let Definition::Dictionary { template, options } = &*dictionary.definition else { return None };
         let options: Vec<String> =
             options.iter().map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             oid: dictionary.oid,
             dictname: &dictionary.name,
             dictnamespace: dictionary.schema,
@@ -48,8 +48,8 @@ pub(super) fn dictionaries(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Ro
     cx.catalog.text_search_objects(cx.database(), TextSearchKind::Dictionary).into_iter().filter_map(make).collect()
 }
 
-pub(super) fn parsers(equal: &Equal<'_>) -> Vec<Row> {
-    vec![row! { equal.relation;
+pub(super) fn parsers(selection: &Selection<'_>) -> Vec<Row> {
+    vec![row! { selection.relation;
         oid: DEFAULT_PARSER,
         prsname: "default",
         prsnamespace: PG_CATALOG,
@@ -61,10 +61,10 @@ pub(super) fn parsers(equal: &Equal<'_>) -> Vec<Row> {
     }]
 }
 
-pub(super) fn templates(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn templates(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |template: Template| {
         let (name, schema) = (template.name(), cx.catalog.builtin_schema(cx.database(), template.extension())?);
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             oid: template.oid(),
             tmplname: name,
             tmplnamespace: schema,

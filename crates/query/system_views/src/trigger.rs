@@ -7,19 +7,19 @@ use types::{Datum, Oid, Row};
 use crate::VirtualContext;
 use crate::constraint::attnums;
 use crate::node_tree::NodeTree;
-use crate::row::{Equal, Int2Vector, row};
+use crate::row::{Int2Vector, Selection, row};
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    if let Some(oid) = equal.oid("oid") {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    if let Some(oid) = selection.oid("oid") {
         return cx
             .catalog
             .trigger(oid)
-            .map(|(table, trigger)| one(equal.relation, table, trigger))
+            .map(|(table, trigger)| one(selection.relation, table, trigger))
             .into_iter()
             .collect();
     }
-    let tables = cx.relations_with(equal.oid("tgrelid")).into_iter();
-    tables.flat_map(|table| table.triggers.iter().map(move |trigger| one(equal.relation, table, trigger))).collect()
+    let tables = cx.relations_with(selection.oid("tgrelid")).into_iter();
+    tables.flat_map(|table| table.triggers.iter().map(move |trigger| one(selection.relation, table, trigger))).collect()
 }
 
 fn one(relation: &VirtualRelation, table: &Table, trigger: &TriggerDescriptor) -> Row {
@@ -63,9 +63,9 @@ fn type_bits(trigger: &TriggerDescriptor) -> i16 {
     trigger.events.iter().map(event).fold(i16::from(trigger.for_each_row) | timing, |bits, bit: i16| bits | bit)
 }
 
-pub(super) fn event_triggers(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn event_triggers(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |trigger: &EventTriggerDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             oid: trigger.oid,
             evtname: &trigger.name,
             evtevent: trigger.event.name(),

@@ -6,11 +6,11 @@ use types::Row;
 
 use crate::VirtualContext;
 use crate::class::{has_triggers, is_populated, relkind};
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// The relations of some `relkind`s that match the conditions on `schemaname` and on the column `name`.
-fn relations<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, kinds: &str, name: &str) -> Vec<&'a Table> {
-    cx.relations_named(equal.text("schemaname"), equal.text(name))
+fn relations<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>, kinds: &str, name: &str) -> Vec<&'a Table> {
+    cx.relations_named(selection.text("schemaname"), selection.text(name))
         .into_iter()
         .filter(|table| kinds.contains(relkind(table)))
         .collect()
@@ -22,9 +22,9 @@ pub fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> SqlRes
     view.query().map(|query| deparser.query(query, &columns).map(|text| text + ";")).transpose()
 }
 
-pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        row! { equal.relation;
+        row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             tableowner: cx.role_name(table.owner),
@@ -34,24 +34,24 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             rowsecurity: table.row_security,
         }
     };
-    relations(cx, equal, "rp", "tablename").into_iter().map(make).collect()
+    relations(cx, selection, "rp", "tablename").into_iter().map(make).collect()
 }
 
-pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |table: &Table| -> SqlResult<Row> {
-        Ok(row! { equal.relation;
+        Ok(row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             viewname: &table.name,
             viewowner: cx.role_name(table.owner),
             definition: view_definition(cx.deparser(), table)?,
         })
     };
-    relations(cx, equal, "v", "viewname").into_iter().map(make).collect()
+    relations(cx, selection, "v", "viewname").into_iter().map(make).collect()
 }
 
-pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn materialized_views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |table: &Table| -> SqlResult<Row> {
-        Ok(row! { equal.relation;
+        Ok(row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             matviewname: &table.name,
             matviewowner: cx.role_name(table.owner),
@@ -60,28 +60,28 @@ pub(super) fn materialized_views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
             definition: view_definition(cx.deparser(), table)?,
         })
     };
-    relations(cx, equal, "m", "matviewname").into_iter().map(make).collect()
+    relations(cx, selection, "m", "matviewname").into_iter().map(make).collect()
 }
 
-pub(super) fn indexes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn indexes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, index: &IndexDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             indexname: &index.name,
             indexdef: cx.deparser().index_definition(table, index),
         }
     };
-    let tables = relations(cx, equal, "rpm", "tablename").into_iter();
+    let tables = relations(cx, selection, "rpm", "tablename").into_iter();
     tables.flat_map(|table| table.named_indexes().map(move |index| make(table, index))).collect()
 }
 
-pub(super) async fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) async fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let mut rows = Vec::new();
-    for table in relations(cx, equal, "S", "sequencename") {
+    for table in relations(cx, selection, "S", "sequencename") {
         let RelationKind::Sequence(descriptor) = &table.kind else { continue };
         let state = cx.host.sequence_state(descriptor).await?;
-        rows.push(row! { equal.relation;
+        rows.push(row! { selection.relation;
             schemaname: cx.schema_name(table.schema),
             sequencename: &table.name,
             sequenceowner: cx.role_name(table.owner),

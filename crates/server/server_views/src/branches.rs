@@ -5,23 +5,23 @@ use std::sync::Arc;
 use catalog::DatabaseDescriptor;
 use catalog::builtin::roles::READ_ALL_STATS;
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use crate::ViewContext;
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut databases = visible_databases(cx);
-    databases.retain(|database| equal.text("name").is_none_or(|name| database.name == name));
+    databases.retain(|database| selection.text("name").is_none_or(|name| database.name == name));
     let branches = service.backup.branches(cx.catalog, databases).await?;
     let jobs = if branches.is_empty() { Vec::new() } else { service.jobs.active().await?.0 };
     let rows = branches.iter().map(|branch| {
         let subject = Some(u64::from(branch.database.oid.0));
         let is_detaching = jobs.iter().any(|job| job.kind == backup::DETACH && job.subject == subject);
         let state = if is_detaching { "detaching" } else { "attached" };
-        row! { equal.relation;
+        row! { selection.relation;
             name: &branch.database.name,
             parent: cx.catalog.database_by_oid(branch.parent).map(|parent| &parent.name),
             owner: cx.catalog.role_by_oid(branch.database.owner).map(|role| &role.name),

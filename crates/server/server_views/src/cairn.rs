@@ -3,41 +3,41 @@
 use gateway::is_own_job;
 use monitor::{KeyNames, sharding_statements};
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use crate::{ViewContext, branches, locks, sessions, stat, statements};
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Option<Vec<Row>>> {
-    Ok(Some(match equal.relation.table.name.as_str() {
-        "nodes" => nodes(cx, equal).await?,
-        "branches" => branches::rows(cx, equal).await?,
-        "ranges" => ranges(cx, equal).await?,
-        "range_spans" => range_spans(cx, equal).await?,
-        "colocation_groups" => crate::colocation::rows(cx, equal),
-        "jobs" => jobs(cx, equal).await?,
-        "placement_log" => placement_log(cx, equal).await?,
-        "transactions" => locks::transactions(cx, equal).await?,
-        "locks" => locks::locks(cx, equal).await?,
-        "sessions" => sessions::sessions(cx, equal).await?,
-        "incremental_views" => crate::incremental::rows(cx, equal).await?,
-        "statements" => statements::statements(cx, equal).await,
-        "statement_plans" => statements::plans(cx, equal).await,
-        "resource_groups" => crate::resource_groups::rows(cx, equal).await,
-        "fast_paths" => stat::fast_paths(cx, equal),
-        "settings" => settings(cx, equal),
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Option<Vec<Row>>> {
+    Ok(Some(match selection.relation.table.name.as_str() {
+        "nodes" => nodes(cx, selection).await?,
+        "branches" => branches::rows(cx, selection).await?,
+        "ranges" => ranges(cx, selection).await?,
+        "range_spans" => range_spans(cx, selection).await?,
+        "colocation_groups" => crate::colocation::rows(cx, selection),
+        "jobs" => jobs(cx, selection).await?,
+        "placement_log" => placement_log(cx, selection).await?,
+        "transactions" => locks::transactions(cx, selection).await?,
+        "locks" => locks::locks(cx, selection).await?,
+        "sessions" => sessions::sessions(cx, selection).await?,
+        "incremental_views" => crate::incremental::rows(cx, selection).await?,
+        "statements" => statements::statements(cx, selection).await,
+        "statement_plans" => statements::plans(cx, selection).await,
+        "resource_groups" => crate::resource_groups::rows(cx, selection).await,
+        "fast_paths" => stat::fast_paths(cx, selection),
+        "settings" => settings(cx, selection),
         _ => return Ok(None),
     }))
 }
 
-async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+async fn nodes(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
     let (nodes, processes, loads) = futures::join!(cluster.nodes(), cluster.processes(), cluster.loads());
     let loads = loads.unwrap_or_default();
     let nodes = nodes?.into_iter().map(|node| {
         let process = processes.iter().find(|process| process.node == node.node);
-        row! { equal.relation;
+        row! { selection.relation;
             node_id: node.node as i64,
             rpc_address: node.rpc_address,
             sql_address: node.sql_address,
@@ -59,7 +59,7 @@ async fn nodes(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     Ok(nodes.collect())
 }
 
-async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+async fn ranges(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
     let names = KeyNames::new(cx.catalog);
     let loads = cluster.loads().await;
@@ -71,7 +71,7 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
     let ranges = cluster.ranges().await?.into_iter().map(|range| {
         let start = names.name(range.spans.main_start());
         let table = start.table;
-        row! { equal.relation;
+        row! { selection.relation;
             range_id: range.range as i64,
             start_key: range.spans.main_start().to_string(),
             end_key: range.spans.end().to_string(),
@@ -96,7 +96,7 @@ async fn ranges(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> 
     Ok(ranges.collect())
 }
 
-async fn range_spans(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+async fn range_spans(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
     let ranges = cluster.ranges().await?;
     let mut spans: Vec<_> = ranges.iter().flat_map(|range| range.spans.iter().map(move |span| (span, range))).collect();
@@ -104,7 +104,7 @@ async fn range_spans(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<R
     let names = KeyNames::new(cx.catalog);
     let rows = spans.into_iter().map(|(span, range)| {
         let start = names.name(&span.start);
-        row! { equal.relation;
+        row! { selection.relation;
             range_id: range.range as i64,
             start_key: span.start.to_string(),
             end_key: span.end.to_string(),
@@ -119,12 +119,12 @@ async fn range_spans(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<R
     Ok(rows.collect())
 }
 
-async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+async fn placement_log(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(cluster) = &cx.views.cluster else { return Ok(Vec::new()) };
     let names = KeyNames::new(cx.catalog);
     let lines = cluster.placement_log().await?.into_iter().map(|line| {
         let key_name = names.split_sentence(&line.action).map(|(_, key)| key.to_string());
-        row! { equal.relation;
+        row! { selection.relation;
             decided: Datum::TimestampTz(line.decided),
             decided_by: line.decided_by as i64,
             range_id: line.range as i64,
@@ -138,7 +138,7 @@ async fn placement_log(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec
 }
 
 /// Descriptions name tables and destinations, so only superusers see all jobs. Other roles see their own.
-async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+async fn jobs(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut listed = service.list().await?;
     if !cx.catalog.is_superuser(cx.user) {
@@ -150,7 +150,7 @@ async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     let time = |unix_ms: u64| Datum::TimestampTz(from_unix_ms(unix_ms));
     let jobs = listed.into_iter().map(|(job, protected_until)| {
         let error = job.error.as_ref().map(jobs::JobError::to_text);
-        row! { equal.relation;
+        row! { selection.relation;
             job_id: job.id as i64,
             kind: &job.kind,
             description: &job.description,
@@ -169,9 +169,9 @@ async fn jobs(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
     Ok(jobs.collect())
 }
 
-fn settings(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+fn settings(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |setting: gateway::providers::SettingRow| {
-        row! { equal.relation;
+        row! { selection.relation;
             name: setting.name,
             setting: setting.setting,
             unit: setting.unit,
@@ -180,7 +180,7 @@ fn settings(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         }
     };
     let version = cx.views.cluster.as_ref().and_then(|cluster| cluster.version()).map(|version| {
-        row! { equal.relation;
+        row! { selection.relation;
             name: "cluster_version",
             setting: version.to_string(),
             unit: None::<String>,

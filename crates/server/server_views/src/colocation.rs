@@ -1,11 +1,11 @@
 //! `cairn.colocation_groups`: the members of the current database's groups.
 
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::Row;
 
 use crate::ViewContext;
 
-pub(crate) fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for group in cx.catalog.colocation_groups() {
         let Some((first, _)) = group.members.first().filter(|(table, _)| table.database == cx.path.database) else {
@@ -13,7 +13,7 @@ pub(crate) fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         };
         for (table, index) in &group.members {
             let column = index.columns.first().and_then(|part| table.column(part.column));
-            rows.push(row! { equal.relation;
+            rows.push(row! { selection.relation;
                 group_id: first.oid,
                 table_id: table.oid,
                 table_name: &table.name,

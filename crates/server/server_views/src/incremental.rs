@@ -4,13 +4,13 @@ use catalog::{Descriptor, Table};
 use executor::incremental::Progress;
 use jobs::{INCREMENTAL_VIEW, Job, JobState};
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
 use crate::ViewContext;
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let mut views: Vec<Table> = Vec::new();
     for descriptor in cx.catalog.descriptors() {
         if let Descriptor::Relation(view) = descriptor
@@ -29,7 +29,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<V
         let is_owner = cx.catalog.principal(view.database, cx.user).has_privileges_of(view.owner);
         let error = job.and_then(|job| job.error.as_ref());
         let unix_ms = progress.map(|progress| progress.at.unix_ms());
-        rows.push(row! { equal.relation;
+        rows.push(row! { selection.relation;
             database: cx.name_of_database(view.database),
             schema: cx.catalog.schema_name(view.schema),
             name: &view.name,

@@ -29,7 +29,7 @@ use gateway::providers::Views;
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use planner::statistics::TableStatistics;
 use sqlstate::SqlResult;
-use system_views::row::Equal;
+use system_views::row::Selection;
 use system_views::{ViewHost, VirtualContext};
 use txn::SequenceState;
 use types::{Oid, Row};
@@ -80,14 +80,14 @@ impl ViewHost for ServerViews<'_> {
     fn server_rows<'a>(
         &'a self,
         cx: &'a VirtualContext<'a>,
-        equal: &'a Equal<'a>,
+        selection: &'a Selection<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Vec<Row>>>> {
         Box::pin(async move {
-            if let Some(rows) = extensions::rows(cx, self.server, &equal.relation.table.name).await? {
+            if let Some(rows) = extensions::rows(cx, self.server, &selection.relation.table.name).await? {
                 return Ok(Some(rows));
             }
             let ServerViews { views, session, own_statistics, .. } = *self;
-            rows(&ViewContext { base: *cx, views, session, own_statistics }, equal, self.server).await
+            rows(&ViewContext { base: *cx, views, session, own_statistics }, selection, self.server).await
         })
     }
 }
@@ -110,32 +110,32 @@ pub fn read_view<'a>(
     })
 }
 
-async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) -> SqlResult<Option<Vec<Row>>> {
-    let table = &equal.relation.table;
+async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>, server: Option<&Server>) -> SqlResult<Option<Vec<Row>>> {
+    let table = &selection.relation.table;
     if table.schema == CAIRN {
-        return cairn::rows(cx, equal).await;
+        return cairn::rows(cx, selection).await;
     }
     Ok(Some(match table.name.as_str() {
-        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, equal).await,
+        "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, selection).await,
         "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => {
-            monitoring::server(equal, server.map(|server| server.started_at))
+            monitoring::server(selection, server.map(|server| server.started_at))
         }
-        "pg_stat_gssapi" => sessions::gssapi(cx, equal).await,
-        "pg_stat_activity" => sessions::activity(cx, equal).await?,
+        "pg_stat_gssapi" => sessions::gssapi(cx, selection).await,
+        "pg_stat_activity" => sessions::activity(cx, selection).await?,
         "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
-        "pg_stat_statements_info" => statements::info(cx, equal).await,
+        "pg_stat_statements_info" => statements::info(cx, selection).await,
         "pg_settings" => all_settings(cx.views, cx.session, &cx.reader()),
-        "pg_locks" => locks::pg_locks(cx, equal, server).await?,
+        "pg_locks" => locks::pg_locks(cx, selection, server).await?,
         "pg_subscription" | "pg_subscription_rel" | "pg_stat_subscription" | "pg_stat_subscription_stats" => {
-            subscription::rows(cx, equal).await?
+            subscription::rows(cx, selection).await?
         }
-        "pg_replication_slots" | "pg_stat_replication" => slots::rows(cx, equal).await?,
-        "pg_stat_progress_copy" => progress::copy(cx, equal).await,
-        "pg_stat_progress_create_index" => progress::create_index(cx, equal).await,
-        "pg_prepared_statements" => stat::prepared(cx, equal),
-        "pg_prepared_xacts" => prepared_xacts::rows(cx, equal, server).await?,
-        "pg_cursors" => stat::cursors(cx, equal),
-        _ => return Ok(usage::relations(cx, equal).await),
+        "pg_replication_slots" | "pg_stat_replication" => slots::rows(cx, selection).await?,
+        "pg_stat_progress_copy" => progress::copy(cx, selection).await,
+        "pg_stat_progress_create_index" => progress::create_index(cx, selection).await,
+        "pg_prepared_statements" => stat::prepared(cx, selection),
+        "pg_prepared_xacts" => prepared_xacts::rows(cx, selection, server).await?,
+        "pg_cursors" => stat::cursors(cx, selection),
+        _ => return Ok(usage::relations(cx, selection).await),
     }))
 }
 

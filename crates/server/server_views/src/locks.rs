@@ -12,7 +12,7 @@ use monitor::KeyNames;
 use peers::{OwnerRow, TransactionRow};
 use session_locks::advisory::LockName;
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use txn::{LockMode, PreparedTxn};
 use types::{Datum, EvalContext, Oid, Row};
 
@@ -84,9 +84,9 @@ fn awaited_by<'w>(graph: &WaitGraph<'w>, transaction: &TransactionRow) -> Vec<Lo
     waits.map(|wait| Lock { blocked_by: Some(wait.holder), ..Lock::held(Locked::at(&wait.key), wait.mode) }).collect()
 }
 
-pub(crate) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn transactions(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |transaction: TransactionRow| {
-        row! { equal.relation;
+        row! { selection.relation;
             node_id: transaction.node.0,
             session_id: transaction.session as i32,
             transaction_id: transaction.id.0,
@@ -101,7 +101,7 @@ pub(crate) async fn transactions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Sql
     Ok(requests::all_transactions(cx.views).await.into_iter().map(make).collect())
 }
 
-pub(crate) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn locks(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let (waits, transactions) = futures::join!(waits::all(cx.views), requests::all_transactions_with_keys(cx.views));
     let (waits, transactions) = (waits?, transactions?);
     let (graph, names, path) = (WaitGraph::new(&waits, []), KeyNames::new(cx.catalog), catalog::SearchPath::default());
@@ -119,7 +119,7 @@ pub(crate) async fn locks(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<
                 (table, is_shown.then(|| text.unwrap_or_else(|| key.to_string())), is_shown.then_some(name))
             }
         };
-        row! { equal.relation;
+        row! { selection.relation;
             node_id: transaction.node.0,
             session_id: transaction.session as i32,
             transaction_id: transaction.id.0,
@@ -147,7 +147,11 @@ fn may_see_keys(cx: &ViewContext<'_>, table: Option<Oid>) -> bool {
 }
 
 /// As in PostgreSQL, a transaction's row locks appear as one lock on its own id, for which the waiters for its rows wait.
-pub(crate) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn pg_locks(
+    cx: &ViewContext<'_>,
+    selection: &Selection<'_>,
+    server: Option<&Server>,
+) -> SqlResult<Vec<Row>> {
     let (waits, transactions, advisory) = futures::join!(
         waits::all(cx.views),
         requests::all_transactions(cx.views),
@@ -167,7 +171,9 @@ pub(crate) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Op
         // A transaction that waits for several holders still waits for only one lock.
         let locks = others.into_iter().chain(own_id).chain(awaited_by(&graph, transaction).first().copied());
         rows.extend(
-            locks.map(|lock| pg_lock(equal, (Some(transaction.session), transaction.id), transaction.database, lock)),
+            locks.map(|lock| {
+                pg_lock(selection, (Some(transaction.session), transaction.id), transaction.database, lock)
+            }),
         );
     }
     let open: BTreeMap<u32, TxnId> =
@@ -176,12 +182,12 @@ pub(crate) async fn pg_locks(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Op
         let Some(name) = LockName::of_queue_key(&held.key) else { continue };
         let mode = if held.is_shared { LockMode::Share } else { LockMode::Update };
         let holder = (Some(held.session), open.get(&held.session).copied().unwrap_or(TxnId(0)));
-        rows.push(pg_lock(equal, holder, name.database, Lock::held(Locked::Advisory(name), mode)));
+        rows.push(pg_lock(selection, holder, name.database, Lock::held(Locked::Advisory(name), mode)));
     }
     if let Some(server) = server {
         for prepared in server.config.txn.list_prepared().await? {
             let (holder, database) = ((None, prepared.id()), Oid(prepared.database));
-            rows.extend(held_by_prepared(&prepared).into_iter().map(|lock| pg_lock(equal, holder, database, lock)));
+            rows.extend(held_by_prepared(&prepared).into_iter().map(|lock| pg_lock(selection, holder, database, lock)));
         }
     }
     Ok(rows)
@@ -202,14 +208,14 @@ fn held_by_prepared(prepared: &PreparedTxn) -> Vec<Lock<'static>> {
 }
 
 /// A prepared transaction has no session.
-fn pg_lock(equal: &Equal<'_>, (session, txn): (Option<u32>, TxnId), database: Oid, lock: Lock<'_>) -> Row {
+fn pg_lock(selection: &Selection<'_>, (session, txn): (Option<u32>, TxnId), database: Oid, lock: Lock<'_>) -> Row {
     let (mode, relation, advisory, of_transaction) = match (lock.locked, lock.blocked_by) {
         (Locked::Table(table), _) => (lock.mode_name(), Some(table), None, None),
         (Locked::Advisory(name), _) => (lock.mode_name(), None, Some(name), None),
         (Locked::Row(_), Some(holder)) => ("ShareLock", None, None, Some(holder)),
         (Locked::Row(_), None) => ("ExclusiveLock", None, None, Some(txn)),
     };
-    row! { equal.relation;
+    row! { selection.relation;
         locktype: lock.locked.kind(),
         database: of_transaction.is_none().then_some(database),
         relation: relation,

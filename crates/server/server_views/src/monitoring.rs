@@ -7,23 +7,23 @@ use catalog::{ColumnDescriptor, DatabaseDescriptor};
 use gateway::monitoring::gather;
 use monitor::proto::request::Kind;
 use monitor::proto::{Database, Nothing, Usage};
-use system_views::row::{Equal, ToDatum};
+use system_views::row::{Selection, ToDatum};
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;
 use crate::usage::{Counts, zero};
 
 /// A view with one row for the whole server. It counts from the start of the node.
-pub(crate) fn server(equal: &Equal<'_>, started_at: Option<i64>) -> Vec<Row> {
+pub(crate) fn server(selection: &Selection<'_>, started_at: Option<i64>) -> Vec<Row> {
     let value = |column: &ColumnDescriptor| match column.name.as_str() {
         "stats_reset" => started_at.map_or(Datum::Null, Datum::TimestampTz),
         _ => zero(column),
     };
-    vec![equal.relation.table.columns.iter().map(value).collect()]
+    vec![selection.relation.table.columns.iter().map(value).collect()]
 }
 
 /// A view with one row for each database.
-pub(crate) async fn databases(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn databases(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let (reports, counts) = futures::join!(gather(cx.views, Kind::Databases(Nothing {})), Counts::of_cluster(cx));
     let mut of_nodes: BTreeMap<Oid, Vec<Database>> = BTreeMap::new();
     for database in reports.into_iter().flat_map(|report| report.databases) {
@@ -36,7 +36,7 @@ pub(crate) async fn databases(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Ro
     let make = |database: &DatabaseDescriptor| {
         let nodes = of_nodes.get(&database.oid).map_or(&[][..], Vec::as_slice);
         let usage = of_tables.get(&database.oid).copied().unwrap_or_default();
-        equal.relation.table.columns.iter().map(|column| database_column(database, nodes, usage, column)).collect()
+        selection.relation.table.columns.iter().map(|column| database_column(database, nodes, usage, column)).collect()
     };
     cx.catalog.databases().into_iter().map(|database| make(database)).collect()
 }

@@ -2,17 +2,21 @@
 
 use gateway::Server;
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use txn::PreparedTxn;
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>, server: Option<&Server>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn rows(
+    cx: &ViewContext<'_>,
+    selection: &Selection<'_>,
+    server: Option<&Server>,
+) -> SqlResult<Vec<Row>> {
     let Some(server) = server else { return Ok(Vec::new()) };
     let prepared = server.config.txn.list_prepared().await?;
     let row = |txn: &PreparedTxn| {
-        row! { equal.relation;
+        row! { selection.relation;
             transaction: Oid(txn.txn as u32),
             gid: &txn.name,
             prepared: Datum::TimestampTz(txn.prepared_at),

@@ -3,7 +3,7 @@
 use catalog::builtin::roles::READ_ALL_STATS;
 use gateway::monitoring;
 use monitor::proto::{Progress, Session};
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::{Oid, Row};
 
 use crate::ViewContext;
@@ -19,9 +19,9 @@ async fn running(cx: &ViewContext<'_>, is_copy: bool) -> Vec<(Session, Progress)
     monitoring::sessions(cx.views).await.into_iter().filter_map(with_progress).collect()
 }
 
-pub(crate) async fn copy(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn copy(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(session, progress): (Session, Progress)| {
-        row! { equal.relation;
+        row! { selection.relation;
             pid: session.id as i32,
             datid: Oid(session.database),
             datname: cx.name_of_database(Oid(session.database)),
@@ -38,9 +38,9 @@ pub(crate) async fn copy(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
 }
 
 /// Tables have no blocks, and the count of their rows is not known in advance.
-pub(crate) async fn create_index(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn create_index(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(session, progress): (Session, Progress)| {
-        row! { equal.relation;
+        row! { selection.relation;
             pid: session.id as i32,
             datid: Oid(session.database),
             datname: cx.name_of_database(Oid(session.database)),

@@ -3,19 +3,19 @@
 use gateway::monitoring;
 use monitor::proto::request::Kind;
 use monitor::proto::{GroupUsage, Nothing};
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::{Datum, Row};
 
 use crate::ViewContext;
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let reports = monitoring::gather(cx.views, Kind::ResourceGroups(Nothing {})).await;
     let make = |group: &GroupUsage| {
         let sum = |count: fn(&GroupUsage) -> u64| {
             let of_nodes = reports.iter().flat_map(|report| &report.resource_groups);
             of_nodes.filter(|usage| usage.name == group.name).map(count).sum::<u64>() as i64
         };
-        row! { equal.relation;
+        row! { selection.relation;
             name: &group.name,
             priority: &group.priority,
             concurrency: group.concurrency.map(|count| count as i64),

@@ -7,7 +7,7 @@ use monitor::KeyNames;
 use monitor::proto::Session;
 use peers::{OwnerRow, WaitRow};
 use sqlstate::SqlResult;
-use system_views::row::{Equal, array, inet, row};
+use system_views::row::{Selection, array, inet, row};
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;
@@ -20,7 +20,7 @@ async fn sessions_and_waits(cx: &ViewContext<'_>) -> SqlResult<(Vec<Session>, Ve
     Ok((sessions, if may_wait { waits::all(cx.views).await? } else { Vec::new() }))
 }
 
-pub(crate) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn activity(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let (sessions, waits) = sessions_and_waits(cx).await?;
     let graph = WaitGraph::new(&waits, []);
     let make = |session: Session| {
@@ -29,7 +29,7 @@ pub(crate) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
             true => graph.waits_of(owner_of(&session)).next().map(|wait| ("Lock", Locked::at(&wait.key).kind())),
             false => Some(("Client", "ClientRead")),
         };
-        row! { equal.relation;
+        row! { selection.relation;
             datid: Oid(session.database),
             datname: cx.name_of_database(Oid(session.database)),
             pid: session.id as i32,
@@ -53,7 +53,7 @@ pub(crate) async fn activity(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
     Ok(sessions.into_iter().map(make).collect())
 }
 
-pub(crate) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn sessions(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let (sessions, waits) = sessions_and_waits(cx).await?;
     let graph = WaitGraph::new(&waits, sessions.iter().map(owner_of));
     let names = KeyNames::new(cx.catalog);
@@ -64,7 +64,7 @@ pub(crate) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
             Locked::Advisory(name) => format!("advisory lock {name}"),
             Locked::Row(key) => format!("row {}", names.name(key)),
         });
-        row! { equal.relation;
+        row! { selection.relation;
             node_id: session.node,
             session_id: session.id as i32,
             user_name: cx.name_of_role(Oid(session.user)),
@@ -86,8 +86,8 @@ pub(crate) async fn sessions(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResu
 }
 
 /// No session uses GSSAPI.
-pub(crate) async fn gssapi(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let make = |pid: u32| row! { equal.relation; pid: pid as i32, gss_authenticated: false, encrypted: false };
+pub(crate) async fn gssapi(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let make = |pid: u32| row! { selection.relation; pid: pid as i32, gss_authenticated: false, encrypted: false };
     monitoring::sessions(cx.views).await.into_iter().map(|session| make(session.id)).collect()
 }
 

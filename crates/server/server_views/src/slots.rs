@@ -3,21 +3,21 @@
 use changes::Lsn;
 use changes::publish::{Holder, Slot};
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::{Oid, Row};
 
 use crate::ViewContext;
 
 /// `pg_replication_slots` or `pg_stat_replication`.
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get().map(|service| &service.changes) else { return Ok(Vec::new()) };
     let (slots, now) = changes::publish::list(service).await?;
-    if equal.relation.table.name == "pg_stat_replication" {
-        return Ok(slots.iter().filter_map(|slot| sender(cx, equal, slot, slot.holder_at(now)?)).collect());
+    if selection.relation.table.name == "pg_stat_replication" {
+        return Ok(slots.iter().filter_map(|slot| sender(cx, selection, slot, slot.holder_at(now)?)).collect());
     }
     let retention = (service.retention)().await?;
     let row = |slot: &Slot| {
-        row! { equal.relation;
+        row! { selection.relation;
             slot_name: &slot.name,
             plugin: &slot.plugin,
             slot_type: "logical",
@@ -37,8 +37,8 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<V
 }
 
 /// `None` unless the session is streaming.
-fn sender(cx: &ViewContext<'_>, equal: &Equal<'_>, slot: &Slot, holder: &Holder) -> Option<Row> {
-    Some(row! { equal.relation;
+fn sender(cx: &ViewContext<'_>, selection: &Selection<'_>, slot: &Slot, holder: &Holder) -> Option<Row> {
+    Some(row! { selection.relation;
         pid: holder.session.cast_signed(),
         usesysid: Oid(holder.user),
         usename: cx.name_of_role(Oid(holder.user)),

@@ -5,7 +5,7 @@ use catalog::builtin::PG_CATALOG;
 use catalog::virtual_relations::by_name;
 use env::FastPath;
 use gateway::providers::{SettingRow, Views};
-use system_views::row::{Equal, ToDatum, array, row};
+use system_views::row::{Selection, ToDatum, array, row};
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::ViewContext;
@@ -43,14 +43,14 @@ pub(crate) fn setting_rows(views: &Views, session: u32, reader: &Principal<'_>) 
     rows
 }
 
-pub(crate) fn prepared(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) fn prepared(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let statements = cx.views.sessions.as_ref().map(|sessions| sessions.prepared_statements(cx.session));
     statements
         .unwrap_or_default()
         .into_iter()
         .map(|statement| {
             let types = statement.parameter_types.iter().map(|oid: &Oid| oid.to_datum()).collect();
-            row! { equal.relation;
+            row! { selection.relation;
                 name: statement.name,
                 statement: statement.statement,
                 prepare_time: Datum::TimestampTz(statement.prepared_at),
@@ -63,13 +63,13 @@ pub(crate) fn prepared(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         .collect()
 }
 
-pub(crate) fn cursors(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) fn cursors(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let cursors = cx.views.sessions.as_ref().map(|sessions| sessions.cursors(cx.session));
     cursors
         .unwrap_or_default()
         .into_iter()
         .map(|cursor| {
-            row! { equal.relation;
+            row! { selection.relation;
                 name: cursor.name,
                 statement: cursor.statement,
                 is_holdable: cursor.is_holdable,
@@ -81,12 +81,12 @@ pub(crate) fn cursors(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         .collect()
 }
 
-pub(crate) fn fast_paths(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) fn fast_paths(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let Some(paths) = cx.views.sessions.as_ref().and_then(|sessions| sessions.fast_paths(cx.session)) else {
         return Vec::new();
     };
     let make = |&path: &FastPath| {
-        row! { equal.relation;
+        row! { selection.relation;
             name: path.name(),
             threshold: paths.threshold(path).map(|threshold| threshold as i64),
             uses: paths.uses(path) as i64,

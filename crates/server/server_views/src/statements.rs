@@ -9,7 +9,7 @@ use gateway::providers::Views;
 use monitor::proto::request::Kind;
 use monitor::proto::{ListStatements, Report, Statement};
 use monitor::statements::merge;
-use system_views::row::{Equal, ToDatum, row};
+use system_views::row::{Selection, ToDatum, row};
 use types::{Datum, Oid, Row};
 
 use crate::{ViewContext, usage};
@@ -57,18 +57,18 @@ pub fn pg_stat_statements<'a>(
 }
 
 /// `pg_stat_statements_info`. The counts are complete since the latest reset or start of any node.
-pub(crate) async fn info(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn info(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let reports = reports(cx.views, false).await;
-    vec![row! { equal.relation;
+    vec![row! { selection.relation;
         dealloc: reports.iter().map(|report| report.statements_evicted).sum::<u64>(),
         stats_reset: reports.iter().map(|report| report.statements_reset_at).max().map(Datum::TimestampTz),
     }]
 }
 
-pub(crate) async fn statements(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn statements(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |statement: Statement| {
         let time = |micros: f64| (statement.calls > 0).then(|| ms(micros));
-        row! { equal.relation;
+        row! { selection.relation;
             queryid: statement.query_id,
             database_name: cx.name_of_database(Oid(statement.database)),
             user_name: cx.name_of_role(Oid(statement.user)),
@@ -94,12 +94,12 @@ pub(crate) async fn statements(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<R
     merge(reports(cx.views, false).await).into_iter().map(make).collect()
 }
 
-pub(crate) async fn plans(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(crate) async fn plans(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for mut statement in merge(reports(cx.views, true).await) {
         statement.plans.sort_by_key(|plan| plan.first_seen);
         rows.extend(statement.plans.iter().map(|plan| {
-            row! { equal.relation;
+            row! { selection.relation;
                 queryid: statement.query_id,
                 database_name: cx.name_of_database(Oid(statement.database)),
                 user_name: cx.name_of_role(Oid(statement.user)),

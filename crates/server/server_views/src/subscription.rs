@@ -8,23 +8,23 @@ use changes::Lsn;
 use changes::subscribe::{JOB_KIND, Progress, Status};
 use jobs::JobState;
 use sqlstate::SqlResult;
-use system_views::row::{Equal, row};
+use system_views::row::{Selection, row};
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;
 
-pub(crate) async fn rows(cx: &ViewContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let databases = cx.catalog.databases();
     let all: Vec<_> = databases.into_iter().flat_map(|database| cx.catalog.subscriptions(database.oid)).collect();
     let (statuses, mut rows) = (statuses(cx, &all).await?, Vec::new());
     for subscription in all {
         let status = statuses.get(&subscription.oid.0.into()).cloned().unwrap_or_default();
-        match equal.relation.table.name.as_str() {
-            "pg_subscription" => rows.push(definition(cx, equal, subscription).await?),
+        match selection.relation.table.name.as_str() {
+            "pg_subscription" => rows.push(definition(cx, selection, subscription).await?),
             "pg_subscription_rel" if subscription.database != cx.database() => {}
-            "pg_subscription_rel" => rows.extend(tables(cx, equal, subscription, &status).await?),
-            "pg_stat_subscription" => rows.push(worker(equal, subscription, &status)),
-            _ => rows.push(errors(equal, subscription, &status)),
+            "pg_subscription_rel" => rows.extend(tables(cx, selection, subscription, &status).await?),
+            "pg_stat_subscription" => rows.push(worker(selection, subscription, &status)),
+            _ => rows.push(errors(selection, subscription, &status)),
         }
     }
     Ok(rows)
@@ -52,12 +52,16 @@ async fn progress(cx: &ViewContext<'_>, subscription: &SubscriptionDescriptor) -
 }
 
 /// Only superusers see the connection string, which may hold a password.
-async fn definition(cx: &ViewContext<'_>, equal: &Equal<'_>, subscription: &SubscriptionDescriptor) -> SqlResult<Row> {
+async fn definition(
+    cx: &ViewContext<'_>,
+    selection: &Selection<'_>,
+    subscription: &SubscriptionDescriptor,
+) -> SqlResult<Row> {
     let skip_lsn = match subscription.skip_lsn.map(Lsn) {
         Some(lsn) if lsn >= progress(cx, subscription).await?.applied => lsn,
         _ => Lsn::default(),
     };
-    Ok(row! { equal.relation;
+    Ok(row! { selection.relation;
         oid: subscription.oid,
         subdbid: subscription.database,
         subskiplsn: skip_lsn.to_datum(),
@@ -77,7 +81,7 @@ async fn definition(cx: &ViewContext<'_>, equal: &Equal<'_>, subscription: &Subs
 
 async fn tables(
     cx: &ViewContext<'_>,
-    equal: &Equal<'_>,
+    selection: &Selection<'_>,
     subscription: &SubscriptionDescriptor,
     status: &Status,
 ) -> SqlResult<Vec<Row>> {
@@ -90,7 +94,7 @@ async fn tables(
             None if subscribed.copy_data => 'i',
             _ => 'r',
         };
-        row! { equal.relation;
+        row! { selection.relation;
             srsubid: subscription.oid,
             srrelid: subscribed.table,
             srsubstate: state,
@@ -100,9 +104,9 @@ async fn tables(
     Ok(subscription.tables.iter().filter(|it| cx.catalog.table(it.table).is_some()).map(make).collect())
 }
 
-fn worker(equal: &Equal<'_>, subscription: &SubscriptionDescriptor, status: &Status) -> Row {
+fn worker(selection: &Selection<'_>, subscription: &SubscriptionDescriptor, status: &Status) -> Row {
     let lsn = |position: Option<u64>| position.map(|position| Lsn(position).to_datum());
-    row! { equal.relation;
+    row! { selection.relation;
         subid: subscription.oid,
         subname: &subscription.name,
         pid: status.session.map(|session| session as i32),
@@ -115,8 +119,8 @@ fn worker(equal: &Equal<'_>, subscription: &SubscriptionDescriptor, status: &Sta
     }
 }
 
-fn errors(equal: &Equal<'_>, subscription: &SubscriptionDescriptor, status: &Status) -> Row {
-    row! { equal.relation;
+fn errors(selection: &Selection<'_>, subscription: &SubscriptionDescriptor, status: &Status) -> Row {
+    row! { selection.relation;
         subid: subscription.oid,
         subname: &subscription.name,
         apply_error_count: status.apply_errors as i64,

@@ -29,8 +29,9 @@ fn every_relation_is_supported_or_refused_and_its_lookups_are_complete() {
     let cx = VirtualContext { catalog: &catalog, path: &path, user: Oid(10), host: &host };
     for relation in virtual_relations::all() {
         let table = &relation.table;
-        let select =
-            |equal: &[(ColumnId, Datum)]| futures::executor::block_on(system_views::rows(&cx, table.oid, equal));
+        let select = |selection: &[(ColumnId, Datum)]| {
+            futures::executor::block_on(system_views::rows(&cx, table.oid, selection))
+        };
         let all = match select(&[]) {
             Ok(all) => all,
             Err(error) => {
@@ -42,7 +43,7 @@ fn every_relation_is_supported_or_refused_and_its_lookups_are_complete() {
         let keys =
             table.columns.iter().enumerate().filter(|(_, column)| [SqlType::OID, SqlType::NAME].contains(&column.ty));
         for (position, column) in keys.filter(|(position, _)| !last[*position].is_null()) {
-            let filter = Equal { relation, pairs: &[(position, last[position].clone())] };
+            let filter = Selection { relation, pairs: &[(position, last[position].clone())] };
             let found = select(&[(column.id, last[position].clone())]).unwrap();
             assert_eq!(
                 found.len(),

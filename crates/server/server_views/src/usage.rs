@@ -9,7 +9,7 @@ use gateway::monitoring::gather;
 use monitor::TableUsage;
 use monitor::proto::request::Kind;
 use monitor::proto::{Nothing, Usage};
-use system_views::row::{Equal, ToDatum};
+use system_views::row::{Selection, ToDatum};
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::ViewContext;
@@ -58,12 +58,12 @@ impl Counts {
 }
 
 /// `pg_stat[io|_xact]_{all,user,sys}_{tables,indexes,sequences}`; `None` for any other relation.
-pub(crate) async fn relations(cx: &ViewContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
-    let view = &equal.relation.table;
+pub(crate) async fn relations(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Option<Vec<Row>> {
+    let view = &selection.relation.table;
     let (rest, kind) = view.name.strip_prefix("pg_stat")?.rsplit_once('_')?;
     let (variant, scope) = rest.rsplit_once('_')?;
     let tables = match scope {
-        "all" | "user" => cx.relations_with(equal.oid("relid")).into_iter(),
+        "all" | "user" => cx.relations_with(selection.oid("relid")).into_iter(),
         "sys" => Vec::new().into_iter(),
         _ => return None,
     };

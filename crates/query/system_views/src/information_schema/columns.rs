@@ -6,16 +6,16 @@ use types::{Row, SqlType, format_type};
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};
 use crate::node_tree::default_text;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::updatable::is_column_updatable;
 use crate::{VirtualContext, collation};
 
-pub(super) fn columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
-    tables.flat_map(|table| table.visible_columns().map(move |column| one(cx, equal, table, column))).collect()
+pub(super) fn columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let tables = relations(cx, selection, "table_schema", "table_name").into_iter();
+    tables.flat_map(|table| table.visible_columns().map(move |column| one(cx, selection, table, column))).collect()
 }
 
-fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &ColumnDescriptor) -> Row {
+fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column: &ColumnDescriptor) -> Row {
     let text = || default_text(cx.deparser(), table, column);
     let sequence = sequence_of(cx, column);
     let domain = column.domain.and_then(|oid| cx.catalog.user_type(oid));
@@ -23,7 +23,7 @@ fn one(cx: &VirtualContext<'_>, equal: &Equal<'_>, table: &Table, column: &Colum
     let shown = definition.map_or(column.declared_type(), |domain| domain.base);
     let (ty, size) = (DataType::of(cx, shown), Size::of(shown));
     let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
-    row! { equal.relation;
+    row! { selection.relation;
         table_catalog: cx.database_name(),
         table_schema: cx.schema_name(table.schema),
         table_name: &table.name,
@@ -79,10 +79,10 @@ fn interval_fields(ty: SqlType) -> Option<String> {
     name.strip_prefix("interval ").map(str::to_uppercase)
 }
 
-pub(super) fn column_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn column_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
         let ty = DataType::of(cx, column.ty);
-        row! { equal.relation;
+        row! { selection.relation;
             udt_catalog: cx.database_name(),
             udt_schema: ty.udt_schema,
             udt_name: ty.udt_name,
@@ -92,19 +92,19 @@ pub(super) fn column_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Ro
             column_name: &column.name,
         }
     };
-    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
+    let tables = relations(cx, selection, "table_schema", "table_name").into_iter();
     tables.flat_map(|table| table.visible_columns().map(move |column| make(table, column))).collect()
 }
 
 /// The columns that generated columns are computed from.
-pub(super) fn generated_from(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn generated_from(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in relations(cx, equal, "table_schema", "table_name") {
+    for table in relations(cx, selection, "table_schema", "table_name") {
         for column in table.visible_columns() {
             let sources =
                 column.generated.iter().flat_map(|expression| expression.columns()).filter_map(|id| table.column(id));
             rows.extend(sources.map(|source| {
-                row! { equal.relation;
+                row! { selection.relation;
                     table_catalog: cx.database_name(),
                     table_schema: cx.schema_name(table.schema),
                     table_name: &table.name,

@@ -10,7 +10,7 @@ use types::Row;
 use super::shared::{relations, yes_or_no};
 use super::user_types::all_domains;
 use crate::VirtualContext;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
 /// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
@@ -35,9 +35,9 @@ fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor
     table.named_indexes().filter(|index| index.constraint.is_some() && (index.unique || index.without_overlaps))
 }
 
-pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn table_constraints(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, name: &str, kind: &str, deferrable: bool, deferred: bool| {
-        row! { equal.relation;
+        row! { selection.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
             constraint_name: name,
@@ -73,7 +73,7 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
         }
         rows
     };
-    relations(cx, equal, "table_schema", "table_name").into_iter().flat_map(of).collect()
+    relations(cx, selection, "table_schema", "table_name").into_iter().flat_map(of).collect()
 }
 
 /// Keys of a table: name, columns, and for references the position of each column in the referenced key.
@@ -94,12 +94,12 @@ fn positions_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> O
     key.target_columns.iter().map(position).collect()
 }
 
-pub(super) fn key_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn key_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in relations(cx, equal, "table_schema", "table_name") {
+    for table in relations(cx, selection, "table_schema", "table_name") {
         for (name, columns, positions) in keys(cx, table) {
             for (at, id) in columns.iter().enumerate() {
-                rows.push(row! { equal.relation;
+                rows.push(row! { selection.relation;
                     constraint_catalog: cx.database_name(),
                     constraint_schema: cx.schema_name(table.schema),
                     constraint_name: &name,
@@ -144,11 +144,11 @@ fn key_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
     uses
 }
 
-pub(super) fn used_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn used_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     for (owner, constraint, table, columns) in check_uses(cx).into_iter().chain(key_uses(cx)) {
         for column in columns.iter().filter_map(|id| table.column(*id)) {
-            rows.push(row! { equal.relation;
+            rows.push(row! { selection.relation;
                 table_catalog: cx.database_name(),
                 table_schema: cx.schema_name(table.schema),
                 table_name: &table.name,
@@ -163,9 +163,9 @@ pub(super) fn used_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Ro
 }
 
 /// The standard lists no checks here.
-pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn used_tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(owner, constraint, table, _): Use<'_>| {
-        row! { equal.relation;
+        row! { selection.relation;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(table.schema),
             table_name: &table.name,
@@ -177,11 +177,11 @@ pub(super) fn used_tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row
     key_uses(cx).into_iter().map(make).collect()
 }
 
-pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn references(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of = |table: &Table, key: &ForeignKeyDescriptor| {
         let target = cx.catalog.table(key.target)?;
         let index = target.referenced_index(key).filter(|index| index.constraint.is_some());
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
             constraint_name: &key.name,
@@ -205,9 +205,9 @@ pub(super) fn references(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
 
 /// A role sees only the checks of the tables and domains that it owns. The rows do not name their table, so the
 /// copies of an inherited check are listed once.
-pub(super) fn checks(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn checks(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name, clause): (types::Oid, String, String)| {
-        row! { equal.relation;
+        row! { selection.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(schema),
             constraint_name: name,

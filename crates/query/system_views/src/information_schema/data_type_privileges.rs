@@ -6,7 +6,7 @@ use sqlstate::SqlResult;
 use types::{Datum, Row};
 
 use crate::access::position;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, visibility};
 
 /// A view, the kind of its objects, and the columns that hold an object's schema and name.
@@ -18,17 +18,17 @@ const SOURCES: [(&str, &str, &str, &str); 5] = [
     ("routines", "ROUTINE", "specific_schema", "specific_name"),
 ];
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let mut rows = Vec::new();
     for (view, kind, schema, name) in SOURCES {
         let relation = virtual_relations::by_name(INFORMATION_SCHEMA, view).expect("the view is built in");
         let [schema, name, identifier] =
             [schema, name, "dtd_identifier"].map(|column| position(relation, column).expect("the view has the column"));
-        let in_schema = equal.text("object_schema").map(|wanted| (schema, Datum::text(wanted)));
-        let mut described = super::rows(cx, &Equal { relation, pairs: in_schema.as_slice() })?;
+        let in_schema = selection.text("object_schema").map(|wanted| (schema, Datum::text(wanted)));
+        let mut described = super::rows(cx, &Selection { relation, pairs: in_schema.as_slice() })?;
         visibility::restrict(cx, relation, &mut described);
         rows.extend(described.iter().map(|source| {
-            row! { equal.relation;
+            row! { selection.relation;
                 object_catalog: cx.database_name(),
                 object_schema: source[schema].clone(),
                 object_name: source[name].clone(),

@@ -7,13 +7,13 @@ use super::routine_list;
 use super::shared::relations;
 use super::user_types::{all_domains, composites};
 use crate::pg_type::type_collation;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, collation};
 
 /// The collation of a parameter or a result.
 const NO_COLLATION: Oid = Oid(0);
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     // `number` is the `dtd_identifier` that `ty` has in the view of its object.
     let mut add = |kind: &str, schema: Oid, name: &str, number: i32, ty: SqlType, declared: Option<Oid>| {
@@ -21,7 +21,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         let oid = declared.unwrap_or_else(|| type_collation(cx.catalog, ty));
         let is_named = Collation::from_oid(oid) != Collation::DEFAULT;
         let collation = if is_named { collation::identity(cx, oid) } else { None };
-        rows.push(row! { equal.relation;
+        rows.push(row! { selection.relation;
             object_catalog: cx.database_name(),
             object_schema: cx.schema_name(schema),
             object_name: name,
@@ -37,7 +37,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             dtd_identifier: format!("a{number}"),
         });
     };
-    let tables = relations(cx, equal, "object_schema", "object_name").into_iter().map(|table| ("TABLE", table));
+    let tables = relations(cx, selection, "object_schema", "object_name").into_iter().map(|table| ("TABLE", table));
     for (kind, table) in tables.chain(composites(cx).map(|composite| ("USER-DEFINED TYPE", composite))) {
         for column in table.visible_columns() {
             add(kind, table.schema, &table.name, column.attnum.into(), column.declared_type(), column.collation);
@@ -46,7 +46,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     for (ty, domain) in all_domains(cx) {
         add("DOMAIN", ty.schema, &ty.name, 1, domain.base, domain.collation);
     }
-    for routine in routine_list::list(cx, equal, &["object_schema"]) {
+    for routine in routine_list::list(cx, selection, &["object_schema"]) {
         let (name, arguments) = (routine.specific_name(), routine.arguments(cx));
         let types = std::iter::once(routine.result).chain(arguments.iter().map(|argument| argument.ty));
         for (number, ty) in (0..).zip(types) {

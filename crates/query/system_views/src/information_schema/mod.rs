@@ -18,7 +18,7 @@ mod user_types;
 use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
-use super::row::Equal;
+use super::row::Selection;
 use crate::VirtualContext;
 
 /// These list foreign data and transforms, which Cairn does not have.
@@ -40,42 +40,42 @@ const EMPTY: &[&str] = &[
     "user_mappings",
 ];
 
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
-    if let Some(rows) = roles::rows(cx, equal) {
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
+    if let Some(rows) = roles::rows(cx, selection) {
         return Ok(rows);
     }
-    let rows = match equal.relation.table.name.as_str() {
-        "information_schema_catalog_name" => tables::catalog_name(cx, equal),
-        "schemata" => tables::schemata(cx, equal),
-        "tables" => tables::tables(cx, equal),
-        "views" => tables::views(cx, equal)?,
-        "sequences" => tables::sequences(cx, equal),
-        "character_sets" => tables::character_sets(cx, equal),
-        "collations" => tables::collations(cx, equal),
-        "collation_character_set_applicability" => tables::collation_character_sets(cx, equal),
-        "columns" => columns::columns(cx, equal),
-        "column_udt_usage" => columns::column_types(cx, equal),
-        "column_column_usage" => columns::generated_from(cx, equal),
-        "domain_udt_usage" => user_types::domain_types(cx, equal),
-        "data_type_privileges" => data_type_privileges::rows(cx, equal)?,
-        "element_types" => element_types::rows(cx, equal),
-        "table_constraints" => constraints::table_constraints(cx, equal),
-        "key_column_usage" => constraints::key_columns(cx, equal),
-        "constraint_column_usage" => constraints::used_columns(cx, equal),
-        "constraint_table_usage" => constraints::used_tables(cx, equal),
-        "referential_constraints" => constraints::references(cx, equal),
-        "check_constraints" => constraints::checks(cx, equal),
-        "routines" => routines::routines(cx, equal),
-        "parameters" => routines::parameters(cx, equal),
-        "triggers" => routines::triggers(cx, equal),
-        "triggered_update_columns" => routines::triggered_columns(cx, equal),
-        "domains" => user_types::domains(cx, equal),
-        "domain_constraints" => user_types::domain_constraints(cx, equal),
-        "column_domain_usage" => user_types::domain_columns(cx, equal),
-        "user_defined_types" => user_types::user_defined_types(cx, equal),
-        "attributes" => user_types::attributes(cx, equal),
+    let rows = match selection.relation.table.name.as_str() {
+        "information_schema_catalog_name" => tables::catalog_name(cx, selection),
+        "schemata" => tables::schemata(cx, selection),
+        "tables" => tables::tables(cx, selection),
+        "views" => tables::views(cx, selection)?,
+        "sequences" => tables::sequences(cx, selection),
+        "character_sets" => tables::character_sets(cx, selection),
+        "collations" => tables::collations(cx, selection),
+        "collation_character_set_applicability" => tables::collation_character_sets(cx, selection),
+        "columns" => columns::columns(cx, selection),
+        "column_udt_usage" => columns::column_types(cx, selection),
+        "column_column_usage" => columns::generated_from(cx, selection),
+        "domain_udt_usage" => user_types::domain_types(cx, selection),
+        "data_type_privileges" => data_type_privileges::rows(cx, selection)?,
+        "element_types" => element_types::rows(cx, selection),
+        "table_constraints" => constraints::table_constraints(cx, selection),
+        "key_column_usage" => constraints::key_columns(cx, selection),
+        "constraint_column_usage" => constraints::used_columns(cx, selection),
+        "constraint_table_usage" => constraints::used_tables(cx, selection),
+        "referential_constraints" => constraints::references(cx, selection),
+        "check_constraints" => constraints::checks(cx, selection),
+        "routines" => routines::routines(cx, selection),
+        "parameters" => routines::parameters(cx, selection),
+        "triggers" => routines::triggers(cx, selection),
+        "triggered_update_columns" => routines::triggered_columns(cx, selection),
+        "domains" => user_types::domains(cx, selection),
+        "domain_constraints" => user_types::domain_constraints(cx, selection),
+        "column_domain_usage" => user_types::domain_columns(cx, selection),
+        "user_defined_types" => user_types::user_defined_types(cx, selection),
+        "attributes" => user_types::attributes(cx, selection),
         name if EMPTY.contains(&name) => Vec::new(),
-        name => usage::rows(cx, equal)
+        name => usage::rows(cx, selection)
             .ok_or_else(|| SqlError::not_supported(format!("relation \"information_schema.{name}\"")))?,
     };
     Ok(rows)

@@ -8,24 +8,24 @@ use types::{Datum, Oid, Row};
 
 use super::routine_list;
 use super::shared::{relations, yes_or_no};
-use crate::row::Equal;
+use crate::row::Selection;
 use crate::{VirtualContext, collation};
 
 /// The values of a row by column name.
 type Values<'a> = Vec<(&'static str, std::borrow::Cow<'a, str>)>;
 
 /// `None` if the relation is not one of these views.
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
-    let name = equal.relation.table.name.as_str();
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Option<Vec<Row>> {
+    let name = selection.relation.table.name.as_str();
     let principal = cx.catalog.principal(cx.database(), cx.user);
     let views = Views { cx, principal, includes_public: !name.starts_with("role_") };
     let rows = match name {
         "enabled_roles" => views.enabled_roles(),
         "applicable_roles" => views.memberships(false),
         "administrable_role_authorizations" => views.memberships(true),
-        "table_privileges" | "role_table_grants" => views.of_tables(equal),
-        "column_privileges" | "role_column_grants" => views.of_columns(equal),
-        "routine_privileges" | "role_routine_grants" => views.of_routines(equal),
+        "table_privileges" | "role_table_grants" => views.of_tables(selection),
+        "column_privileges" | "role_column_grants" => views.of_columns(selection),
+        "routine_privileges" | "role_routine_grants" => views.of_routines(selection),
         "udt_privileges" | "role_udt_grants" => views.of_composite_types(),
         "usage_privileges" | "role_usage_grants" => [views.of_collations(), views.of_domains_and_sequences()].concat(),
         _ => return None,
@@ -36,7 +36,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row
             None if name.ends_with("_catalog") => Datum::text(cx.database_name()),
             None => Datum::Null,
         };
-        equal.relation.table.columns.iter().map(|column| value(&column.name)).collect()
+        selection.relation.table.columns.iter().map(|column| value(&column.name)).collect()
     };
     Some(rows.into_iter().map(fill).collect())
 }
@@ -115,9 +115,9 @@ impl<'a> Views<'_, 'a> {
         vec![(schema_column, self.cx.schema_name(schema).into()), (name_column, name.into())]
     }
 
-    fn of_tables(&self, equal: &Equal<'_>) -> Vec<Values<'a>> {
+    fn of_tables(&self, selection: &Selection<'_>) -> Vec<Values<'a>> {
         let mut rows = Vec::new();
-        for table in relations(self.cx, equal, "table_schema", "table_name") {
+        for table in relations(self.cx, selection, "table_schema", "table_name") {
             let names = self.named(["table_schema", "table_name"], table.schema, &table.name);
             rows.extend(self.grants_on(&Securable::Relation(table.oid), AclClass::Table.all(), &names));
         }
@@ -125,9 +125,9 @@ impl<'a> Views<'_, 'a> {
     }
 
     /// A privilege on a table is listed for each of its columns.
-    fn of_columns(&self, equal: &Equal<'_>) -> Vec<Values<'a>> {
+    fn of_columns(&self, selection: &Selection<'_>) -> Vec<Values<'a>> {
         let mut rows = BTreeSet::new();
-        for table in relations(self.cx, equal, "table_schema", "table_name") {
+        for table in relations(self.cx, selection, "table_schema", "table_name") {
             for column in table.visible_columns() {
                 let mut names = self.named(["table_schema", "table_name"], table.schema, &table.name);
                 names.push(("column_name", column.name.as_str().into()));
@@ -138,9 +138,9 @@ impl<'a> Views<'_, 'a> {
         rows.into_iter().collect()
     }
 
-    fn of_routines(&self, equal: &Equal<'_>) -> Vec<Values<'a>> {
+    fn of_routines(&self, selection: &Selection<'_>) -> Vec<Values<'a>> {
         let mut rows = Vec::new();
-        for routine in routine_list::list(self.cx, equal, &["specific_schema", "routine_schema"]) {
+        for routine in routine_list::list(self.cx, selection, &["specific_schema", "routine_schema"]) {
             let mut names = self.named(["routine_schema", "routine_name"], routine.schema, routine.name);
             names.push(("specific_schema", self.cx.schema_name(routine.schema).into()));
             names.push(("specific_name", routine.specific_name().into()));

@@ -8,7 +8,7 @@ use functions::{FunctionEntry, FunctionKind};
 use types::Oid;
 
 use crate::routine::{language_of, source_of};
-use crate::row::Equal;
+use crate::row::Selection;
 use crate::{VirtualContext, plpgsql};
 
 pub(super) struct Routine<'a> {
@@ -39,7 +39,11 @@ pub(super) struct Argument<'a> {
 }
 
 /// The routines of `pg_proc`. A condition on one of `schema_columns` leaves out those of other schemas.
-pub(super) fn list<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, schema_columns: &[&str]) -> Vec<Routine<'a>> {
+pub(super) fn list<'a>(
+    cx: &VirtualContext<'a>,
+    selection: &Selection<'_>,
+    schema_columns: &[&str],
+) -> Vec<Routine<'a>> {
     static HANDLERS: LazyLock<[FunctionEntry; 3]> = LazyLock::new(plpgsql::handlers);
     let mut routines = Vec::new();
     for entry in functions::all().iter().chain(HANDLERS.iter()) {
@@ -47,7 +51,7 @@ pub(super) fn list<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>, schema_column
         routines.extend(schema.map(|schema| Routine::built_in(entry, schema)));
     }
     routines.extend(cx.routines().into_iter().map(|routine| Routine::stored(routine)));
-    if let Some(wanted) = schema_columns.iter().find_map(|column| equal.text(column)) {
+    if let Some(wanted) = schema_columns.iter().find_map(|column| selection.text(column)) {
         routines.retain(|routine| cx.schema_name(routine.schema) == wanted);
     }
     routines

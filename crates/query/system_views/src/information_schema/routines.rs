@@ -8,12 +8,12 @@ use super::data_type::DataType;
 use super::routine_list::{self, Argument, Routine};
 use super::shared::{relations, yes_or_no};
 use crate::VirtualContext;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 
-pub(super) fn routines(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn routines(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |routine: &Routine<'_>| {
         let result = (routine.kind != FunctionKind::Procedure).then(|| DataType::of(cx, routine.result.into()));
-        row! { equal.relation;
+        row! { selection.relation;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
             specific_name: routine.specific_name(),
@@ -45,13 +45,13 @@ pub(super) fn routines(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             is_udt_dependent: "NO",
         }
     };
-    routine_list::list(cx, equal, &["specific_schema", "routine_schema"]).iter().map(make).collect()
+    routine_list::list(cx, selection, &["specific_schema", "routine_schema"]).iter().map(make).collect()
 }
 
-pub(super) fn parameters(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn parameters(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |routine: &Routine<'_>, position: i32, parameter: Argument<'_>| {
         let ty = DataType::of(cx, parameter.ty.into());
-        row! { equal.relation;
+        row! { selection.relation;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
             specific_name: routine.specific_name(),
@@ -73,21 +73,21 @@ pub(super) fn parameters(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
         }
     };
     let mut rows = Vec::new();
-    for routine in routine_list::list(cx, equal, &["specific_schema"]) {
+    for routine in routine_list::list(cx, selection, &["specific_schema"]) {
         rows.extend((1..).zip(routine.arguments(cx)).map(|(position, parameter)| make(&routine, position, parameter)));
     }
     rows
 }
 
 /// One row for each event of a trigger. The standard has no TRUNCATE triggers.
-pub(super) fn triggers(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn triggers(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, trigger: &TriggerDescriptor, event: TriggerEvent| {
         let fires_before = |other: &&TriggerDescriptor| {
             (other.timing, other.for_each_row) == (trigger.timing, trigger.for_each_row)
                 && other.events.contains(&event)
                 && other.name < trigger.name
         };
-        row! { equal.relation;
+        row! { selection.relation;
             trigger_catalog: cx.database_name(),
             trigger_schema: cx.schema_name(table.schema),
             trigger_name: &trigger.name,
@@ -105,18 +105,18 @@ pub(super) fn triggers(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
         }
     };
     let mut rows = Vec::new();
-    for (table, trigger) in all_triggers(cx, equal) {
+    for (table, trigger) in all_triggers(cx, selection) {
         let events = trigger.events.iter().filter(|event| **event != TriggerEvent::Truncate);
         rows.extend(events.map(|event| make(table, trigger, *event)));
     }
     rows
 }
 
-pub(super) fn triggered_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn triggered_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, trigger) in all_triggers(cx, equal) {
+    for (table, trigger) in all_triggers(cx, selection) {
         rows.extend(trigger.columns.iter().filter_map(|id| table.column(*id)).map(|column| {
-            row! { equal.relation;
+            row! { selection.relation;
                 trigger_catalog: cx.database_name(),
                 trigger_schema: cx.schema_name(table.schema),
                 trigger_name: &trigger.name,
@@ -130,7 +130,7 @@ pub(super) fn triggered_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> V
     rows
 }
 
-fn all_triggers<'a>(cx: &VirtualContext<'a>, equal: &Equal<'_>) -> Vec<(&'a Table, &'a TriggerDescriptor)> {
-    let tables = relations(cx, equal, "event_object_schema", "event_object_table").into_iter();
+fn all_triggers<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<(&'a Table, &'a TriggerDescriptor)> {
+    let tables = relations(cx, selection, "event_object_schema", "event_object_table").into_iter();
     tables.flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger))).collect()
 }

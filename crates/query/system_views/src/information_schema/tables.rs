@@ -7,17 +7,17 @@ use types::Row;
 use super::data_type::integer_bits;
 use super::shared::{relations, yes_or_no};
 use crate::class::relkind;
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::updatable::{has_instead_trigger, is_updatable};
 use crate::{VirtualContext, collation, view_definition};
 
-pub(super) fn catalog_name(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    vec![row! { equal.relation; catalog_name: cx.database_name() }]
+pub(super) fn catalog_name(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    vec![row! { selection.relation; catalog_name: cx.database_name() }]
 }
 
-pub(super) fn schemata(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn schemata(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |schema: &catalog::SchemaDescriptor| {
-        row! { equal.relation;
+        row! { selection.relation;
             catalog_name: cx.database_name(),
             schema_name: &schema.name,
             schema_owner: cx.role_name(schema.owner),
@@ -26,9 +26,9 @@ pub(super) fn schemata(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     cx.schemas().into_iter().map(make).collect()
 }
 
-pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        row! { equal.relation;
+        row! { selection.relation;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(table.schema),
             table_name: &table.name,
@@ -41,13 +41,13 @@ pub(super) fn tables(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
             is_typed: "NO",
         }
     };
-    relations(cx, equal, "table_schema", "table_name").into_iter().map(make).collect()
+    relations(cx, selection, "table_schema", "table_name").into_iter().map(make).collect()
 }
 
-pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec<Row>> {
+pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |view: &Table| -> SqlResult<Row> {
         let is_updatable = yes_or_no(is_updatable(cx.catalog, cx.path, view));
-        Ok(row! { equal.relation;
+        Ok(row! { selection.relation;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(view.schema),
             table_name: &view.name,
@@ -64,17 +64,17 @@ pub(super) fn views(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> SqlResult<Vec
             is_trigger_insertable_into: yes_or_no(has_instead_trigger(view, TriggerEvent::Insert)),
         })
     };
-    relations(cx, equal, "table_schema", "table_name")
+    relations(cx, selection, "table_schema", "table_name")
         .into_iter()
         .filter(|table| relkind(table) == 'v')
         .map(make)
         .collect()
 }
 
-pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| match &table.kind {
         // The sequence of an identity column is part of the column.
-        RelationKind::Sequence(sequence) if !is_identity(cx, sequence) => Some(row! { equal.relation;
+        RelationKind::Sequence(sequence) if !is_identity(cx, sequence) => Some(row! { selection.relation;
             sequence_catalog: cx.database_name(),
             sequence_schema: cx.schema_name(table.schema),
             sequence_name: &table.name,
@@ -90,7 +90,7 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> 
         }),
         _ => None,
     };
-    cx.relations_named(equal.text("sequence_schema"), equal.text("sequence_name"))
+    cx.relations_named(selection.text("sequence_schema"), selection.text("sequence_name"))
         .into_iter()
         .filter_map(make)
         .collect()
@@ -101,8 +101,8 @@ fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) 
     column.is_some_and(|column| column.identity.is_some())
 }
 
-pub(super) fn character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
-    vec![row! { equal.relation;
+pub(super) fn character_sets(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    vec![row! { selection.relation;
         character_set_name: "UTF8",
         character_repertoire: "UCS",
         form_of_use: "UTF8",
@@ -110,9 +110,9 @@ pub(super) fn character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<
     }]
 }
 
-pub(super) fn collations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn collations(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name): (&str, &str)| {
-        row! { equal.relation;
+        row! { selection.relation;
             collation_catalog: cx.database_name(),
             collation_schema: schema,
             collation_name: name,
@@ -122,9 +122,9 @@ pub(super) fn collations(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row>
     collation::identities(cx).into_iter().map(make).collect()
 }
 
-pub(super) fn collation_character_sets(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn collation_character_sets(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name): (&str, &str)| {
-        row! { equal.relation;
+        row! { selection.relation;
             collation_catalog: cx.database_name(),
             collation_schema: schema,
             collation_name: name,

@@ -5,7 +5,7 @@ use types::{Datum, Row};
 
 use super::routine_list::specific_name;
 use crate::VirtualContext;
-use crate::row::Equal;
+use crate::row::Selection;
 
 /// The kind of object at one end of an edge.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,8 +36,8 @@ const VIEWS: [(&str, End, End); 8] = [
 ];
 
 /// `None` if the relation is not one of these views.
-pub(super) fn rows(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Option<Vec<Row>> {
-    let table = &equal.relation.table;
+pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Option<Vec<Row>> {
+    let table = &selection.relation.table;
     let (_, dependent, referenced) = VIEWS.into_iter().find(|(name, ..)| *name == table.name)?;
     let make = |edge: Dependency| {
         let values = [columns(cx, edge.dependent, dependent)?, columns(cx, edge.referenced, referenced)?].concat();

@@ -5,7 +5,7 @@ use types::Row;
 
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};
-use crate::row::{Equal, row};
+use crate::row::{Selection, row};
 use crate::{VirtualContext, collation};
 
 pub(super) fn all_domains<'a>(
@@ -14,11 +14,11 @@ pub(super) fn all_domains<'a>(
     cx.types().into_iter().filter_map(|ty| Some((&**ty, ty.domain()?)))
 }
 
-pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn domains(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
         let (base, size) = (DataType::of(cx, domain.base), Size::of(domain.base));
         let collation = domain.collation.and_then(|oid| collation::identity(cx, oid));
-        row! { equal.relation;
+        row! { selection.relation;
             domain_catalog: cx.database_name(),
             domain_schema: cx.schema_name(ty.schema),
             domain_name: &ty.name,
@@ -42,10 +42,10 @@ pub(super) fn domains(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
     all_domains(cx).map(make).collect()
 }
 
-pub(super) fn domain_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn domain_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
         let base = DataType::of(cx, domain.base);
-        row! { equal.relation;
+        row! { selection.relation;
             udt_catalog: cx.database_name(),
             udt_schema: base.udt_schema,
             udt_name: base.udt_name,
@@ -57,9 +57,9 @@ pub(super) fn domain_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Ro
     all_domains(cx).map(make).collect()
 }
 
-pub(super) fn domain_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn domain_constraints(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |ty: &TypeDescriptor, name: &str| {
-        row! { equal.relation;
+        row! { selection.relation;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(ty.schema),
             constraint_name: name,
@@ -73,10 +73,10 @@ pub(super) fn domain_constraints(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
     all_domains(cx).flat_map(|(ty, domain)| domain.checks.iter().map(move |check| make(ty, &check.name))).collect()
 }
 
-pub(super) fn domain_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn domain_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
         let domain = cx.catalog.user_type(column.domain?)?;
-        Some(row! { equal.relation;
+        Some(row! { selection.relation;
             domain_catalog: cx.database_name(),
             domain_schema: cx.schema_name(domain.schema),
             domain_name: &domain.name,
@@ -86,7 +86,7 @@ pub(super) fn domain_columns(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<
             column_name: &column.name,
         })
     };
-    let tables = relations(cx, equal, "table_schema", "table_name").into_iter();
+    let tables = relations(cx, selection, "table_schema", "table_name").into_iter();
     tables.flat_map(|table| table.visible_columns().filter_map(move |column| make(table, column))).collect()
 }
 
@@ -94,9 +94,9 @@ pub(super) fn composites<'a>(cx: &VirtualContext<'a>) -> impl Iterator<Item = &'
     cx.own_relations().into_iter().filter(|table| table.kind == RelationKind::Composite)
 }
 
-pub(super) fn user_defined_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn user_defined_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |ty: &Table| {
-        row! { equal.relation;
+        row! { selection.relation;
             user_defined_type_catalog: cx.database_name(),
             user_defined_type_schema: cx.schema_name(ty.schema),
             user_defined_type_name: &ty.name,
@@ -107,11 +107,11 @@ pub(super) fn user_defined_types(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> 
     composites(cx).map(make).collect()
 }
 
-pub(super) fn attributes(cx: &VirtualContext<'_>, equal: &Equal<'_>) -> Vec<Row> {
+pub(super) fn attributes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |composite: &Table, column: &ColumnDescriptor| {
         let (ty, size) = (DataType::of(cx, column.declared_type()), Size::of(column.ty));
         let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
-        row! { equal.relation;
+        row! { selection.relation;
             udt_catalog: cx.database_name(),
             udt_schema: cx.schema_name(composite.schema),
             udt_name: &composite.name,
