@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, ColumnId, Table, TableDescriptor, TableUse};
+use catalog::{Catalog, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
 use functions::{Expr, Routine};
+use planner::plan::view_request::ViewRequest;
 use sqlstate::SqlResult;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
@@ -162,11 +163,11 @@ pub trait TableLocking {
 
 /// The rows of the system catalogs and views.
 pub trait SystemViews {
-    /// The rows of a system view. It may leave out rows that do not satisfy `equal`.
-    fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
+    /// The rows of a system view. Each has the view's full width.
+    fn virtual_rows<'a>(&'a self, table: Oid, request: &'a ViewRequest) -> BoxFuture<'a, SqlResult<Vec<Row>>>;
 
     /// The further rows of a system view that are stored outside the catalog, with all its columns.
-    fn stored_rows(&self, ctx: &Context, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>>;
+    fn stored_rows(&self, ctx: &Context, table: Oid, request: &ViewRequest) -> SqlResult<Option<StoredRows>>;
 }
 
 /// The planner's statistics, and the counters of the work that statements do.

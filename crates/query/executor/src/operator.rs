@@ -158,18 +158,6 @@ impl BufferedInput {
         Ok(self.ahead.back())
     }
 
-    /// A copy of all rows of an input that has not been read yet, if there are at most `rows_max`.
-    pub async fn peek_all(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
-        let mut all = Batch::default();
-        while let Some(batch) = self.read_ahead(ctx).await? {
-            if all.len() + batch.len() > rows_max {
-                return Ok(None);
-            }
-            all.append(batch.clone());
-        }
-        Ok(Some(all))
-    }
-
     pub async fn next_row(&mut self, ctx: &Context) -> SqlResult<Option<Row>> {
         if self.is_drained() {
             let Some(batch) = self.next(ctx, usize::MAX).await? else { return Ok(None) };

@@ -10,7 +10,8 @@ use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::address::{Address, class};
-use crate::row::{Selection, array, row};
+use crate::row::{array, row};
+use crate::selection::Selection;
 use crate::{NodeTree, VirtualContext};
 
 /// The OIDs of system catalogs that [`class`] does not list.
@@ -50,9 +51,9 @@ pub fn acl_array(catalog: &Catalog, items: &[AclItem]) -> Datum {
     array(SqlType::ACLITEM, items.iter().map(text).collect())
 }
 
-/// Sets the ACL column in the rows of a catalog that has one.
-pub(super) fn fill_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, rows: &mut [Row]) {
-    let (column, object): (&str, fn(Oid) -> Securable) = match relation.table.name.as_str() {
+/// The position of the ACL column, if the catalog has one and it is used, and the object whose OID is in the first column.
+fn acl_column(selection: &Selection<'_>) -> Option<(usize, fn(Oid) -> Securable)> {
+    let (column, object): (&str, fn(Oid) -> Securable) = match selection.relation.table.name.as_str() {
         "pg_class" => ("relacl", Securable::Relation),
         "pg_namespace" => ("nspacl", Securable::Schema),
         "pg_database" => ("datacl", Securable::Database),
@@ -60,10 +61,21 @@ pub(super) fn fill_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, row
         "pg_type" => ("typacl", Securable::Type),
         "pg_language" => ("lanacl", Securable::Language),
         "pg_tablespace" => ("spcacl", Securable::Tablespace),
-        "pg_attribute" => return fill_column_acls(cx, relation, rows),
-        _ => return,
+        _ => return None,
     };
-    let Some(acl_at) = position(relation, column) else { return };
+    position(selection.relation, column).filter(|at| selection.uses(*at)).map(|at| (at, object))
+}
+
+/// Adds the column that [`fill_acls`] reads.
+pub(super) fn use_acl_inputs(selection: &mut Selection<'_>) {
+    if acl_column(selection).is_some() {
+        selection.use_column(0);
+    }
+}
+
+/// Sets the ACL column in the rows of a catalog of objects.
+pub(super) fn fill_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>, rows: &mut [Row]) {
+    let Some((acl_at, object)) = acl_column(selection) else { return };
     for row in rows {
         let Datum::Oid(oid) = row[0] else { continue };
         let object = object(Oid(oid));
@@ -77,33 +89,19 @@ pub(super) fn fill_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, row
     }
 }
 
-fn fill_column_acls(cx: &VirtualContext<'_>, relation: &VirtualRelation, rows: &mut [Row]) {
-    let (Some(attnum_at), Some(acl_at)) = (position(relation, "attnum"), position(relation, "attacl")) else { return };
-    for row in rows {
-        let (&Datum::Oid(table), &Datum::Int2(attnum)) = (&row[0], &row[attnum_at]) else { continue };
-        let Some(table) = cx.catalog.table(Oid(table)) else { continue };
-        if let Some((_, items)) = table.granted_columns().find(|(id, _)| table.attnum_of(*id) == attnum) {
-            row[acl_at] = acl_array(cx.catalog, items);
-        }
-    }
-}
-
 pub(super) fn position(relation: &VirtualRelation, name: &str) -> Option<usize> {
     relation.table.columns.iter().position(|column| column.name == name)
 }
 
 // ---- policies ----
 
-fn policies<'a>(
-    cx: &VirtualContext<'a>,
-    table: Option<Oid>,
-) -> impl Iterator<Item = (&'a Table, &'a PolicyDescriptor)> {
-    cx.relations_with(table).into_iter().flat_map(|table| table.policies.iter().map(move |policy| (table, policy)))
+fn policies(tables: Vec<&Table>) -> impl Iterator<Item = (&Table, &PolicyDescriptor)> {
+    tables.into_iter().flat_map(|table| table.policies.iter().map(move |policy| (table, policy)))
 }
 
 fn policy_rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(table, policy): (&Table, &PolicyDescriptor)| {
-        row! { selection.relation;
+        row! { selection;
             oid: policy.oid,
             polname: &policy.name,
             polrelid: table.oid,
@@ -114,7 +112,7 @@ fn policy_rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
             polwithcheck: policy.with_check.as_ref().map(|_| NodeTree::PolicyCheck(policy.oid)),
         }
     };
-    policies(cx, selection.oid("polrelid")).map(make).collect()
+    policies(cx.relations_by_oid(selection, "polrelid")).map(make).collect()
 }
 
 pub(super) fn policy_texts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
@@ -123,7 +121,7 @@ pub(super) fn policy_texts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
         let mut roles: Vec<&str> = policy.roles.iter().map(name).collect();
         roles.sort_unstable();
         let print = |condition: &StoredQuery| cx.deparser().policy_condition(condition, table);
-        Ok(row! { selection.relation;
+        Ok(row! { selection;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             policyname: &policy.name,
@@ -134,14 +132,14 @@ pub(super) fn policy_texts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
             with_check: policy.with_check.as_deref().map(print).transpose()?,
         })
     };
-    policies(cx, None).map(make).collect()
+    policies(cx.own_relations_named(selection, "schemaname", "tablename")).map(make).collect()
 }
 
 // ---- other catalogs ----
 
 fn default_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |entry: &DefaultAcl| {
-        row! { selection.relation;
+        row! { selection;
                     oid: entry.oid,
                     defaclrole: entry.role,
                     defaclnamespace: entry.schema.unwrap_or_default(),
@@ -170,7 +168,7 @@ fn initial_privileges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
     let public =
         cx.catalog.schema(cx.database(), "public").map(|it| (class::SCHEMA, it.oid, catalog::public_schema_acl()));
     let make = |Address { class, object, .. }: Address, kind: char, items: &[AclItem]| {
-        row! { selection.relation; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
+        row! { selection; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
     };
     let initial = relations.chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG)).chain(public);
     let mut rows: Vec<Row> = initial.map(|(class, oid, items)| make(Address::new(class, oid), 'i', &items)).collect();
@@ -195,7 +193,7 @@ fn parameter_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row
     let make = |(ordinal, (object, acl)): (u32, &(Securable, catalog::Acl))| {
         let Securable::Parameter(name) = object else { return None };
         let items = acl.items.as_ref().filter(|items| **items != AclClass::Parameter.default_items(builtin::ROOT))?;
-        Some(row! { selection.relation; oid: Oid(ordinal), parname: name, paracl: acl_array(cx.catalog, items) })
+        Some(row! { selection; oid: Oid(ordinal), parname: name, paracl: acl_array(cx.catalog, items) })
     };
     (1..).zip(acls).filter_map(make).collect()
 }
@@ -213,7 +211,7 @@ fn role_dependencies(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
             RoleUse::DefaultOwner(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'o'),
             RoleUse::DefaultPrivileges(entry) => (Address::new(DEFAULT_ACL, entry.oid), 'a'),
         };
-        Some(row! { selection.relation;
+        Some(row! { selection;
             dbid: database.unwrap_or_default(),
             classid: address.class,
             objid: address.object,

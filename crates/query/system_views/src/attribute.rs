@@ -1,46 +1,57 @@
 //! `pg_attribute` and `pg_attrdef`.
 
-use catalog::virtual_relations::VirtualRelation;
-use catalog::{Catalog, ColumnDescriptor, Identity, IndexDescriptor, StoredExpr, SystemColumn, Table};
+use catalog::{AclItem, Catalog, ColumnDescriptor, Identity, IndexDescriptor, StoredExpr, SystemColumn, Table};
 use functions::Expr;
 use types::{Datum, Oid, Row, SqlType, operators};
 
 use crate::VirtualContext;
+use crate::access::acl_array;
+use crate::candidates::Class;
 use crate::index::Key;
 use crate::node_tree::NodeTree;
 use crate::pg_type::{Layout, type_collation};
-use crate::row::{Selection, array, row};
+use crate::row::{array, row};
+use crate::selection::Selection;
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let mut out = Attributes { catalog: cx.catalog, relation: selection.relation, rows: Vec::new() };
-    match selection.oid("attrelid") {
-        Some(oid) => {
-            cx.catalog.table(oid).into_iter().for_each(|table| out.add_table(table));
-            cx.catalog.index(oid).into_iter().for_each(|(table, index)| out.add_index(table, index));
+    let mut classes = match selection.oids("attrelid") {
+        Some(oids) => oids.iter().filter_map(|oid| cx.class(*oid)).collect(),
+        None => cx.classes(None, None),
+    };
+    // Few columns have an ACL, and `pg_dump` searches the whole view for them.
+    if !selection.admits_null("attacl") {
+        classes.retain(|class| class.table.granted_columns().next().is_some());
+    }
+    let mut out = Attributes { catalog: cx.catalog, selection, rows: Vec::new() };
+    for Class { table, index } in classes {
+        match index {
+            Some(index) => out.add_index(table, index),
+            None => out.add_table(table),
         }
-        None => cx.all_relations().for_each(|table| {
-            out.add_table(table);
-            table.named_indexes().for_each(|index| out.add_index(table, index));
-        }),
     }
     out.rows
 }
 
 struct Attributes<'a> {
     catalog: &'a Catalog,
-    relation: &'a VirtualRelation,
+    selection: &'a Selection<'a>,
     rows: Vec<Row>,
 }
 
 impl Attributes<'_> {
     fn add_table(&mut self, table: &Table) {
+        let acl = |column: &ColumnDescriptor| {
+            table.granted_columns().find(|(id, _)| table.attnum_of(*id) == column.attnum).map(|(_, items)| items)
+        };
         for system in SystemColumn::ALL.into_iter().rev().filter(|_| table.has_system_columns()) {
             let column = ColumnDescriptor::new(system.id(), system.attnum(), system.name(), system.ty());
-            self.add(table.oid, &ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column }, 0, true);
+            let column = ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column };
+            self.add(table.oid, &column, 0, true, acl(&column));
         }
         for column in table.columns.iter().filter(|column| !column.hidden) {
             let parents = self.catalog.parents_with_column(table, &column.name);
-            self.add(table.oid, column, parents, parents == 0 || !column.inherited && table.partition_of.is_none());
+            let is_local = parents == 0 || !column.inherited && table.partition_of.is_none();
+            self.add(table.oid, column, parents, is_local, acl(column));
         }
     }
 
@@ -57,11 +68,14 @@ impl Attributes<'_> {
                 collation: Some(key.collation()),
                 ..ColumnDescriptor::new(part.column, attnum, &name, stored.unwrap_or(table.key_type(&part, expression)))
             };
-            self.add(index.oid, &column, 0, true);
+            self.add(index.oid, &column, 0, true, None);
         }
     }
 
-    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, parents: usize, is_local: bool) {
+    fn add(&mut self, owner: Oid, column: &ColumnDescriptor, parents: usize, is_local: bool, acl: Option<&[AclItem]>) {
+        if !self.selection.admits_text("attname", &column.name) {
+            return;
+        }
         let ty = column.declared_type();
         let layout = Layout::of(self.catalog, ty);
         let missing = missing_text(self.catalog, column).filter(|_| !column.dropped);
@@ -70,7 +84,7 @@ impl Attributes<'_> {
         let initial = |value: Option<&str>| value?.chars().next();
         let options = column.hints.iter().filter(|(name, _)| !matches!(name.as_str(), "storage" | "compression"));
         let options = options.map(|(name, value)| format!("{name}={value}"));
-        self.rows.push(row! { self.relation;
+        self.rows.push(row! { self.selection;
             attrelid: owner,
             attname: &column.name,
             atttypid: if column.dropped { Oid(0) } else { ty.oid },
@@ -101,6 +115,7 @@ impl Attributes<'_> {
             attislocal: is_local,
             attinhcount: parents as i32,
             attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
+            attacl: acl.map(|items| acl_array(self.catalog, items)),
             attoptions: Some(options.collect::<Vec<_>>()).filter(|options| !options.is_empty()),
             attmissingval: missing.map(|text| array(SqlType::TEXT, vec![Datum::text(text.as_str())])),
         });
@@ -138,14 +153,14 @@ pub(super) fn default_oid(table: Oid, attnum: i16) -> Oid {
 
 pub(super) fn defaults(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             oid: default_oid(table.oid, column.attnum),
             adrelid: table.oid,
             adnum: column.attnum,
             adbin: NodeTree::Default(table.oid, column.attnum),
         }
     };
-    let tables = cx.relations_with(selection.oid("adrelid")).into_iter();
+    let tables = cx.relations_by_oid(selection, "adrelid").into_iter();
     tables
         .flat_map(|table| table.columns.iter().filter(|it| has_default(it)).map(move |column| make(table, column)))
         .collect()

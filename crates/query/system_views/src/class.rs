@@ -1,46 +1,50 @@
 //! `pg_class`, `pg_namespace`, `pg_sequence`.
 
-use catalog::virtual_relations::{self, VirtualRelation};
-use catalog::{IndexDescriptor, Named, Persistence, RelationKind, SchemaDescriptor, Table, TableDescriptor};
+use std::cell::LazyCell;
+
+use catalog::virtual_relations;
+use catalog::{IndexDescriptor, Persistence, RelationKind, SchemaDescriptor, Table, TableDescriptor};
 use types::{Oid, Row, SqlType};
 
+use crate::candidates::{Class, sort_as_in_view};
 use crate::node_tree::NodeTree;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::{Selection, sorted};
 use crate::{VirtualContext, statistics};
 
 /// The access method of tables.
 const HEAP: Oid = Oid(2);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let of_row_type = || selection.oid("reltype").and_then(|ty| SqlType::from(ty).user_id()).map(|id| id.object);
-    if let Some(oid) = selection.oid("oid").or_else(of_row_type) {
-        return one(cx, selection.relation, oid).into_iter().collect();
-    }
-    let schemas = selection.oid("relnamespace").map(|schema| vec![schema]);
-    if let Some(name) = selection.text("relname") {
-        let schemas = schemas.unwrap_or_else(|| cx.schemas().iter().map(|schema| schema.oid).collect());
-        let oids = schemas.into_iter().filter_map(|schema| cx.catalog.name_in(schema, name)).map(Named::oid);
-        return oids.filter_map(|oid| one(cx, selection.relation, oid)).collect();
-    }
-    let mut rows = Vec::new();
-    let mut add = |table: &Table| {
-        rows.push(relation(cx, selection.relation, table));
-        rows.extend(table.named_indexes().map(|i| index(cx, selection.relation, table, i)));
+    let (schema, name) = (selection.filter("relnamespace"), selection.filter("relname"));
+    let of_row_types = || {
+        let relation = |ty: &Oid| SqlType::from(*ty).user_id().map(|id| id.object);
+        Some(sorted(selection.valid_oids("reltype")?.iter().filter_map(relation).collect()))
     };
-    match schemas {
-        Some(schemas) => schemas.iter().flat_map(|schema| cx.relations_in(*schema)).for_each(&mut add),
-        None => cx.all_relations().for_each(&mut add),
-    }
-    rows
+    let classes = match selection.oids("oid").map(<[Oid]>::to_vec).or_else(of_row_types) {
+        Some(oids) => {
+            let mut classes: Vec<Class<'_>> = oids.into_iter().filter_map(|oid| cx.class(oid)).collect();
+            classes.retain(|class| !cx.catalog.is_shadowed(class.table));
+            sort_as_in_view(&mut classes);
+            classes
+        }
+        None => cx.listed_classes(schema, name),
+    };
+    let is_selected = |class: &Class<'_>| {
+        let kind = if class.index.is_some() { index_kind(class.table) } else { relkind(class.table) };
+        selection.admits_letter("relkind", kind)
+            && selection.admits_oid("relnamespace", class.table.schema)
+            && selection.admits_text("relname", class.name())
+    };
+    let make = |class: Class<'_>| match class.index {
+        Some(found) => index(cx, selection, class.table, found),
+        None => relation(cx, selection, class.table),
+    };
+    classes.into_iter().filter(is_selected).map(make).collect()
 }
 
-fn one(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, oid: Oid) -> Option<Row> {
-    if let Some(table) = cx.catalog.table(oid) {
-        let is_here = table.database == cx.database() || table.database == Oid(0);
-        return (is_here && !cx.catalog.is_shadowed(table)).then(|| relation(cx, pg_class, table));
-    }
-    let (table, found) = cx.catalog.index(oid)?;
-    (table.database == cx.database() && !cx.catalog.is_shadowed(table)).then(|| index(cx, pg_class, table, found))
+fn index_kind(table: &TableDescriptor) -> char {
+    if table.partition_scheme().is_some() { 'I' } else { 'i' }
 }
 
 /// `pg_class.relkind`.
@@ -81,17 +85,19 @@ fn option_list(options: &[(String, String)]) -> Option<Vec<String>> {
     (!options.is_empty()).then(|| options.iter().map(|(name, value)| format!("{name}={value}")).collect())
 }
 
-fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescriptor) -> Row {
-    let kind = relkind(table);
-    let builtin = virtual_relations::by_oid(table.oid);
-    let (pages, rows) = statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) });
-    let natts = table.columns.iter().filter(|column| !column.hidden).count() as i16;
-    // An older release may have stored parameters for a partitioned table. They have no effect, and a dump with them would not load.
+/// An older release may have stored parameters for a partitioned table. They have no effect, and a dump with them would not load.
+fn relation_options(cx: &VirtualContext<'_>, table: &TableDescriptor) -> Option<Vec<String>> {
     let target = cx.catalog.colocation_target(table).map(|it| cx.catalog.qualified_name(it.schema, &it.name));
     let declared = target.map(|name| ("colocate_with".to_owned(), name));
     let options: Vec<_> = table.options.iter().cloned().chain(declared).collect();
-    let options = if kind == 'p' { None } else { option_list(&options) };
-    row! { pg_class;
+    if relkind(table) == 'p' { None } else { option_list(&options) }
+}
+
+fn relation(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescriptor) -> Row {
+    let kind = relkind(table);
+    let builtin = virtual_relations::by_oid(table.oid);
+    let size = LazyCell::new(|| statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) }));
+    row! { selection;
         oid: table.oid,
         relname: &table.name,
         relnamespace: table.schema,
@@ -101,15 +107,15 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relam: if matches!(kind, 'r' | 'm') { HEAP } else { Oid(0) },
         relfilenode: if matches!(kind, 'v' | 'p' | 'c') { Oid(0) } else { table.oid },
         reltablespace: if builtin.is_some_and(|relation| relation.is_shared) { Oid(1664) } else { Oid(0) },
-        relpages: pages,
-        reltuples: rows,
+        relpages: size.0,
+        reltuples: size.1,
         relallvisible: 0,
         reltoastrelid: Oid(0),
         relhasindex: table.named_indexes().next().is_some(),
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
         relpersistence: persistence(table),
         relkind: kind,
-        relnatts: natts,
+        relnatts: table.columns.iter().filter(|column| !column.hidden).count() as i16,
         relchecks: table.listed_checks().count() as i16,
         relhasrules: matches!(kind, 'v' | 'm'),
         relhastriggers: has_triggers(table),
@@ -122,13 +128,13 @@ fn relation(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDe
         relrewrite: Oid(0),
         relfrozenxid: Oid(0),
         relminmxid: Oid(0),
-        reloptions: options,
+        reloptions: relation_options(cx, table),
         relpartbound: table.partition_of.map(|_| NodeTree::PartitionBound(table.oid)),
     }
 }
 
-fn index(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
-    row! { pg_class;
+fn index(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
+    row! { selection;
         oid: index.oid,
         relname: &index.name,
         relnamespace: table.schema,
@@ -145,7 +151,7 @@ fn index(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescr
         relhasindex: false,
         relisshared: false,
         relpersistence: persistence(table),
-        relkind: if table.partition_scheme().is_some() { 'I' } else { 'i' },
+        relkind: index_kind(table),
         relnatts: (index.columns.len() + index.include.len()) as i16,
         relchecks: 0_i16,
         relhasrules: false,
@@ -165,22 +171,14 @@ fn index(cx: &VirtualContext<'_>, pg_class: &VirtualRelation, table: &TableDescr
 
 pub(super) fn namespaces(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |schema: &SchemaDescriptor| {
-        row! { selection.relation; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
+        row! { selection; oid: schema.oid, nspname: &schema.name, nspowner: schema.owner }
     };
-    if let Some(oid) = selection.oid("oid") {
-        let found = cx.catalog.schema_by_oid(oid);
-        let here = found.filter(|schema| schema.database == cx.database() || schema.database == Oid(0));
-        return here.map(|schema| make(schema)).into_iter().collect();
-    }
-    if let Some(name) = selection.text("nspname") {
-        return cx.catalog.schema(cx.database(), name).map(|schema| make(schema)).into_iter().collect();
-    }
-    cx.schemas().into_iter().map(make).collect()
+    cx.schemas_for(selection.filter("oid").or(selection.filter("nspname"))).into_iter().map(make).collect()
 }
 
 pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| match &table.kind {
-        RelationKind::Sequence(sequence) => Some(row! { selection.relation;
+        RelationKind::Sequence(sequence) => Some(row! { selection;
             seqrelid: table.oid,
             seqtypid: sequence.ty.oid,
             seqstart: sequence.start,
@@ -192,8 +190,5 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> V
         }),
         _ => None,
     };
-    match selection.oid("seqrelid") {
-        Some(oid) => cx.catalog.table(oid).and_then(make).into_iter().collect(),
-        None => cx.own_relations().into_iter().filter_map(make).collect(),
-    }
+    cx.relations_by_oid(selection, "seqrelid").into_iter().filter_map(make).collect()
 }

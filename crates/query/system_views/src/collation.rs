@@ -9,7 +9,8 @@ use types::{Collation, Oid, Row};
 
 use crate::VirtualContext;
 use crate::database::UTF8;
-use crate::row::{Fixed, Selection, row};
+use crate::row::{Fixed, row};
+use crate::selection::Selection;
 
 /// `collencoding` of a collation that works with every encoding.
 const ANY_ENCODING: i32 = -1;
@@ -19,7 +20,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
         let relation = by_name(PG_CATALOG, "pg_collation").expect("pg_collation is a relation");
         Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect())
     });
-    let mut rows = BUILT_IN.rows(selection.pairs);
+    let mut rows = BUILT_IN.rows(selection);
     rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(selection.relation, collation)));
     rows
 }

@@ -1,6 +1,7 @@
 //! `pg_constraint`.
 
-use catalog::virtual_relations::VirtualRelation;
+use std::cell::LazyCell;
+
 use catalog::{
     Catalog, CheckDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, ReferentialAction, Table,
     TableDescriptor, TypeDescriptor,
@@ -9,8 +10,10 @@ use functions::resolve::Resolver;
 use types::{Oid, Row};
 
 use crate::VirtualContext;
+use crate::candidates::{in_oid_order, without_repeats};
 use crate::node_tree::NodeTree;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 /// The columns that differ between the kinds of constraints.
 #[derive(Default)]
@@ -35,18 +38,19 @@ struct Constraint<'a> {
 }
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let is_selected = |constraint: &Constraint<'_>| {
+        selection.admits_letter("contype", constraint.kind) && selection.admits_text("conname", constraint.name)
+    };
     let mut rows = Vec::new();
-    for table in tables(cx, selection) {
-        let constraints = of_table(cx.catalog, table).into_iter();
-        rows.extend(
-            constraints.map(|constraint| make(cx, selection.relation, table.schema, Some(table), None, constraint)),
-        );
+    for table in tables(cx, selection).into_iter().filter(|table| selection.admits_oid("connamespace", table.schema)) {
+        let constraints = of_table(cx.catalog, table).into_iter().filter(is_selected);
+        rows.extend(constraints.map(|constraint| make(cx, selection, table.schema, Some(table), None, constraint)));
     }
-    if ["conrelid", "confrelid", "conindid"].iter().all(|column| selection.oid(column).is_none_or(|oid| oid == Oid(0)))
-    {
-        for ty in cx.types() {
+    let admits_domains = selection.admits_letter("contype", 'c') || selection.admits_letter("contype", 'n');
+    if admits_domains && ["conrelid", "confrelid", "conindid"].iter().all(|it| selection.admits_oid(it, Oid(0))) {
+        for ty in cx.types().into_iter().filter(|ty| selection.admits_oid("contypid", ty.oid)) {
             let checks = ty.domain().into_iter().flat_map(|domain| &domain.checks).map(|found| check(None, found));
-            rows.extend(checks.map(|constraint| make(cx, selection.relation, ty.schema, None, Some(ty), constraint)));
+            rows.extend(checks.filter(is_selected).map(|it| make(cx, selection, ty.schema, None, Some(ty), it)));
         }
     }
     rows
@@ -54,20 +58,17 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
 
 /// The tables whose constraints may match.
 fn tables<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
-    let catalog = cx.catalog;
-    let with_children = |table: &'a Table| {
-        let children = table.referenced_by.iter().filter(|child| **child != table.oid);
-        std::iter::once(table).chain(children.filter_map(|child| catalog.table(*child))).collect()
-    };
-    let wanted = |column| selection.oid(column).filter(|oid| *oid != Oid(0));
-    if let Some(oid) = selection.oid("oid") {
-        return catalog.constraint(oid).into_iter().collect();
-    }
-    match (selection.oid("conrelid"), wanted("conindid"), wanted("confrelid")) {
-        (None, Some(index), _) => catalog.index(index).map(|(table, _)| with_children(table)).unwrap_or_default(),
-        (None, None, Some(target)) => catalog.table(target).map(with_children).unwrap_or_default(),
-        (None, None, None) if wanted("contypid").is_some() => Vec::new(),
-        (table, ..) => cx.relations_with(table),
+    if let Some(oids) = selection.oids("oid") {
+        in_oid_order(oids.iter().filter_map(|oid| cx.catalog.constraint(*oid)))
+    } else if selection.oids("conrelid").is_some() {
+        cx.relations_by_oid(selection, "conrelid")
+    } else if let Some(oids) = selection.valid_oids("conindid").or(selection.valid_oids("confrelid")) {
+        let targets = oids.iter().filter_map(|oid| cx.class(*oid));
+        without_repeats(targets.flat_map(|target| cx.with_referencing_tables(target.table)))
+    } else if selection.valid_oids("contypid").is_some() {
+        Vec::new()
+    } else {
+        cx.constrained_relations(selection.filter("connamespace"), selection.filter("conname"))
     }
 }
 
@@ -155,7 +156,7 @@ fn foreign_key<'a>(catalog: &Catalog, table: &TableDescriptor, key: &'a ForeignK
 
 fn make(
     cx: &VirtualContext<'_>,
-    relation: &VirtualRelation,
+    selection: &Selection<'_>,
     schema: Oid,
     table: Option<&Table>,
     domain: Option<&TypeDescriptor>,
@@ -163,9 +164,9 @@ fn make(
 ) -> Row {
     let key = constraint.foreign_key;
     let sides = key.and_then(|key| Some((table?, key, cx.catalog.table(key.target)?)));
-    let equalities = sides.map(|(table, key, target)| equality_operators(cx, table, key, target));
+    let equalities = LazyCell::new(|| sides.map(|(table, key, target)| equality_operators(cx, table, key, target)));
     let set_columns = sides.filter(|(_, key, _)| !key.delete_set_columns.is_empty());
-    row! { relation;
+    row! { selection;
         oid: constraint.oid,
         conname: constraint.name,
         connamespace: schema,
@@ -186,9 +187,9 @@ fn make(
         connoinherit: constraint.no_inherit,
         conkey: Some(constraint.columns).filter(|columns| !columns.is_empty()),
         confkey: sides.map(|(_, key, target)| attnums(target, key.target_columns.iter().copied())),
-        conpfeqop: equalities.clone(),
-        conppeqop: equalities.clone(),
-        conffeqop: equalities,
+        conpfeqop: (*equalities).clone(),
+        conppeqop: (*equalities).clone(),
+        conffeqop: (*equalities).clone(),
         confdelsetcols: set_columns.map(|(table, key, _)| attnums(table, key.delete_set_columns.iter().copied())),
         conexclop: Some(constraint.exclusion).filter(|operators| !operators.is_empty()),
         conbin: (constraint.kind == 'c').then_some(NodeTree::Check(constraint.oid)),

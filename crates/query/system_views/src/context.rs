@@ -13,7 +13,7 @@ use sqlstate::SqlResult;
 use txn::SequenceState;
 use types::{Oid, Row};
 
-use crate::row::Selection;
+use crate::selection::Selection;
 
 /// The inputs from which the rows of virtual relations are computed.
 #[derive(Clone, Copy)]
@@ -65,50 +65,38 @@ impl<'a> VirtualContext<'a> {
     }
 
     /// Keeps one relation for each name: the one to which the name resolves.
-    fn unshadowed(&self, mut relations: Vec<&'a Table>) -> Vec<&'a Table> {
+    pub(crate) fn unshadowed(&self, mut relations: Vec<&'a Table>) -> Vec<&'a Table> {
         relations.retain(|table| !self.catalog.is_shadowed(table));
         relations
     }
 
     /// The listed system relations, and the user relations of this database.
     pub(crate) fn all_relations(&self) -> impl Iterator<Item = &'a Table> {
-        let (system, path) = (virtual_relations::all().iter().map(|relation| &relation.table), self.path);
-        system.filter(move |table| is_listed(path, table.schema)).chain(self.own_relations())
+        let (system, cx) = (virtual_relations::all().iter().map(|relation| &relation.table), *self);
+        system.filter(move |table| cx.is_listed(table.schema)).chain(self.own_relations())
     }
 
-    /// The user relations of this database, or only the one with `oid`.
-    pub fn relations_with(&self, oid: Option<Oid>) -> Vec<&'a Table> {
-        let Some(oid) = oid else { return self.own_relations() };
-        self.unshadowed(Vec::from_iter(self.catalog.table(oid).filter(|table| table.database == self.database())))
-    }
-
-    /// All relations, or only those in a schema or with a name.
-    pub(crate) fn relations_named(&self, schema: Option<&str>, name: Option<&str>) -> Vec<&'a Table> {
-        let named = |name| self.catalog.schema(self.database(), name).filter(|found| found.name == name);
-        let schemas = match schema {
-            Some(name) => named(name).map(|found| &**found).into_iter().collect(),
-            None => self.schemas(),
-        };
-        let schemas = schemas.into_iter();
-        match (schema, name) {
-            (_, Some(name)) => {
-                schemas.filter_map(|schema| self.catalog.table(self.catalog.name_in(schema.oid, name)?.oid())).collect()
-            }
-            (Some(_), None) => schemas.flat_map(|schema| self.relations_in(schema.oid)).collect(),
-            (None, None) => self.all_relations().collect(),
-        }
+    /// The member of [`VirtualContext::own_relations`] with this OID.
+    pub(crate) fn own_relation(&self, oid: Oid) -> Option<&'a Table> {
+        self.catalog.table(oid).filter(|table| table.database == self.database() && !self.catalog.is_shadowed(table))
     }
 
     /// The enums, domains and ranges of this database, including those of `information_schema`.
     pub(crate) fn types(&self) -> Vec<&'a Arc<TypeDescriptor>> {
-        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.user_type(descriptor.oid()));
-        built_in.chain(self.catalog.user_types(self.database())).collect()
+        self.built_in_types().chain(self.catalog.user_types(self.database())).collect()
+    }
+
+    pub(crate) fn built_in_types(&self) -> impl Iterator<Item = &'a Arc<TypeDescriptor>> {
+        builtin::descriptors().iter().filter_map(|descriptor| self.catalog.user_type(descriptor.oid()))
     }
 
     /// The routines of this database, including those of `information_schema`.
     pub(crate) fn routines(&self) -> Vec<&'a Arc<RoutineDescriptor>> {
-        let built_in = builtin::descriptors().iter().filter_map(|descriptor| self.catalog.routine(descriptor.oid()));
-        built_in.chain(self.catalog.routines(self.database())).collect()
+        self.built_in_routines().chain(self.catalog.routines(self.database())).collect()
+    }
+
+    pub(crate) fn built_in_routines(&self) -> impl Iterator<Item = &'a Arc<RoutineDescriptor>> {
+        builtin::descriptors().iter().filter_map(|descriptor| self.catalog.routine(descriptor.oid()))
     }
 
     /// True for a built-in schema and for one of this database.
@@ -130,14 +118,14 @@ impl<'a> VirtualContext<'a> {
     /// The listed schemas.
     pub(crate) fn schemas(&self) -> Vec<&'a SchemaDescriptor> {
         let all = self.catalog.schemas(self.database()).into_iter();
-        all.filter(|schema| is_listed(self.path, schema.oid)).map(|schema| &**schema).collect()
+        all.filter(|schema| self.is_listed(schema.oid)).map(|schema| &**schema).collect()
     }
-}
 
-/// Tools take every schema but PostgreSQL's own for the user's: they would dump `cairn`, drop it, or mistake `cairn.jobs`
-/// for their table `jobs`. It is therefore found by its name or OID, but listed only while it is on the search path.
-fn is_listed(path: &SearchPath, schema: Oid) -> bool {
-    schema != CAIRN || path.schemas.contains(&CAIRN)
+    /// Tools take every schema but PostgreSQL's own for the user's: they would dump `cairn`, drop it, or mistake `cairn.jobs`
+    /// for their table `jobs`. It is therefore found by its name or OID, but listed only while it is on the search path.
+    pub(crate) fn is_listed(&self, schema: Oid) -> bool {
+        schema != CAIRN || self.path.schemas.contains(&CAIRN)
+    }
 }
 
 /// The server on which the views are read.

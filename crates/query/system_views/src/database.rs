@@ -6,7 +6,8 @@ use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::plpgsql::EXTENSION as PLPGSQL;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 /// `UTF8`, the only server encoding.
 pub(super) const UTF8: i32 = 6;
@@ -15,7 +16,7 @@ const TABLESPACE: Oid = Oid(1663);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             oid: database.oid,
             datname: &database.name,
             datdba: database.owner,
@@ -31,9 +32,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
             datctype: database.ctype(),
         }
     };
-    match selection.text("datname") {
-        Some(name) => cx.catalog.database(name).map(|database| make(database)).into_iter().collect(),
-        None => cx.catalog.databases().into_iter().map(|database| make(database)).collect(),
+    match selection.texts("datname") {
+        Some([name]) => cx.catalog.database(name).map(|database| make(database)).into_iter().collect(),
+        _ => cx.catalog.databases().into_iter().map(|database| make(database)).collect(),
     }
 }
 
@@ -53,7 +54,7 @@ fn plpgsql(database: Oid) -> ExtensionDescriptor {
 pub(super) fn extensions(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |extension: &ExtensionDescriptor| {
         let (relations, conditions): (Vec<Oid>, Vec<String>) = extension.dumped.iter().cloned().unzip();
-        row! { selection.relation;
+        row! { selection;
             oid: extension.oid,
             extname: &extension.name,
             extowner: extension.owner.unwrap_or(ROOT),

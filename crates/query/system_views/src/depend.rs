@@ -10,28 +10,28 @@ use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
 use crate::rewrite::{rule_oid, view_of_rule};
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::{VirtualContext, address, plpgsql};
 
 /// The dependent, the referenced object, and `deptype`.
 type Edge = (Address, Address, char);
 
+/// A lookup derives the edges of a descriptor once more. For more objects than this, reading the whole graph costs less.
+const LOOKUPS_MAX: usize = 256;
+
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let catalog = cx.catalog;
-    let (stored, relations) = candidates(cx, selection);
-    let here = stored.into_iter().filter(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
-    let mut here: Vec<Dependency> = here.collect();
-    here.extend(on_implied_casts(cx, &here));
-    let mut edges: Vec<Edge> = here.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
-    edges.extend(relations.iter().filter_map(|table| on_colocation_target(catalog, table)));
-    edges.extend(relations.into_iter().flat_map(|table| implied_by(table)));
+    let mut edges = graph_edges(cx, selection);
     let user_types = catalog.user_types(cx.database()).into_iter();
     edges.extend(user_types.flat_map(|ty| {
         let multirange = ty.multirange().map(|(oid, _)| oid);
         let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
         [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
     }));
-    if selection.text("deptype").is_none_or(|kind| kind == "e") && selection.oid("objid").is_none_or(is_built_in) {
+    if selection.admits_letter("deptype", 'e')
+        && selection.oids("objid").is_none_or(|oids| oids.iter().any(|oid| is_built_in(*oid)))
+    {
         edges.extend(extension_members(cx));
     }
     for extension in catalog.extensions(cx.database()) {
@@ -40,7 +40,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
         edges.extend(extension.requires.iter().map(|required| (this, Address::new(class::EXTENSION, *required), 'n')));
     }
     let make = |(dependent, referenced, kind): Edge| {
-        row! { selection.relation;
+        row! { selection;
             classid: dependent.class,
             objid: dependent.object,
             objsubid: dependent.column,
@@ -50,38 +50,68 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
             deptype: kind,
         }
     };
-    let matches = |column: &str, oid: Oid| selection.oid(column).is_none_or(|wanted| wanted == oid);
-    edges
-        .into_iter()
-        .filter(|edge| matches("objid", edge.0.object) && matches("refobjid", edge.1.object))
-        .map(make)
-        .collect()
+    let is_selected = |(dependent, referenced, kind): &Edge| {
+        selection.admits_oid("classid", dependent.class)
+            && selection.admits_oid("objid", dependent.object)
+            && selection.admits_oid("refobjid", referenced.object)
+            && selection.admits_letter("deptype", *kind)
+    };
+    edges.into_iter().filter(is_selected).map(make).collect()
 }
 
-/// The edges of the graph and the relations from which the wanted rows can come.
-fn candidates<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> (Vec<Dependency>, Vec<&'a Table>) {
+/// At least the selected edges among those of the dependency graph and those that relations imply.
+fn graph_edges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Edge> {
     let catalog = cx.catalog;
-    let object = |column| {
-        selection.oid(column).and_then(|oid| catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid))))
+    let objects = |oids: Vec<Oid>| -> Option<Vec<(Oid, ObjectId)>> {
+        let find = |oid: Oid| Some((oid, catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid)))?));
+        if oids.len() <= LOOKUPS_MAX { oids.into_iter().map(find).collect() } else { None }
     };
-    let relation_of = |object: ObjectId| cx.relations_with(Some(object.descriptor().1));
-    match (object("objid"), object("refobjid")) {
-        (Some(dependent), _) => {
-            let columns =
-                relation_of(dependent).into_iter().filter(|table| table.oid == dependent.oid()).flat_map(|table| {
-                    table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id })
-                });
-            let dependents = [dependent].into_iter().chain(columns);
-            (dependents.flat_map(|object| catalog.dependencies_of(object)).collect(), relation_of(dependent))
-        }
-        (None, Some(ObjectId::Extension(_))) => (Vec::new(), Vec::new()),
-        (None, Some(ObjectId::Cast(_))) => (catalog.dependencies(), Vec::new()),
-        (None, Some(referenced)) => (catalog.dependents(referenced), relation_of(referenced)),
-        (None, None) if selection.text("deptype") == Some("e") || selection.oid("objid").is_some_and(is_built_in) => {
-            (Vec::new(), Vec::new())
-        }
-        (None, None) => (catalog.dependencies(), cx.own_relations()),
+    // Built-in objects depend only on extensions.
+    let dependents =
+        selection.oids("objid").map(|oids| oids.iter().copied().filter(|oid| !is_built_in(*oid)).collect());
+    if let Some(dependents) = dependents.and_then(objects) {
+        let of = |(oid, object)| edges_from(cx, object).into_iter().filter(move |edge: &Edge| edge.0.object == oid);
+        return dependents.into_iter().flat_map(of).collect();
     }
+    if let Some(referenced) = selection.oids("refobjid").map(<[Oid]>::to_vec).and_then(objects) {
+        let of = |(oid, object)| edges_to(cx, object).into_iter().filter(move |edge: &Edge| edge.1.object == oid);
+        return referenced.into_iter().flat_map(of).collect();
+    }
+    if "naiP".chars().any(|kind| selection.admits_letter("deptype", kind)) {
+        listed_edges(cx, catalog.dependencies(), &cx.own_relations())
+    } else {
+        Vec::new()
+    }
+}
+
+/// At least the edges that start at an object or at its columns.
+fn edges_from(cx: &VirtualContext<'_>, dependent: ObjectId) -> Vec<Edge> {
+    let relation = cx.own_relation(dependent.descriptor().1);
+    let columns = relation.into_iter().filter(|table| table.oid == dependent.oid()).flat_map(|table| {
+        table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id })
+    });
+    let stored = [dependent].into_iter().chain(columns).flat_map(|object| cx.catalog.dependencies_of(object));
+    listed_edges(cx, stored.collect(), relation.as_slice())
+}
+
+/// At least the edges that lead to an object or to its columns.
+fn edges_to(cx: &VirtualContext<'_>, referenced: ObjectId) -> Vec<Edge> {
+    match referenced {
+        ObjectId::Extension(_) => Vec::new(),
+        ObjectId::Cast(_) => listed_edges(cx, cx.catalog.dependencies(), &[]),
+        _ => listed_edges(cx, cx.catalog.dependents(referenced), cx.own_relation(referenced.descriptor().1).as_slice()),
+    }
+}
+
+/// The rows that some edges of the graph and some relations give in this database.
+fn listed_edges(cx: &VirtualContext<'_>, mut stored: Vec<Dependency>, relations: &[&Table]) -> Vec<Edge> {
+    let catalog = cx.catalog;
+    stored.retain(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
+    stored.extend(on_implied_casts(cx, &stored));
+    let mut edges: Vec<Edge> = stored.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
+    edges.extend(relations.iter().filter_map(|table| on_colocation_target(catalog, table)));
+    edges.extend(relations.iter().flat_map(|table| implied_by(table)));
+    edges
 }
 
 /// The edges that make `pg_dump` create a cast to `json` or `text` before the expressions that call its function. Their text

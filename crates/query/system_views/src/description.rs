@@ -7,7 +7,8 @@ use catalog::{Catalog, CommentDescriptor, ObjectId};
 use types::{Oid, Row, SqlType};
 
 use crate::address::{Address, class};
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::{VirtualContext, fixed};
 
 /// The comments on built-in objects by OID, each with its system catalog.
@@ -52,20 +53,20 @@ pub fn shared_description(catalog: &Catalog, object: Oid) -> Option<(Oid, &str)>
 }
 
 fn comments<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a CommentDescriptor> {
-    match selection.oid("objoid") {
-        Some(oid) => cx.catalog.comments_on(oid).map(|comment| &**comment).into_iter().collect(),
+    match selection.oids("objoid") {
+        Some(oids) => oids.iter().filter_map(|oid| cx.catalog.comments_on(*oid)).map(|comment| &**comment).collect(),
         None => cx.catalog.comments().into_iter().map(|comment| &**comment).collect(),
     }
 }
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |object: Oid, class: Oid, sub: i16, text: &str| {
-        row! { selection.relation; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
+        row! { selection; objoid: object, classoid: class, objsubid: i32::from(sub), description: text }
     };
-    let wanted = selection.oid("objoid").map_or(Oid(0)..=Oid(u32::MAX), |oid| oid..=oid);
-    let built_in = BUILT_IN.range(wanted).filter_map(|(object, _)| {
-        let (class, text) = built_in_description(cx.catalog, cx.database(), *object)?;
-        Some(make(*object, class, 0, text))
+    let wanted = selection.oids("objoid").map_or_else(|| BUILT_IN.keys().copied().collect(), <[Oid]>::to_vec);
+    let built_in = wanted.into_iter().filter_map(|object| {
+        let (class, text) = built_in_description(cx.catalog, cx.database(), object)?;
+        Some(make(object, class, 0, text))
     });
     let mut rows: Vec<Row> = built_in.collect();
     for comment in comments(cx, selection) {
@@ -78,7 +79,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
 pub(super) fn shared_rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |comment: &CommentDescriptor| {
         let (class, text) = shared_description(cx.catalog, comment.object)?;
-        Some(row! { selection.relation; objoid: comment.object, classoid: class, description: text })
+        Some(row! { selection; objoid: comment.object, classoid: class, description: text })
     };
     comments(cx, selection).into_iter().filter_map(make).collect()
 }

@@ -8,12 +8,13 @@ use types::{ArrayValue, Datum, EvalContext, Row, SqlType, WithDefinitions};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Int2Vector, Selection, array, row};
+use crate::row::{Int2Vector, array, row};
+use crate::selection::Selection;
 use crate::statistics::with_distribution;
 
 pub(super) fn objects(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(object, table): (&StatisticsDescriptor, &Table)| {
-        row! { selection.relation;
+        row! { selection;
             oid: object.oid,
             stxrelid: object.table,
             stxname: &object.name,
@@ -50,7 +51,7 @@ pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
         let (distinct, dependencies) = (braced(distinct.collect()), braced(dependencies.collect()));
         let names: Vec<Datum> =
             object.columns.iter().filter_map(|id| Some(Datum::text(table.column(*id)?.name.as_str()))).collect();
-        Some(row! { selection.relation;
+        Some(row! { selection;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             statistics_schemaname: cx.schema_name(object.schema),
@@ -76,7 +77,7 @@ pub(super) fn expressions(cx: &VirtualContext<'_>, selection: &Selection<'_>) ->
     for (object, table) in readable(cx) {
         let statistics = cx.host.statistics(table);
         for expr in &object.expressions {
-            let names = row! { selection.relation;
+            let names = row! { selection;
                 schemaname: cx.schema_name(table.schema),
                 tablename: &table.name,
                 statistics_schemaname: cx.schema_name(object.schema),

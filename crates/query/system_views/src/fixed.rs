@@ -8,7 +8,8 @@ use catalog::virtual_relations::{VirtualRelation, by_name};
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, Row};
 
-use crate::row::{Fixed, Selection, row};
+use crate::row::{Fixed, row};
+use crate::selection::Selection;
 
 const LANGUAGE: &str = include_str!("../data/language.tsv");
 const TABLESPACE: &str = include_str!("../data/tablespace.tsv");
@@ -59,7 +60,7 @@ pub(super) fn rows(name: &str, selection: &Selection<'_>) -> SqlResult<Vec<Row>>
                         let make: fn(&'static VirtualRelation) -> Vec<Row> = $make;
                         Fixed::new(make(relation))
                     });
-                    Some(ROWS.rows(selection.pairs))
+                    Some(ROWS.rows(selection))
                 })*
                 _ => None,
             }

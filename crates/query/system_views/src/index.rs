@@ -1,35 +1,27 @@
 //! `pg_index`.
 
-use catalog::virtual_relations::VirtualRelation;
-use catalog::{
-    IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, StoredExpr, Table, TableDescriptor,
-};
+use catalog::{IndexColumn, IndexDescriptor, IndexMethod, IndexState, OperatorClass, StoredExpr, TableDescriptor};
 use types::{Oid, Row, SqlType};
 
 use crate::VirtualContext;
+use crate::candidates::Class;
 use crate::node_tree::NodeTree;
-use crate::row::{Int2Vector, OidVector, Selection, row};
+use crate::row::{Int2Vector, OidVector, row};
+use crate::selection::Selection;
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    if let Some(oid) = selection.oid("indexrelid") {
-        return cx
-            .catalog
-            .index(oid)
-            .map(|(table, index)| one(cx, selection.relation, table, index))
-            .into_iter()
-            .collect();
-    }
-    let of = |table: &Table| {
-        table.named_indexes().map(|index| one(cx, selection.relation, table, index)).collect::<Vec<_>>()
+    let classes: Vec<Class<'_>> = match selection.oids("indexrelid") {
+        Some(oids) => oids.iter().filter_map(|oid| cx.class(*oid)).collect(),
+        None => cx.relations_by_oid(selection, "indrelid").into_iter().flat_map(Class::with_indexes).collect(),
     };
-    cx.relations_with(selection.oid("indrelid")).into_iter().flat_map(of).collect()
+    classes.into_iter().filter_map(|class| Some(one(cx, selection, class.table, class.index?))).collect()
 }
 
-fn one(cx: &VirtualContext<'_>, pg_index: &VirtualRelation, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
+fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> Row {
     let columns = index.columns.iter().map(|part| part.column).chain(index.include.iter().copied());
     let key = |part: &IndexColumn| Key { table, part: *part, expression: index.expression(part) };
     let option = |part: &IndexColumn| i16::from(part.descending) | i16::from(part.nulls_first) << 1;
-    row! { pg_index;
+    row! { selection;
         indexrelid: index.oid,
         indrelid: table.oid,
         indnatts: (index.columns.len() + index.include.len()) as i16,

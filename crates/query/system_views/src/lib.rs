@@ -1,12 +1,13 @@
 //! The relations of `pg_catalog` and `information_schema`. Their rows are computed from the catalog snapshot and from
 //! PostgreSQL 15's initial data. The views of the server's own state, and the schema `cairn`, come from the [`ViewHost`].
 //!
-//! Introspection queries join many of them, so equality conditions on OIDs and names use the snapshot's indexes, and
-//! constant rows are hashed once. A relation that is not implemented fails with 0A000, unless it could have no rows.
+//! Introspection queries join many of them, so each generates only the rows and columns of its [`Selection`].
+//! A relation that is not implemented fails with 0A000, unless it could have no rows.
 
 mod access;
 mod address;
 mod attribute;
+mod candidates;
 mod class;
 mod collation;
 mod constraint;
@@ -19,7 +20,6 @@ mod fixed;
 mod identity;
 mod index;
 mod information_schema;
-mod lookup_lists;
 mod node_tree;
 mod operator;
 mod partition;
@@ -30,6 +30,7 @@ mod rewrite;
 mod role;
 mod routine;
 pub mod row;
+mod selection;
 mod sequence;
 mod statistics;
 mod text_search;
@@ -38,14 +39,15 @@ mod updatable;
 mod view;
 mod visibility;
 
+use catalog::RelationKind;
 use catalog::builtin::{CAIRN, INFORMATION_SCHEMA, PG_CATALOG};
-use catalog::virtual_relations;
-use catalog::{ColumnId, RelationKind};
+use catalog::virtual_relations::{self, VirtualRelation};
 use env::BoxFuture;
+use planner::plan::view_request::ViewRequest;
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid, Row};
+use types::{Oid, Row};
 
-use self::row::Selection;
+use self::visibility::Viewer;
 
 pub use access::acl_array;
 pub use address::{Address, class as address_class};
@@ -56,68 +58,54 @@ pub use identity::Identity;
 pub use node_tree::NodeTree;
 pub use publication::listed_columns_and_filter;
 pub use rewrite::view_of_rule;
+pub use selection::Selection;
 pub use updatable::{UPDATE_AND_DELETE, updatable_events};
 pub use view::view_definition;
 
-/// The rows of a virtual relation in which the given columns have the given values, which must be of the columns' types.
-///
-/// An array lists the values that a column may have. Rows with other values may be returned too.
+/// The rows of a virtual relation. They may include rows that the request excludes.
 pub fn rows<'a>(
     cx: &'a VirtualContext<'a>,
     table: Oid,
-    selection: &'a [(ColumnId, Datum)],
+    request: &'a ViewRequest,
 ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
     Box::pin(async move {
         if let Some(RelationKind::Sequence(descriptor)) = cx.catalog.table(table).map(|table| &table.kind) {
-            // The scan's filter applies the equalities.
             return Ok(vec![sequence::row(cx, descriptor).await?]);
         }
         let relation = virtual_relations::by_oid(table)
             .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, format!("{table} is not a virtual relation")))?;
-        if selection.iter().any(|(_, value)| value.is_null()) {
+        let mut selection = Selection::new(relation, request, cx.path);
+        if lists_only_own_database(relation) {
+            // A lookup by OID would find these.
+            selection.exclude_oids(|oid| cx.catalog.is_in_other_database(cx.database(), oid));
+        }
+        if selection.is_empty() {
             return Ok(Vec::new());
         }
-        let position = |id: &ColumnId| relation.table.columns.iter().position(|column| column.id == *id);
-        let mut pairs: Vec<(usize, Datum)> =
-            selection.iter().filter_map(|(id, datum)| Some((position(id)?, datum.clone()))).collect();
-        let Some((position, values)) = lookup_lists::take_best(relation, &mut pairs) else {
-            return matching(cx, &Selection { relation, pairs: &pairs }).await;
-        };
-        let mut rows = Vec::new();
-        for value in values {
-            pairs.insert(0, (position, value));
-            rows.extend(matching(cx, &Selection { relation, pairs: &pairs }).await?);
-            pairs.remove(0);
+        access::use_acl_inputs(&mut selection);
+        let viewer = Viewer::of(cx, relation);
+        if viewer.is_some() {
+            selection.use_all_columns();
         }
+        let mut rows = match access::rows(cx, &selection) {
+            Some(rows) => rows,
+            None => make(cx, &selection).await?,
+        };
+        access::fill_acls(cx, &selection, &mut rows);
+        if let Some(viewer) = viewer {
+            viewer.restrict(&mut rows);
+        }
+        rows.retain(|row| selection.holds(row));
         Ok(rows)
     })
 }
 
-/// True if a system catalog of this database is asked for an object of another one, which a lookup by OID would find.
-fn asks_for_other_database(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> bool {
-    let is_other = |oid: u32| cx.catalog.is_in_other_database(cx.database(), Oid(oid));
-    let table = &selection.relation.table;
+/// True for a system catalog in which every OID is that of a built-in object, a shared one, or one of its own database.
+fn lists_only_own_database(relation: &VirtualRelation) -> bool {
+    let table = &relation.table;
     // The OID of a large object may equal that of any other object.
     let has_large_objects = table.name.starts_with("pg_largeobject") || table.name == "pg_description";
-    selection.relation.relkind == 'r'
-        && table.schema == PG_CATALOG
-        && !selection.relation.is_shared
-        && !has_large_objects
-        && selection.pairs.iter().any(|(_, value)| matches!(value, Datum::Oid(oid) if is_other(*oid)))
-}
-
-async fn matching(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
-    if asks_for_other_database(cx, selection) {
-        return Ok(Vec::new());
-    }
-    let mut rows = match access::rows(cx, selection) {
-        Some(rows) => rows,
-        None => make(cx, selection).await?,
-    };
-    access::fill_acls(cx, selection.relation, &mut rows);
-    visibility::restrict(cx, selection.relation, &mut rows);
-    rows.retain(|row| selection.holds(row));
-    Ok(rows)
+    relation.relkind == 'r' && table.schema == PG_CATALOG && !relation.is_shared && !has_large_objects
 }
 
 async fn make(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {

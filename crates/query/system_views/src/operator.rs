@@ -13,7 +13,8 @@ use types::{CastMethod, Oid, Row};
 
 use crate::VirtualContext;
 use crate::pg_type::function;
-use crate::row::{Fixed, Selection, row};
+use crate::row::{Fixed, row};
+use crate::selection::Selection;
 
 pub(super) fn operators(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
@@ -22,7 +23,7 @@ pub(super) fn operators(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> V
         entries.sort_by_key(|entry| entry.oid);
         Fixed::new(entries.into_iter().map(|entry| operator(relation, &describe(entry, PG_CATALOG))).collect())
     });
-    let mut rows = BUILT_IN.rows(selection.pairs);
+    let mut rows = BUILT_IN.rows(selection);
     let of_extensions =
         operators::all().iter().filter_map(|entry| Some(describe(entry, cx.extension_schema(entry.extension)?)));
     rows.extend(of_extensions.map(|found| operator(selection.relation, &found)));
@@ -122,7 +123,7 @@ pub(super) fn casts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
     static BUILT_IN: LazyLock<Vec<&CastEntry>> = LazyLock::new(casts::all);
     let function = |entry: &CastEntry| Oid(entry.function.map_or(0, |function| function.0));
     let make = |entry: CastEntry| {
-        row! { selection.relation;
+        row! { selection;
             oid: entry.oid,
             castsource: entry.from,
             casttarget: entry.to,
@@ -137,8 +138,9 @@ pub(super) fn casts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
     };
     let exists = |ty: Oid| cx.catalog.builtin_schema(cx.database(), ObjectId::Type(ty).extension()).is_some();
     // pg_dump looks for the casts of every function.
-    let wanted = selection.oid("castfunc");
-    let built_in = BUILT_IN.iter().copied().filter(|entry| wanted.is_none_or(|wanted| wanted == function(entry)));
+    let wanted = selection.oids("castfunc");
+    let built_in =
+        BUILT_IN.iter().copied().filter(|entry| wanted.is_none_or(|oids| oids.binary_search(&function(entry)).is_ok()));
     let built_in = built_in.filter(|entry| exists(entry.from) && exists(entry.to)).copied();
     built_in.chain(cx.catalog.casts(cx.database()).into_iter().map(|cast| cast.entry())).map(make).collect()
 }
@@ -146,7 +148,7 @@ pub(super) fn casts(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
 /// The access methods of the installed extensions.
 pub(super) fn added_methods(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |method: IndexMethod| {
-        row! { selection.relation; oid: method.oid(), amname: method.name(), amhandler: Oid(0), amtype: "i" }
+        row! { selection; oid: method.oid(), amname: method.name(), amhandler: Oid(0), amtype: "i" }
     };
     cx.extension_schema(Some("vector"))
         .map_or(Vec::new(), |_| [IndexMethod::Hnsw, IndexMethod::IvfFlat].map(make).into())
@@ -154,7 +156,7 @@ pub(super) fn added_methods(cx: &VirtualContext<'_>, selection: &Selection<'_>) 
 
 pub(super) fn classes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |class: &OperatorClass| {
-        Some(row! { selection.relation;
+        Some(row! { selection;
             oid: class.oid,
             opcmethod: class.method.oid(),
             opcname: class.name,
@@ -166,17 +168,13 @@ pub(super) fn classes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
             opckeytype: class.key_type,
         })
     };
-    OperatorClass::all()
-        .iter()
-        .filter(|class| selection.oid("oid").is_none_or(|oid| oid == class.oid))
-        .filter_map(make)
-        .collect()
+    OperatorClass::all().iter().filter(|class| selection.admits_oid("oid", class.oid)).filter_map(make).collect()
 }
 
 /// Each class of an extension has a family of its own.
 pub(super) fn families(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |oid: Oid, method: Oid, name: &str, schema: Oid| {
-        row! { selection.relation; oid: oid, opfmethod: method, opfname: name, opfnamespace: schema, opfowner: ROOT }
+        row! { selection; oid: oid, opfmethod: method, opfname: name, opfnamespace: schema, opfowner: ROOT }
     };
     let built_in = lines(include_str!("../data/opfamily.tsv"));
     let built_in = built_in.map(|line| make(Oid(number(line[0])), Oid(number(line[1])), line[2], PG_CATALOG));

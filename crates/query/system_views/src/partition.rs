@@ -4,9 +4,11 @@ use catalog::{IndexColumn, IndexMethod, PartitionStrategy, Table};
 use types::{Oid, Row};
 
 use crate::VirtualContext;
+use crate::candidates::{in_oid_order, without_repeats};
 use crate::index::Key;
 use crate::node_tree::NodeTree;
-use crate::row::{Int2Vector, OidVector, Selection, row};
+use crate::row::{Int2Vector, OidVector, row};
+use crate::selection::Selection;
 
 pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
@@ -18,7 +20,7 @@ pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, selection: &Selection<
         };
         let key = |part: &IndexColumn| Key { table, part: *part, expression: scheme.expression(part) };
         let attnum = |part: &IndexColumn| table.column(part.column).map_or(0, |column| column.attnum);
-        Some(row! { selection.relation;
+        Some(row! { selection;
             partrelid: table.oid,
             partstrat: strategy,
             partnatts: scheme.columns.len() as i16,
@@ -29,19 +31,21 @@ pub(super) fn partitioned_tables(cx: &VirtualContext<'_>, selection: &Selection<
             partexprs: (!scheme.expressions.is_empty()).then_some(NodeTree::PartitionKeys(table.oid)),
         })
     };
-    cx.relations_with(selection.oid("partrelid")).into_iter().filter_map(make).collect()
+    cx.relations_by_oid(selection, "partrelid").into_iter().filter_map(make).collect()
 }
 
 /// Inheritance children, partitions, and their indexes that are attached to an index of the partitioned table.
 pub(super) fn inherits(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let table_of = |oid: Oid| cx.catalog.table(oid).or_else(|| cx.catalog.index(oid).map(|(table, _)| table));
-    let candidates = match (selection.oid("inhrelid"), selection.oid("inhparent")) {
-        (Some(child), _) => table_of(child).into_iter().collect(),
-        (None, Some(parent)) => table_of(parent).map(|table| cx.catalog.child_tables(table)).unwrap_or_default(),
+    let tables_of = |oids: &[Oid]| in_oid_order(oids.iter().filter_map(|oid| cx.class(*oid)).map(|class| class.table));
+    let candidates = match (selection.oids("inhrelid"), selection.oids("inhparent")) {
+        (Some(children), _) => tables_of(children),
+        (None, Some(parents)) => {
+            without_repeats(tables_of(parents).into_iter().flat_map(|parent| cx.catalog.child_tables(parent)))
+        }
         (None, None) => cx.own_relations(),
     };
     let make = |(child, parent, number): (Oid, Oid, i32)| {
-        row! { selection.relation; inhrelid: child, inhparent: parent, inhseqno: number, inhdetachpending: false }
+        row! { selection; inhrelid: child, inhparent: parent, inhseqno: number, inhdetachpending: false }
     };
     let links = candidates.into_iter().flat_map(|table| {
         let indexes = table.named_indexes().filter_map(|index| Some((index.oid, index.parent?, 1)));

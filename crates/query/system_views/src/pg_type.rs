@@ -6,11 +6,12 @@ use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::tsv::{lines, number};
 use catalog::virtual_relations::{VirtualRelation, by_name};
 use catalog::{Catalog, IndexMethod, ObjectId, OperatorClass, TypeDefinition, TypeDescriptor};
-use types::{Oid, Row, SqlType, TypeEntry, UserTypeKind};
+use types::{NAME_BYTES_MAX, Oid, Row, SqlType, TypeEntry, UserTypeKind};
 
 use crate::VirtualContext;
 use crate::node_tree::NodeTree;
-use crate::row::{Fixed, Selection, row};
+use crate::row::{Fixed, row};
+use crate::selection::{Allowed, Filter, Selection, sorted};
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
@@ -18,35 +19,59 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
         let entries = types::all().iter().filter(|entry| entry.extension.is_none());
         Fixed::new(entries.map(|entry| built_in(relation, entry, PG_CATALOG)).collect())
     });
-    let mut rows = BUILT_IN.rows(selection.pairs);
-    let of_extension =
-        |entry: &TypeEntry| Some(built_in(selection.relation, entry, cx.extension_schema(entry.extension)?));
-    rows.extend(types::all().iter().filter_map(of_extension));
-    rows.extend(
-        user_type_oids(cx, selection).into_iter().filter_map(|oid| user_type(cx, selection.relation, oid.into())),
-    );
+    static OF_EXTENSIONS: LazyLock<Vec<&TypeEntry>> =
+        LazyLock::new(|| types::all().iter().filter(|entry| entry.extension.is_some()).collect());
+    let mut rows = BUILT_IN.rows(selection);
+    let is_selected =
+        |entry: &&TypeEntry| selection.admits_oid("oid", entry.oid) && selection.admits_text("typname", entry.name);
+    let make = |entry: &TypeEntry| Some(built_in(selection.relation, entry, cx.extension_schema(entry.extension)?));
+    rows.extend(OF_EXTENSIONS.iter().copied().filter(is_selected).filter_map(make));
+    rows.extend(user_type_oids(cx, selection).into_iter().filter_map(|oid| user_type(cx, selection, oid.into())));
     rows
 }
 
 /// The user types and row types that may match, with their array types.
 fn user_type_oids(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Oid> {
-    if let Some(oid) = selection.oid("oid") {
-        return vec![oid];
+    let array_of = |oid: Oid| SqlType::from(oid).array().map(|ty| ty.oid);
+    if let Some(oids) = selection.oids("oid") {
+        return oids.to_vec();
     }
-    if let Some(name) = selection.text("typname") {
-        return cx
-            .schemas()
-            .iter()
-            .filter_map(|schema| cx.catalog.any_type_in(cx.database(), schema.oid, name))
-            .collect();
+    if let Some(elements) = selection.valid_oids("typelem") {
+        return elements.iter().copied().filter_map(array_of).collect();
     }
-    let row_types = cx.all_relations().filter_map(|table| table.row_type());
-    let others = cx.types().into_iter();
-    let others = others.flat_map(|ty| [ty.oid].into_iter().chain(ty.multirange().map(|(oid, _)| oid)));
-    row_types
-        .chain(others)
-        .flat_map(|oid| [oid].into_iter().chain(SqlType::from(oid).array().map(|ty| ty.oid)))
-        .collect()
+    if let Some(relations) = selection.valid_oids("typrelid") {
+        return relations.iter().filter_map(|oid| cx.catalog.table(*oid)?.row_type()).collect();
+    }
+    let name = selection.filter("typname").and_then(with_element_names);
+    let mut oids = Vec::new();
+    // The array of a row type is a base type.
+    if selection.admits_letter("typtype", 'c') || selection.admits_letter("typtype", 'b') {
+        let classes = cx.classes(selection.filter("typnamespace"), name.as_ref());
+        oids.extend(classes.iter().filter(|class| class.index.is_none()).filter_map(|class| class.table.row_type()));
+    }
+    for ty in cx.types_named(name.as_ref()) {
+        if [ty.schema, ty.multirange_schema()].into_iter().any(|schema| selection.admits_oid("typnamespace", schema)) {
+            oids.extend([ty.oid].into_iter().chain(ty.multirange().map(|(oid, _)| oid)));
+        }
+    }
+    oids.into_iter().flat_map(|oid| [oid].into_iter().chain(array_of(oid))).collect()
+}
+
+/// A filter that also allows the elements of the array types that `names` allows. `None` if their names cannot be derived.
+fn with_element_names(names: &Filter) -> Option<Filter> {
+    let allowed = match &names.allowed {
+        Allowed::Prefix(prefix) if !prefix.starts_with('_') => names.allowed.clone(),
+        Allowed::Texts(texts) => {
+            let elements = || texts.iter().filter_map(|text| text.strip_prefix('_'));
+            // The name of an array is cut off at a character, which has up to four bytes.
+            if elements().any(|element| element.len() + 4 >= NAME_BYTES_MAX) {
+                return None;
+            }
+            Allowed::Texts(sorted(texts.iter().cloned().chain(elements().map(Into::into)).collect()))
+        }
+        _ => return None,
+    };
+    Some(Filter { allowed, ..*names })
 }
 
 /// A built-in function by the name that `pg_type` or `pg_operator` has for it.
@@ -139,30 +164,32 @@ fn kind_of(ty: SqlType) -> (char, &'static str) {
     }
 }
 
-fn user_type(cx: &VirtualContext<'_>, relation: &VirtualRelation, ty: SqlType) -> Option<Row> {
+fn user_type(cx: &VirtualContext<'_>, selection: &Selection<'_>, ty: SqlType) -> Option<Row> {
     let (id, catalog) = (ty.user_id()?, cx.catalog);
     let (schema, name) = catalog.type_identity(cx.database(), ty.oid).filter(|(schema, _)| cx.has_schema(*schema))?;
-    let owner =
-        ObjectId::of_type(ty.oid).map(ObjectId::descriptor).and_then(|(kind, oid)| catalog.get(kind, oid)?.1.owner());
+    let is_shell = catalog.is_shell(ty.element().unwrap_or(ty).oid);
+    let (kind, prefix) = if is_shell { ('p', "shell") } else { kind_of(ty) };
+    if is_shell && id.is_array || !selection.admits_letter("typtype", kind) || !selection.admits_text("typname", &name)
+    {
+        return None;
+    }
+    let owner = || {
+        ObjectId::of_type(ty.oid).map(ObjectId::descriptor).and_then(|(kind, oid)| catalog.get(kind, oid)?.1.owner())
+    };
     let domain = catalog.user_type(ty.oid).and_then(|found| found.domain());
     let default = domain.and_then(|domain| domain.default.as_ref());
     let (base, layout) = (catalog.base_type(ty), Layout::of(catalog, ty));
-    let is_shell = catalog.is_shell(ty.element().unwrap_or(ty).oid);
-    if is_shell && id.is_array {
-        return None;
-    }
-    let (kind, prefix) = if is_shell { ('p', "shell") } else { kind_of(ty) };
     let base_prefix = if is_shell { prefix } else { kind_of(base).1 };
     let support = |prefix: &str, suffix: &str| function(&format!("{prefix}_{suffix}"));
     // A domain has the output functions of its base type.
     let output = |of_entry: fn(&TypeEntry) -> &str, suffix| {
         base.entry().map_or_else(|| support(base_prefix, suffix), |entry| function(of_entry(entry)))
     };
-    Some(row! { relation;
+    Some(row! { selection;
         oid: ty.oid,
         typname: name,
         typnamespace: schema,
-        typowner: owner.unwrap_or(ROOT),
+        typowner: owner().unwrap_or(ROOT),
         typlen: layout.len,
         typbyval: layout.by_value,
         typtype: kind,
@@ -194,8 +221,8 @@ fn user_type(cx: &VirtualContext<'_>, relation: &VirtualRelation, ty: SqlType) -
 }
 
 pub(super) fn enums(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let types = match selection.oid("enumtypid") {
-        Some(oid) => cx.catalog.user_type(oid).into_iter().collect(),
+    let types = match selection.oids("enumtypid") {
+        Some(oids) => oids.iter().filter_map(|oid| cx.catalog.user_type(*oid)).collect(),
         None => cx.catalog.user_types(cx.database()),
     };
     let labels = types.into_iter().flat_map(|ty| {
@@ -205,13 +232,13 @@ pub(super) fn enums(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
         labels
     });
     labels
-        .map(|(ty, label)| row! { selection.relation; oid: label.oid, enumtypid: ty, enumsortorder: label.sort_order, enumlabel: &label.name })
+        .map(|(ty, label)| row! { selection; oid: label.oid, enumtypid: ty, enumsortorder: label.sort_order, enumlabel: &label.name })
         .collect()
 }
 
 pub(super) fn ranges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |oids: [Oid; 7]| {
-        row! { selection.relation;
+        row! { selection;
             rngtypid: oids[0],
             rngsubtype: oids[1],
             rngmultitypid: oids[2],

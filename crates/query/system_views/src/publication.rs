@@ -3,7 +3,8 @@
 use catalog::{PublicationDescriptor, Published, PublishedAction, PublishedSchema, PublishedTable, TableDescriptor};
 use types::{Datum, Row, SqlType};
 
-use crate::row::{Int2Vector, Selection, ToDatum, array, row};
+use crate::row::{Int2Vector, ToDatum, array, row};
+use crate::selection::Selection;
 use crate::{NodeTree, VirtualContext};
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
@@ -25,7 +26,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
 
 fn publication(selection: &Selection<'_>, publication: &PublicationDescriptor) -> Row {
     let publishes = |action| publication.actions.contains(&action);
-    row! { selection.relation;
+    row! { selection;
         oid: publication.oid,
         pubname: &publication.name,
         pubowner: publication.owner,
@@ -53,7 +54,7 @@ fn listed_table(
     entry: &PublishedTable,
 ) -> Option<Row> {
     let [columns, filter] = listed_columns_and_filter(cx.catalog.table(entry.table)?, entry);
-    Some(row! { selection.relation;
+    Some(row! { selection;
         oid: entry.oid,
         prpubid: publication.oid,
         prrelid: entry.table,
@@ -63,7 +64,7 @@ fn listed_table(
 }
 
 fn listed_schema(selection: &Selection<'_>, publication: &PublicationDescriptor, entry: &PublishedSchema) -> Row {
-    row! { selection.relation; oid: entry.oid, pnpubid: publication.oid, pnnspid: entry.schema }
+    row! { selection; oid: entry.oid, pnpubid: publication.oid, pnnspid: entry.schema }
 }
 
 fn published_table(
@@ -73,7 +74,7 @@ fn published_table(
     published: Published<'_>,
 ) -> Row {
     let entry = published.filter.and(publication.entry(published.table.oid));
-    row! { selection.relation;
+    row! { selection;
         pubname: &publication.name,
         schemaname: cx.schema_name(published.table.schema),
         tablename: &published.table.name,

@@ -7,7 +7,8 @@ use types::{Oid, Row};
 
 use crate::VirtualContext;
 use crate::class::relkind;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 /// Marks the OID of a view's rule, which is derived from the view's own.
 const RULE_BITS: u32 = 0xc000_0000;
@@ -22,7 +23,7 @@ pub fn view_of_rule(rule: Oid) -> Oid {
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |view: &Table| {
-        row! { selection.relation;
+        row! { selection;
             oid: rule_oid(view.oid),
             rulename: "_RETURN",
             ev_class: view.oid,
@@ -33,8 +34,11 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
             ev_action: action(cx, view),
         }
     };
-    let relations: Vec<&Table> = match selection.oid("ev_class").or(selection.oid("oid").map(view_of_rule)) {
-        Some(oid) => cx.catalog.table(oid).filter(|table| cx.has_schema(table.schema)).into_iter().collect(),
+    let of_rules = || Some(selection.oids("oid")?.iter().copied().map(view_of_rule).collect());
+    let relations: Vec<&Table> = match selection.oids("ev_class").map(<[Oid]>::to_vec).or_else(of_rules) {
+        Some(oids) => {
+            oids.into_iter().filter_map(|oid| cx.catalog.table(oid)).filter(|it| cx.has_schema(it.schema)).collect()
+        }
         None => cx.all_relations().collect(),
     };
     relations.into_iter().filter(|table| matches!(relkind(table), 'v' | 'm')).map(make).collect()

@@ -4,19 +4,19 @@ use catalog::RoleDescriptor;
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use crate::VirtualContext;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 /// Shown in place of a password.
 const HIDDEN: &str = "********";
 
 fn found<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>, oid: &str, name: &str) -> Vec<&'a RoleDescriptor> {
-    if let Some(oid) = selection.oid(oid) {
-        return cx.catalog.role_by_oid(oid).map(|role| &**role).into_iter().collect();
-    }
-    match selection.text(name) {
-        Some(name) => cx.catalog.role(name).map(|role| &**role).into_iter().collect(),
-        None => cx.catalog.roles().into_iter().map(|role| &**role).collect(),
-    }
+    let roles = match (selection.oids(oid), selection.texts(name)) {
+        (Some(oids), _) => oids.iter().filter_map(|oid| cx.catalog.role_by_oid(*oid)).collect(),
+        (None, Some([name])) => Vec::from_iter(cx.catalog.role(name)),
+        (None, _) => cx.catalog.roles(),
+    };
+    roles.into_iter().map(|role| &**role).collect()
 }
 
 fn valid_until(role: &RoleDescriptor) -> Datum {
@@ -30,7 +30,7 @@ fn config(settings: &[(String, String)]) -> Option<Vec<String>> {
 
 pub(super) fn authid(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             oid: role.oid,
             rolname: &role.name,
             rolsuper: role.superuser,
@@ -50,7 +50,7 @@ pub(super) fn authid(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
 
 pub(super) fn roles(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             oid: role.oid,
             rolname: &role.name,
             rolsuper: role.superuser,
@@ -71,7 +71,7 @@ pub(super) fn roles(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
 
 pub(super) fn users(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             usename: &role.name,
             usesysid: role.oid,
             usecreatedb: role.create_db,
@@ -88,7 +88,7 @@ pub(super) fn users(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<R
 
 pub(super) fn shadow(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             usename: &role.name,
             usesysid: role.oid,
             usecreatedb: role.create_db,
@@ -111,7 +111,7 @@ fn members_of(cx: &VirtualContext<'_>, group: Oid) -> Vec<Oid> {
 
 pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |role: &RoleDescriptor| {
-        row! { selection.relation; groname: &role.name, grosysid: role.oid, grolist: members_of(cx, role.oid) }
+        row! { selection; groname: &role.name, grosysid: role.oid, grolist: members_of(cx, role.oid) }
     };
     found(cx, selection, "grosysid", "groname").into_iter().filter(|role| !role.login).map(make).collect()
 }
@@ -119,7 +119,7 @@ pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
 pub(super) fn members(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of = |role: &RoleDescriptor| {
         let make = |membership: &catalog::Membership| {
-            row! { selection.relation;
+            row! { selection;
                 roleid: membership.role,
                 member: role.oid,
                 grantor: membership.grantor,
@@ -136,7 +136,7 @@ pub(super) fn members(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
 pub(super) fn settings(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |database: Oid, role: Oid, settings: &[(String, String)]| {
         let config = config(settings)?;
-        Some(row! { selection.relation; setdatabase: database, setrole: role, setconfig: config })
+        Some(row! { selection; setdatabase: database, setrole: role, setconfig: config })
     };
     let mut rows: Vec<Row> =
         cx.catalog.roles().into_iter().filter_map(|role| make(Oid(0), role.oid, &role.settings)).collect();

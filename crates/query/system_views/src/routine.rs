@@ -9,7 +9,8 @@ use functions::{ArgMode, FunctionEntry, FunctionKind};
 use types::{Oid, Row, aggregates};
 
 use crate::node_tree::NodeTree;
-use crate::row::{Fixed, OidVector, Selection, row};
+use crate::row::{Fixed, OidVector, row};
+use crate::selection::Selection;
 use crate::{VirtualContext, language_oids, plpgsql};
 
 /// `prosrc` of every aggregate.
@@ -26,20 +27,30 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
     });
     static OF_EXTENSIONS: LazyLock<Vec<&FunctionEntry>> =
         LazyLock::new(|| functions::all().iter().filter(|entry| entry.extension.is_some()).collect());
-    let mut rows = BUILT_IN.rows(selection.pairs);
-    let wanted = OF_EXTENSIONS.iter().filter(|entry| selection.oid("oid").is_none_or(|oid| oid.0 == entry.id.0));
+    let mut rows = BUILT_IN.rows(selection);
+    let wanted = OF_EXTENSIONS
+        .iter()
+        .filter(|entry| selection.admits_oid("oid", Oid(entry.id.0)) && selection.admits_text("proname", entry.name));
     rows.extend(
         wanted.filter_map(|entry| Some(built_in(selection.relation, entry, cx.extension_schema(entry.extension)?))),
     );
-    rows.extend(user_routines(cx, selection.oid("oid")).into_iter().map(|routine| user(selection.relation, routine)));
+    let routines = user_routines(cx, selection, "oid").into_iter();
+    rows.extend(
+        routines
+            .filter(|routine| selection.admits_oid("pronamespace", routine.schema))
+            .map(|routine| user(selection.relation, routine)),
+    );
     rows
 }
 
-fn user_routines<'a>(cx: &VirtualContext<'a>, oid: Option<Oid>) -> Vec<&'a Arc<RoutineDescriptor>> {
-    match oid {
-        Some(oid) => cx.catalog.routine(oid).filter(|routine| cx.has_schema(routine.schema)).into_iter().collect(),
-        None => cx.routines(),
-    }
+/// `column` has the OID of a routine.
+fn user_routines<'a>(
+    cx: &VirtualContext<'a>,
+    selection: &Selection<'_>,
+    column: &str,
+) -> Vec<&'a Arc<RoutineDescriptor>> {
+    let Some(oids) = selection.oids(column) else { return cx.routines_named(selection.filter("proname")) };
+    oids.iter().filter_map(|oid| cx.catalog.routine(*oid)).filter(|routine| cx.has_schema(routine.schema)).collect()
 }
 
 fn language_oid(name: &str) -> Oid {
@@ -147,7 +158,7 @@ pub(super) fn aggregates(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> 
         };
         aggregate(selection.relation, Oid(entry.id.0), entry.kind, entry.direct_args as i16, &definition)
     });
-    let routines = user_routines(cx, selection.oid("aggfnoid")).into_iter();
+    let routines = user_routines(cx, selection, "aggfnoid").into_iter();
     built_in
         .chain(
             routines

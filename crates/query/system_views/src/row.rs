@@ -1,7 +1,7 @@
-//! Builds rows from named columns, and finds rows by equality conditions.
+//! Builds rows from named columns, and holds the rows that never change.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
@@ -9,6 +9,8 @@ use env::sync::RwLock;
 use hashbrown::HashMap;
 use types::modules::inet::Inet;
 use types::{ArrayValue, Datum, Oid, Row, SqlType};
+
+use crate::selection::{Allowed, Selection};
 
 /// A Rust value that can fill a column of a system catalog.
 pub trait ToDatum {
@@ -79,8 +81,7 @@ pub fn inet(host: IpAddr) -> Datum {
 }
 
 /// The positions of these columns in a relation's row.
-#[doc(hidden)]
-pub fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
+pub(super) fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
     let table = &relation.table;
     let position = |name: &&str| {
         let name = name.strip_prefix("r#").unwrap_or(name);
@@ -90,59 +91,93 @@ pub fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
     names.iter().map(position).collect()
 }
 
-/// A row of a virtual relation: the named columns, NULL in all others.
+/// A row of a virtual relation: the named columns, NULL in all others. The first argument is the relation, or a [`Selection`]
+/// of it. The expressions of the columns that a selection does not use are not evaluated.
 #[macro_export]
 macro_rules! virtual_row {
-    ($relation:expr; $($name:ident: $value:expr),* $(,)?) => {{
-        static POSITIONS: std::sync::OnceLock<(types::Oid, Vec<usize>)> = std::sync::OnceLock::new();
-        let relation: &catalog::virtual_relations::VirtualRelation = $relation;
-        let find = || $crate::row::positions(relation, &[$(stringify!($name)),*]);
-        let (of, positions) = POSITIONS.get_or_init(|| (relation.table.oid, find()));
-        assert!(*of == relation.table.oid, "each use of the macro builds rows of one relation");
-        let values = [$($crate::row::ToDatum::to_datum($value)),*];
-        $crate::row::fill(relation.table.columns.len(), positions, values)
+    ($shape:expr; $($name:ident: $value:expr),* $(,)?) => {{
+        static POSITIONS: $crate::row::Positions = $crate::row::Positions::new();
+        let mut builder = $crate::row::RowBuilder::new($shape, &POSITIONS, &[$(stringify!($name)),*]);
+        $(if let Some(column) = builder.next_column() {
+            *column = $crate::row::ToDatum::to_datum($value);
+        })*
+        builder.finish()
     }};
 }
 
 pub use virtual_row as row;
 
-#[doc(hidden)]
-pub fn fill<const N: usize>(width: usize, positions: &[usize], values: [Datum; N]) -> Row {
-    let mut row = vec![Datum::Null; width];
-    for (position, value) in positions.iter().zip(values) {
-        row[*position] = value;
+/// The columns that a row has, and those of them that need a value.
+pub trait Shape {
+    fn relation(&self) -> &VirtualRelation;
+
+    fn needs(&self, position: usize) -> bool;
+}
+
+impl Shape for VirtualRelation {
+    fn relation(&self) -> &VirtualRelation {
+        self
     }
-    row
+
+    fn needs(&self, _position: usize) -> bool {
+        true
+    }
+}
+
+impl Shape for Selection<'_> {
+    fn relation(&self) -> &VirtualRelation {
+        self.relation
+    }
+
+    fn needs(&self, position: usize) -> bool {
+        self.uses(position)
+    }
+}
+
+/// The relation of one use of [`row!`], and the positions of the columns that it names.
+#[doc(hidden)]
+pub type Positions = OnceLock<(Oid, Vec<usize>)>;
+
+#[doc(hidden)]
+pub struct RowBuilder<'a, S> {
+    shape: &'a S,
+    positions: std::slice::Iter<'static, usize>,
+    row: Row,
+}
+
+impl<'a, S: Shape> RowBuilder<'a, S> {
+    pub fn new(shape: &'a S, known: &'static Positions, names: &[&str]) -> RowBuilder<'a, S> {
+        let relation = shape.relation();
+        let (of, found) = known.get_or_init(|| (relation.table.oid, positions(relation, names)));
+        assert!(*of == relation.table.oid, "each use of the macro builds rows of one relation");
+        RowBuilder { shape, positions: found.iter(), row: vec![Datum::Null; relation.table.columns.len()] }
+    }
+
+    /// The next of the named columns, if it needs a value.
+    pub fn next_column(&mut self) -> Option<&mut Datum> {
+        let position = *self.positions.next()?;
+        self.shape.needs(position).then(|| &mut self.row[position])
+    }
+
+    pub fn finish(self) -> Row {
+        self.row
+    }
 }
 
 /// A value that rows are looked up by.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Probe {
+#[derive(PartialEq, Eq, Hash)]
+enum Probe {
     Oid(u32),
-    Int(i64),
-    Bool(bool),
     Text(Arc<str>),
 }
 
-impl Probe {
-    /// `None` for a type that is not used in lookups.
-    pub fn of(datum: &Datum) -> Option<Probe> {
-        Some(match datum {
-            Datum::Oid(oid) => Probe::Oid(*oid),
-            Datum::Int2(value) => Probe::Int(i64::from(*value)),
-            Datum::Int4(value) => Probe::Int(i64::from(*value)),
-            Datum::Int8(value) => Probe::Int(*value),
-            Datum::Bool(value) => Probe::Bool(*value),
-            Datum::Text(text) => Probe::Text(text.clone()),
-            _ => return None,
-        })
-    }
-}
+/// The numbers of the rows that have each value in one column.
+type Index = HashMap<Probe, Vec<u32>, foldhash::fast::FixedState>;
 
 /// Rows that do not change while the node runs, hashed on demand by any column.
 pub(super) struct Fixed {
     rows: Vec<Row>,
-    by_column: RwLock<Map<usize, Arc<HashMap<Probe, Vec<u32>, foldhash::fast::FixedState>>>>,
+    by_column: RwLock<Map<usize, Arc<Index>>>,
 }
 
 impl Fixed {
@@ -150,66 +185,40 @@ impl Fixed {
         Fixed { rows, by_column: RwLock::default() }
     }
 
-    /// The rows that satisfy the first usable condition. The caller checks the others.
-    pub fn rows(&self, selection: &[(usize, Datum)]) -> Vec<Row> {
-        let Some((column, probe)) = selection.iter().find_map(|(column, datum)| Some((*column, Probe::of(datum)?)))
-        else {
-            return self.rows.clone();
+    /// At least the selected rows, in their stored order.
+    pub fn rows(&self, selection: &Selection<'_>) -> Vec<Row> {
+        let mut numbers: Vec<u32> = match selection.narrowest_filter().map(|filter| (filter.position, &filter.allowed))
+        {
+            Some((column, Allowed::Oids(oids))) => self.find(column, oids.iter().map(|oid| Probe::Oid(oid.0))),
+            Some((column, Allowed::Texts(texts))) => self.find(column, texts.iter().cloned().map(Probe::Text)),
+            _ => (0..self.rows.len() as u32).collect(),
         };
-        let index = self.index(column);
-        let found = index.get(&probe).map_or(&[][..], |found| &found[..]);
-        found.iter().map(|at| self.rows[*at as usize].clone()).collect()
+        numbers.sort_unstable();
+        let copy =
+            |(position, value): (usize, &Datum)| if selection.uses(position) { value.clone() } else { Datum::Null };
+        numbers.into_iter().map(|at| self.rows[at as usize].iter().enumerate().map(copy).collect()).collect()
     }
 
-    fn index(&self, column: usize) -> Arc<HashMap<Probe, Vec<u32>, foldhash::fast::FixedState>> {
+    fn find(&self, column: usize, probes: impl Iterator<Item = Probe>) -> Vec<u32> {
+        let index = self.index(column);
+        probes.filter_map(|probe| index.get(&probe)).flatten().copied().collect()
+    }
+
+    fn index(&self, column: usize) -> Arc<Index> {
         if let Some(index) = self.by_column.read().get(&column) {
             return index.clone();
         }
-        let mut index: HashMap<Probe, Vec<u32>, foldhash::fast::FixedState> = HashMap::default();
+        let mut index = Index::default();
         for (at, row) in self.rows.iter().enumerate() {
-            if let Some(probe) = Probe::of(&row[column]) {
-                index.entry(probe).or_default().push(at as u32);
-            }
+            let probe = match &row[column] {
+                Datum::Oid(oid) => Probe::Oid(*oid),
+                Datum::Text(text) => Probe::Text(text.clone()),
+                _ => continue,
+            };
+            index.entry(probe).or_default().push(at as u32);
         }
         let index = Arc::new(index);
         self.by_column.write().insert(column, index.clone());
         index
-    }
-}
-
-/// Equality conditions on the columns of a relation, by name.
-pub struct Selection<'a> {
-    pub relation: &'static VirtualRelation,
-    pub pairs: &'a [(usize, Datum)],
-}
-
-impl Selection<'_> {
-    fn get(&self, name: &str) -> Option<&Datum> {
-        let wanted = |(position, _): &&(usize, Datum)| self.relation.table.columns[*position].name == name;
-        self.pairs.iter().find(wanted).map(|(_, datum)| datum)
-    }
-
-    pub fn oid(&self, name: &str) -> Option<Oid> {
-        match self.get(name)? {
-            Datum::Oid(oid) => Some(Oid(*oid)),
-            _ => None,
-        }
-    }
-
-    pub fn text(&self, name: &str) -> Option<&str> {
-        match self.get(name)? {
-            Datum::Text(text) => Some(text),
-            _ => None,
-        }
-    }
-
-    /// True if the row has these values. NULL equals nothing.
-    pub fn holds(&self, row: &[Datum]) -> bool {
-        self.pairs.iter().all(|(position, wanted)| match (Probe::of(&row[*position]), Probe::of(wanted)) {
-            (Some(is), Some(wanted)) => is == wanted,
-            // Values of other types are compared by the plan's filter.
-            (None, Some(_)) => !row[*position].is_null(),
-            (_, None) => !wanted.is_null(),
-        })
     }
 }

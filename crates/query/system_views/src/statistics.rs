@@ -6,7 +6,8 @@ use types::{Datum, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::attribute::index_column_names;
-use crate::row::{Selection, ToDatum, array, positions, row};
+use crate::row::{ToDatum, array, positions, row};
+use crate::selection::Selection;
 
 const PAGE_BYTES: f64 = 8192.0;
 
@@ -17,10 +18,11 @@ const SCALING_FRACTION: f64 = 0.1;
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let principal = cx.catalog.principal(cx.database(), cx.user);
     let mut rows = Vec::new();
-    for table in cx.own_relations() {
+    for table in cx.own_relations_named(selection, "schemaname", "tablename") {
         let Some(statistics) = cx.host.statistics(table) else { continue };
         let mut add = |relation: &str, name: &str, known: &ColumnStatistics| {
-            let names = row! { selection.relation; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
+            let names =
+                row! { selection; schemaname: cx.schema_name(table.schema), tablename: relation, attname: name };
             rows.push(with_distribution(names, selection, known, statistics.rows));
         };
         for column in

@@ -10,11 +10,12 @@ use types::text_search::{DEFAULT_PARSER, Definition, Template};
 
 use crate::VirtualContext;
 use crate::pg_type::function;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 pub(super) fn configurations(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |it: Arc<TextSearchDescriptor>| {
-        row! { selection.relation; oid: it.oid, cfgname: &it.name, cfgnamespace: it.schema, cfgowner: it.owner, cfgparser: DEFAULT_PARSER }
+        row! { selection; oid: it.oid, cfgname: &it.name, cfgnamespace: it.schema, cfgowner: it.owner, cfgparser: DEFAULT_PARSER }
     };
     cx.catalog.text_search_objects(cx.database(), TextSearchKind::Configuration).into_iter().map(make).collect()
 }
@@ -24,7 +25,7 @@ pub(super) fn mappings(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Ve
     for configuration in cx.catalog.text_search_objects(cx.database(), TextSearchKind::Configuration) {
         for (token, dictionaries) in configuration.definition.mappings() {
             rows.extend((1_i32..).zip(dictionaries).map(|(number, dictionary)| {
-                row! { selection.relation; mapcfg: configuration.oid, maptokentype: *token, mapseqno: number, mapdict: *dictionary }
+                row! { selection; mapcfg: configuration.oid, maptokentype: *token, mapseqno: number, mapdict: *dictionary }
             }));
         }
     }
@@ -36,7 +37,7 @@ pub(super) fn dictionaries(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
         let Definition::Dictionary { template, options } = &*dictionary.definition else { return None };
         let options: Vec<String> =
             options.iter().map(|(name, value)| format!("{name} = {}", quote_literal(value))).collect();
-        Some(row! { selection.relation;
+        Some(row! { selection;
             oid: dictionary.oid,
             dictname: &dictionary.name,
             dictnamespace: dictionary.schema,
@@ -49,7 +50,7 @@ pub(super) fn dictionaries(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
 }
 
 pub(super) fn parsers(selection: &Selection<'_>) -> Vec<Row> {
-    vec![row! { selection.relation;
+    vec![row! { selection;
         oid: DEFAULT_PARSER,
         prsname: "default",
         prsnamespace: PG_CATALOG,
@@ -64,7 +65,7 @@ pub(super) fn parsers(selection: &Selection<'_>) -> Vec<Row> {
 pub(super) fn templates(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |template: Template| {
         let (name, schema) = (template.name(), cx.catalog.builtin_schema(cx.database(), template.extension())?);
-        Some(row! { selection.relation;
+        Some(row! { selection;
             oid: template.oid(),
             tmplname: name,
             tmplnamespace: schema,

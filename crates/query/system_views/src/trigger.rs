@@ -1,30 +1,26 @@
 //! `pg_trigger` and `pg_event_trigger`. Foreign keys are not implemented by triggers, so there are no internal ones.
 
-use catalog::virtual_relations::VirtualRelation;
 use catalog::{EventTriggerDescriptor, Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use types::{Datum, Oid, Row};
 
 use crate::VirtualContext;
 use crate::constraint::attnums;
 use crate::node_tree::NodeTree;
-use crate::row::{Int2Vector, Selection, row};
+use crate::row::{Int2Vector, row};
+use crate::selection::Selection;
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    if let Some(oid) = selection.oid("oid") {
-        return cx
-            .catalog
-            .trigger(oid)
-            .map(|(table, trigger)| one(selection.relation, table, trigger))
-            .into_iter()
-            .collect();
+    if let Some(oids) = selection.oids("oid") {
+        let found = oids.iter().filter_map(|oid| cx.catalog.trigger(*oid));
+        return found.map(|(table, trigger)| one(selection, table, trigger)).collect();
     }
-    let tables = cx.relations_with(selection.oid("tgrelid")).into_iter();
-    tables.flat_map(|table| table.triggers.iter().map(move |trigger| one(selection.relation, table, trigger))).collect()
+    let tables = cx.relations_by_oid(selection, "tgrelid").into_iter();
+    tables.flat_map(|table| table.triggers.iter().map(move |trigger| one(selection, table, trigger))).collect()
 }
 
-fn one(relation: &VirtualRelation, table: &Table, trigger: &TriggerDescriptor) -> Row {
+fn one(selection: &Selection<'_>, table: &Table, trigger: &TriggerDescriptor) -> Row {
     let arguments: Vec<u8> = trigger.arguments.iter().flat_map(|argument| argument.bytes().chain([0])).collect();
-    row! { relation;
+    row! { selection;
         oid: trigger.oid,
         tgrelid: table.oid,
         tgparentid: trigger.parent.unwrap_or_default(),
@@ -65,7 +61,7 @@ fn type_bits(trigger: &TriggerDescriptor) -> i16 {
 
 pub(super) fn event_triggers(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |trigger: &EventTriggerDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             oid: trigger.oid,
             evtname: &trigger.name,
             evtevent: trigger.event.name(),

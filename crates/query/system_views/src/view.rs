@@ -6,11 +6,12 @@ use types::Row;
 
 use crate::VirtualContext;
 use crate::class::{has_triggers, is_populated, relkind};
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 /// The relations of some `relkind`s that match the conditions on `schemaname` and on the column `name`.
 fn relations<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>, kinds: &str, name: &str) -> Vec<&'a Table> {
-    cx.relations_named(selection.text("schemaname"), selection.text(name))
+    cx.relations_named(selection, "schemaname", name)
         .into_iter()
         .filter(|table| kinds.contains(relkind(table)))
         .collect()
@@ -24,7 +25,7 @@ pub fn view_definition(deparser: Deparser<'_>, view: &TableDescriptor) -> SqlRes
 
 pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        row! { selection.relation;
+        row! { selection;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             tableowner: cx.role_name(table.owner),
@@ -39,7 +40,7 @@ pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
 
 pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |table: &Table| -> SqlResult<Row> {
-        Ok(row! { selection.relation;
+        Ok(row! { selection;
             schemaname: cx.schema_name(table.schema),
             viewname: &table.name,
             viewowner: cx.role_name(table.owner),
@@ -51,7 +52,7 @@ pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlRe
 
 pub(super) fn materialized_views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |table: &Table| -> SqlResult<Row> {
-        Ok(row! { selection.relation;
+        Ok(row! { selection;
             schemaname: cx.schema_name(table.schema),
             matviewname: &table.name,
             matviewowner: cx.role_name(table.owner),
@@ -65,14 +66,18 @@ pub(super) fn materialized_views(cx: &VirtualContext<'_>, selection: &Selection<
 
 pub(super) fn indexes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, index: &IndexDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             schemaname: cx.schema_name(table.schema),
             tablename: &table.name,
             indexname: &index.name,
             indexdef: cx.deparser().index_definition(table, index),
         }
     };
-    let tables = relations(cx, selection, "rpm", "tablename").into_iter();
+    let tables = match (selection.filter("tablename"), selection.filter("indexname")) {
+        (None, Some(_)) => cx.own_relations_named(selection, "schemaname", "indexname"),
+        _ => cx.relations_named(selection, "schemaname", "tablename"),
+    };
+    let tables = tables.into_iter().filter(|table| "rpm".contains(relkind(table)));
     tables.flat_map(|table| table.named_indexes().map(move |index| make(table, index))).collect()
 }
 
@@ -81,7 +86,7 @@ pub(super) async fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>
     for table in relations(cx, selection, "S", "sequencename") {
         let RelationKind::Sequence(descriptor) = &table.kind else { continue };
         let state = cx.host.sequence_state(descriptor).await?;
-        rows.push(row! { selection.relation;
+        rows.push(row! { selection;
             schemaname: cx.schema_name(table.schema),
             sequencename: &table.name,
             sequenceowner: cx.role_name(table.owner),

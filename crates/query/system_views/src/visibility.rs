@@ -11,24 +11,29 @@ use crate::access::position;
 /// The columns of `pg_stat_activity` that every role may see of every session.
 const PUBLIC_ACTIVITY: [&str; 6] = ["datid", "datname", "pid", "usesysid", "usename", "application_name"];
 
-pub(super) fn restrict(cx: &VirtualContext<'_>, relation: &VirtualRelation, rows: &mut Vec<Row>) {
-    let name = relation.table.name.as_str();
-    if relation.table.schema != INFORMATION_SCHEMA && !matches!(name, "pg_stat_activity" | "pg_sequences") {
-        return;
-    }
-    let viewer = Viewer { principal: cx.catalog.principal(cx.database(), cx.user), relation };
-    if !viewer.principal.is_superuser() {
-        rows.retain(|row| viewer.may_see(row).unwrap_or(true));
-        rows.iter_mut().for_each(|row| viewer.mask(row));
-    }
-}
-
-struct Viewer<'a> {
+/// A role that does not see everything in a view.
+pub(super) struct Viewer<'a> {
     principal: Principal<'a>,
     relation: &'a VirtualRelation,
 }
 
 impl<'a> Viewer<'a> {
+    /// `None` if the current role sees all rows and values of the relation.
+    pub fn of(cx: &VirtualContext<'a>, relation: &'a VirtualRelation) -> Option<Viewer<'a>> {
+        let name = relation.table.name.as_str();
+        if relation.table.schema != INFORMATION_SCHEMA && !matches!(name, "pg_stat_activity" | "pg_sequences") {
+            return None;
+        }
+        let principal = cx.catalog.principal(cx.database(), cx.user);
+        (!principal.is_superuser()).then_some(Viewer { principal, relation })
+    }
+
+    /// The rows must have all their columns.
+    pub fn restrict(&self, rows: &mut Vec<Row>) {
+        rows.retain(|row| self.may_see(row).unwrap_or(true));
+        rows.iter_mut().for_each(|row| self.mask(row));
+    }
+
     /// `information_schema` shows the objects that the role owns or has a privilege on. `None` if no rule applies.
     fn may_see(&self, row: &Row) -> Option<bool> {
         let (principal, all) = (&self.principal, AclClass::Table.all());

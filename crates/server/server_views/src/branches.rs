@@ -5,7 +5,8 @@ use std::sync::Arc;
 use catalog::DatabaseDescriptor;
 use catalog::builtin::roles::READ_ALL_STATS;
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 
@@ -14,7 +15,7 @@ use crate::ViewContext;
 pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let Some(service) = cx.views.jobs.get() else { return Ok(Vec::new()) };
     let mut databases = visible_databases(cx);
-    databases.retain(|database| selection.text("name").is_none_or(|name| database.name == name));
+    databases.retain(|database| selection.admits_text("name", &database.name));
     let branches = service.backup.branches(cx.catalog, databases).await?;
     let jobs = if branches.is_empty() { Vec::new() } else { service.jobs.active().await?.0 };
     let rows = branches.iter().map(|branch| {

@@ -3,7 +3,8 @@
 use gateway::is_own_job;
 use monitor::{KeyNames, sharding_statements};
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 

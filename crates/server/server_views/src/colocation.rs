@@ -1,6 +1,7 @@
 //! `cairn.colocation_groups`: the members of the current database's groups.
 
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::Row;
 
 use crate::ViewContext;

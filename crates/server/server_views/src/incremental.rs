@@ -4,7 +4,8 @@ use catalog::{Descriptor, Table};
 use executor::incremental::Progress;
 use jobs::{INCREMENTAL_VIEW, Job, JobState};
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::datetime::from_unix_ms;
 use types::{Datum, Row};
 

@@ -27,10 +27,10 @@ use env::BoxFuture;
 use gateway::Server;
 use gateway::providers::Views;
 use gateway::uncommitted_statistics::UncommittedStatistics;
+use planner::plan::view_request::ViewRequest;
 use planner::statistics::TableStatistics;
 use sqlstate::SqlResult;
-use system_views::row::Selection;
-use system_views::{ViewHost, VirtualContext};
+use system_views::{Selection, ViewHost, VirtualContext};
 use txn::SequenceState;
 use types::{Oid, Row};
 
@@ -106,7 +106,7 @@ pub fn read_view<'a>(
         let path = SearchPath::empty(database);
         let host = ServerViews::without_session(server.views());
         let cx = VirtualContext { catalog, path: &path, user, host: &host };
-        system_views::rows(&cx, view, &[]).await
+        system_views::rows(&cx, view, &ViewRequest::default()).await
     })
 }
 

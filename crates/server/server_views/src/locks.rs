@@ -12,7 +12,8 @@ use monitor::KeyNames;
 use peers::{OwnerRow, TransactionRow};
 use session_locks::advisory::LockName;
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use txn::{LockMode, PreparedTxn};
 use types::{Datum, EvalContext, Oid, Row};
 

@@ -7,7 +7,8 @@ use catalog::{ColumnDescriptor, DatabaseDescriptor};
 use gateway::monitoring::gather;
 use monitor::proto::request::Kind;
 use monitor::proto::{Database, Nothing, Usage};
-use system_views::row::{Selection, ToDatum};
+use system_views::Selection;
+use system_views::row::ToDatum;
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;

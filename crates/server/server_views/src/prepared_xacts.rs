@@ -2,7 +2,8 @@
 
 use gateway::Server;
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use txn::PreparedTxn;
 use types::{Datum, Oid, Row};
 

@@ -3,7 +3,8 @@
 use catalog::builtin::roles::READ_ALL_STATS;
 use gateway::monitoring;
 use monitor::proto::{Progress, Session};
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::{Oid, Row};
 
 use crate::ViewContext;

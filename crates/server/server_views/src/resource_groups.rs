@@ -3,7 +3,8 @@
 use gateway::monitoring;
 use monitor::proto::request::Kind;
 use monitor::proto::{GroupUsage, Nothing};
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::{Datum, Row};
 
 use crate::ViewContext;

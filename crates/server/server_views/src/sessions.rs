@@ -7,7 +7,8 @@ use monitor::KeyNames;
 use monitor::proto::Session;
 use peers::{OwnerRow, WaitRow};
 use sqlstate::SqlResult;
-use system_views::row::{Selection, array, inet, row};
+use system_views::Selection;
+use system_views::row::{array, inet, row};
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;

@@ -3,7 +3,8 @@
 use changes::Lsn;
 use changes::publish::{Holder, Slot};
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::{Oid, Row};
 
 use crate::ViewContext;

@@ -5,7 +5,8 @@ use catalog::builtin::PG_CATALOG;
 use catalog::virtual_relations::by_name;
 use env::FastPath;
 use gateway::providers::{SettingRow, Views};
-use system_views::row::{Selection, ToDatum, array, row};
+use system_views::Selection;
+use system_views::row::{ToDatum, array, row};
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::ViewContext;

@@ -9,7 +9,8 @@ use gateway::providers::Views;
 use monitor::proto::request::Kind;
 use monitor::proto::{ListStatements, Report, Statement};
 use monitor::statements::merge;
-use system_views::row::{Selection, ToDatum, row};
+use system_views::Selection;
+use system_views::row::{ToDatum, row};
 use types::{Datum, Oid, Row};
 
 use crate::{ViewContext, usage};

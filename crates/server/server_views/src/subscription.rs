@@ -8,7 +8,8 @@ use changes::Lsn;
 use changes::subscribe::{JOB_KIND, Progress, Status};
 use jobs::JobState;
 use sqlstate::SqlResult;
-use system_views::row::{Selection, row};
+use system_views::Selection;
+use system_views::row::row;
 use types::{Datum, Oid, Row};
 
 use crate::ViewContext;

@@ -9,7 +9,8 @@ use gateway::monitoring::gather;
 use monitor::TableUsage;
 use monitor::proto::request::Kind;
 use monitor::proto::{Nothing, Usage};
-use system_views::row::{Selection, ToDatum};
+use system_views::Selection;
+use system_views::row::ToDatum;
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::ViewContext;
@@ -63,7 +64,7 @@ pub(crate) async fn relations(cx: &ViewContext<'_>, selection: &Selection<'_>) -
     let (rest, kind) = view.name.strip_prefix("pg_stat")?.rsplit_once('_')?;
     let (variant, scope) = rest.rsplit_once('_')?;
     let tables = match scope {
-        "all" | "user" => cx.relations_with(selection.oid("relid")).into_iter(),
+        "all" | "user" => cx.identified_relations(selection, ["relid", "schemaname", "relname"]).into_iter(),
         "sys" => Vec::new().into_iter(),
         _ => return None,
     };
@@ -76,7 +77,11 @@ pub(crate) async fn relations(cx: &ViewContext<'_>, selection: &Selection<'_>) -
             (name, Some(index)) => counts.of_index(table, index, name),
             (name, None) => counts.of_table(table, name).or_else(|| analyzed(cx, table, name)),
         };
-        view.columns.iter().map(|column| value(column).unwrap_or_else(|| zero(column))).collect()
+        let used_value = |(position, column)| match selection.uses(position) {
+            true => value(column).unwrap_or_else(|| zero(column)),
+            false => Datum::Null,
+        };
+        view.columns.iter().enumerate().map(used_value).collect()
     };
     Some(match kind {
         "tables" => {

@@ -2,6 +2,7 @@
 
 use catalog::builtin::{PG_CATALOG, relation_named};
 use executor::Context;
+use planner::plan::view_request::ViewRequest;
 use sqlstate::SqlResult;
 use types::{Datum, Oid};
 
@@ -83,7 +84,8 @@ async fn read(ctx: &Context, (view, key): View, column: &str, Oid(object): Oid) 
     let view = relation_named(PG_CATALOG, view).expect("the view is built in");
     let position = |name: &str| view.columns.iter().position(|it| it.name == name).expect("the view has the column");
     let (key, column) = (position(key), position(column));
-    let rows = ctx.session()?.virtual_rows(view.oid, &[(view.columns[key].id, Datum::Oid(object))]).await?;
+    let request = ViewRequest::equal(view.columns[key].id, Datum::Oid(object));
+    let rows = ctx.session()?.virtual_rows(view.oid, &request).await?;
     let row = rows.iter().find(|row| matches!(row[key], Datum::Oid(own) if own == object));
     let value = row.map(|row| row[column].clone()).filter(|value| !value.is_null());
     Ok(value.unwrap_or_else(|| server_views::zero(&view.columns[column])))

@@ -35,6 +35,7 @@ mod signals;
 mod support;
 mod system_time;
 mod templates;
+mod tenant_catalog;
 mod timestamps;
 mod ttl;
 mod warnings;

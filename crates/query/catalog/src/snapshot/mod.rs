@@ -7,6 +7,7 @@
 mod builtin_calls;
 mod changes;
 mod colocation;
+mod counts;
 mod current_privileges;
 mod definitions;
 mod dependencies;

@@ -26,7 +26,7 @@ use self::probe::Probe;
 use self::spec::JoinSpec;
 use self::spooled::SpooledTable;
 use self::table::JoinTable;
-use super::key_hint::{HINTED_KEYS_MAX, KeyHint};
+use super::key_hint::{HINTING_ROWS_MAX, KeyHint};
 use super::virtual_scan;
 use crate::deferred_error::{DeferredError, is_caused_by_row};
 use crate::expressions::Evaluator;
@@ -75,20 +75,15 @@ enum State {
 impl Join {
     pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand, step: Step) -> SqlResult<Join> {
         let node = node_part!(plan, Node::Join(join) => join);
-        let keys = node.map(|join| join.equal.as_slice());
-        // An outer join needs all rows of the side that it preserves. A hint for the right side reads ahead on the left.
-        let left_hint = KeyHint::new(&node.left, keys.iter().map(|key| &key.left))
-            .filter(|_| matches!(node.kind, JoinKind::Inner | JoinKind::Right | JoinKind::Semi));
-        let right_hint = KeyHint::new(&node.right, keys.iter().map(|key| &key.right)).filter(|_| {
-            left_hint.is_none() && !matches!(node.kind, JoinKind::Right | JoinKind::Full) && node.left.is_repeatable()
-        });
+        let hashed = scope.hash_table(plan);
+        let (left_hint, right_hint) = KeyHint::for_inputs(&node, hashed.is_kept());
+        let hashed = if right_hint.is_none() { hashed } else { Loan::default() };
         let open_input = |input: PlanRef, hint: &Option<KeyHint>, demand: &Demand| match hint {
             Some(_) => Ok(scope.measured(&input, virtual_scan::open(&input, hint.clone(), demand, Step::default()))),
             None => opener(&input, scope, demand),
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
-        let hashed = if right_hint.is_none() { scope.hash_table(plan) } else { Loan::default() };
         Ok(Join { left_hint, right_hint, step, hashed, ..Join::over(plan, left, right, scope, demand) })
     }
 
@@ -141,19 +136,33 @@ impl Join {
         for (column, filter) in filters {
             self.left.restrict(*column, filter);
         }
-        if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTED_KEYS_MAX) {
-            hint.set(spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?.iter());
+        if let Some(hint) = self.left_hint.as_ref().filter(|_| table.rows().len() <= HINTING_ROWS_MAX) {
+            hint.set(&spec.evaluator.batch(ctx, &spec.right_keys, table.rows()).await?);
         }
         Ok(state)
     }
 
-    async fn read_right(&mut self, ctx: &Context) -> SqlResult<State> {
-        let (spec, is_kept) = (&self.spec, self.hashed.is_kept());
-        if let Some(hint) = &self.right_hint
-            && let Some(left) = self.left.peek_all(ctx, HINTED_KEYS_MAX).await?
-        {
-            hint.set(spec.evaluator.batch(ctx, &spec.left_keys, &left).await?.iter());
+    /// Reads the left input ahead and passes its keys to the view on the right, unless there are too many rows.
+    async fn hint_right(&mut self, ctx: &Context) -> SqlResult<()> {
+        let Some(hint) = self.right_hint.as_ref().filter(|_| ctx.fast_paths().are_enabled()) else { return Ok(()) };
+        let rows_max = if self.demand.rows() == usize::MAX { HINTING_ROWS_MAX } else { BATCH_ROWS };
+        let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));
+        let (mut keys, mut bytes) = (Batch::default(), 0);
+        while let Some(batch) = self.left.read_ahead(ctx).await? {
+            bytes += batch.bytes();
+            match self.spec.evaluator.batch(ctx, &self.spec.left_keys, batch).await {
+                Ok(read) if keys.len() + read.len() <= rows_max && memory.fits(bytes) => keys.append(read),
+                // The join raises an error when it gets to that row.
+                _ => return Ok(()),
+            }
         }
+        hint.set(&keys);
+        Ok(())
+    }
+
+    async fn read_right(&mut self, ctx: &Context) -> SqlResult<State> {
+        self.hint_right(ctx).await?;
+        let (spec, is_kept) = (&self.spec, self.hashed.is_kept());
         let is_whole_input = spec.level == 0;
         if is_whole_input && !is_kept && self.right_hint.is_none() && self.demand.rows() == usize::MAX {
             let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));

@@ -1,19 +1,19 @@
 //! Scans a system view of `pg_catalog`, `information_schema` or `cairn`.
 //!
-//! The host generates all rows at the first call. It may use the plan's equalities and IN lists to generate fewer.
+//! The host generates all rows at the first call. It is told which columns are read, and how the plan's keys and a join's
+//! [hint](KeyHint) restrict the rows.
 
 use catalog::{ColumnId, SystemColumn, Table};
 use env::FastPath;
-use functions::{Expr, Quantifier};
-use planner::plan::Node;
-use planner::plan::expression::is_row_free;
+use planner::plan::view_request::{Restriction, ViewRequest};
+use planner::plan::{Node, ViewKey, ViewTest};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Row, SqlType};
+use types::{Datum, Row};
 
 use super::filter::Filter;
 use super::key_hint::KeyHint;
 use crate::batch::Rows;
-use crate::eval::may_wait;
+use crate::eval::immediate_value;
 use crate::plan_ref::node_part;
 use crate::stepping::Step;
 use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, StoredRows};
@@ -42,33 +42,26 @@ enum Source {
 
 impl VirtualScan {
     async fn generate(&mut self, ctx: &Context) -> SqlResult<Batch> {
-        let Node::VirtualScan { table, columns, equal, filter } = &self.plan.node else {
+        let Node::VirtualScan { table, columns, keys, .. } = &self.plan.node else {
             unreachable!("the plan node is a virtual scan")
         };
-        let mut values = Vec::with_capacity(equal.len());
-        for (column, value) in equal {
-            values.push((*column, ctx.value(value, &[]).await?));
+        let mut request = ViewRequest::default();
+        // The general path passes equalities too, because a nested loop would generate the view for each outer row without them.
+        for key in keys.iter().filter(|key| key.test == ViewTest::Equal) {
+            let value = ctx.value(&key.operands[0], &[]).await?;
+            request.restrictions.push((key.column, Restriction::Listed(vec![value])));
+        }
+        if ctx.fast_paths().are_enabled() {
+            let own = keys.iter().filter(|key| key.test != ViewTest::Equal).filter_map(|key| restriction(ctx, key));
+            let further: Vec<_> = own.chain(self.hint.iter().flat_map(KeyHint::take)).collect();
+            if !further.is_empty() && ctx.fast_paths().take(FastPath::CatalogKeyHint) {
+                request.restrictions.extend(further);
+            }
+            request.columns = Some(columns.clone());
         }
         let sources = columns.iter().map(|column| source(ctx, table, *column)).collect::<SqlResult<Vec<_>>>()?;
-        let stored = ctx.session()?.stored_rows(ctx, table.oid, &values)?;
-        let hinted = self.hint.as_ref().and_then(|hint| match sources[hint.column] {
-            Source::Position(position) if values.iter().all(|(column, _)| *column != columns[hint.column]) => {
-                Some((position, hint.oids()?))
-            }
-            _ => None,
-        });
-        let rows = match hinted.filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint)) {
-            Some((position, oids)) => rows_with_oids(ctx, table, values, position, oids).await?,
-            None => {
-                let conditions = if let Some(Expr::And(terms)) = filter { &terms[..] } else { filter.as_slice() };
-                for condition in conditions {
-                    let list =
-                        listed_values(ctx, condition).filter(|_| ctx.fast_paths().take(FastPath::CatalogKeyHint));
-                    values.extend(list.map(|(index, list)| (columns[index], list)));
-                }
-                ctx.session()?.virtual_rows(table.oid, &values).await?
-            }
-        };
+        let stored = ctx.session()?.stored_rows(ctx, table.oid, &request)?;
+        let rows = ctx.session()?.virtual_rows(table.oid, &request).await?;
         let batch = project(rows, &sources);
         self.stored = stored.map(|stored| (stored, sources));
         Ok(batch)
@@ -83,55 +76,10 @@ fn project(rows: Vec<Row>, sources: &[Source]) -> Batch {
     rows.into_iter().map(|row| sources.iter().map(|source| value(&row, source)).collect()).collect()
 }
 
-/// The column index and an array of the values, if the condition is `column IN (…)` or `= ANY` over names or OIDs.
-fn listed_values(ctx: &Context, condition: &Expr) -> Option<(usize, Datum)> {
-    let (left, equals, operands) = match condition {
-        Expr::InList { left, list, equals, negated: false } => (left, *equals, &list[..]),
-        Expr::AnyAll { left, array, operator, quantifier: Quantifier::Any } => {
-            (left, *operator, std::slice::from_ref(&**array))
-        }
-        _ => return None,
-    };
-    let Expr::Column { index, .. } = **left else { return None };
-    let element = match functions::by_id(equals)?.source {
-        "oideq" => SqlType::OID,
-        "nameeq" | "nameeqtext" | "texteq" => SqlType::TEXT,
-        _ => return None,
-    };
-    let mut values = Vec::new();
-    for operand in operands {
-        if !is_row_free(operand) || may_wait(operand) || !operand.ty().collation.is_deterministic() {
-            return None;
-        }
-        // The filter raises an error if a row gets that far.
-        match operand.eval(&[], &ctx.eval()).ok()? {
-            Datum::Array(array) => values.extend_from_slice(&array.elements),
-            value => values.push(value),
-        }
-    }
-    Some((index, Datum::array(element, values)))
-}
-
-/// At least the rows that have one of `oids` in the column at `position`.
-async fn rows_with_oids(
-    ctx: &Context,
-    table: &Table,
-    mut equal: Vec<(ColumnId, Datum)>,
-    position: usize,
-    oids: &[u32],
-) -> SqlResult<Vec<Row>> {
-    let mut rows = Vec::new();
-    for oid in oids {
-        equal.push((table.columns[position].id, Datum::Oid(*oid)));
-        let generated = ctx.session()?.virtual_rows(table.oid, &equal).await?;
-        equal.pop();
-        if generated.iter().any(|row| !matches!(row[position], Datum::Oid(own) if own == *oid)) {
-            // The view cannot look rows up by this column.
-            return ctx.session()?.virtual_rows(table.oid, &equal).await;
-        }
-        rows.extend(generated);
-    }
-    Ok(rows)
+/// `None` if an operand has to wait or fails. The filter raises the error if a row gets that far.
+fn restriction(ctx: &Context, key: &ViewKey) -> Option<(ColumnId, Restriction)> {
+    let operands = key.operands.iter().map(|operand| immediate_value(operand, ctx)).collect::<Option<Vec<Datum>>>()?;
+    Some((key.column, Restriction::of(key.test, operands)?))
 }
 
 fn source(ctx: &Context, table: &Table, id: ColumnId) -> SqlResult<Source> {

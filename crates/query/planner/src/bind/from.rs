@@ -197,7 +197,8 @@ impl Binder<'_> {
         let columns = table.row_columns().map(|column| column.id).collect();
         let node = match &table.kind {
             RelationKind::Sequence(_) | RelationKind::Virtual => {
-                Node::VirtualScan { table: table.clone(), columns, equal: Vec::new(), filter: None }
+                let schemas = self.catalog().schema_count(self.environment.path.database);
+                Node::VirtualScan { table: table.clone(), columns, keys: Vec::new(), filter: None, schemas }
             }
             _ => Node::Scan(Scan::with_key_limits(self.catalog(), table, columns)),
         };

@@ -220,7 +220,7 @@ pub fn like_prefix(pattern: &str) -> String {
 }
 
 /// A text that every match of an anchored regular expression begins with.
-fn regex_prefix(pattern: &str) -> Option<&str> {
+pub(super) fn regex_prefix(pattern: &str) -> Option<&str> {
     let rest = pattern.strip_prefix('^').filter(|rest| !rest.contains('|'))?;
     // SIMILAR TO puts one group around its pattern.
     let group = rest.strip_prefix("(?:").or_else(|| rest.strip_prefix('(')).and_then(|rest| rest.strip_suffix(")$"));

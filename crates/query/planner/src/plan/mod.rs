@@ -18,6 +18,8 @@ pub mod index;
 mod key_range;
 mod properties;
 mod routine_calls;
+mod view_key;
+pub mod view_request;
 mod walk;
 pub mod write;
 
@@ -26,6 +28,7 @@ use std::sync::Arc;
 pub use depth::deeper;
 pub use explain::{ExplainStyle, explain};
 pub use key_range::{Conversion, InvertedSearch, InvertedTerm, KeyBound, KeyMatch, KeyRange, KeyRanges, like_prefix};
+pub use view_key::{ViewKey, ViewLookup, ViewTest};
 pub use write::Modify;
 
 use functions::{Aggregate, Expr, Routine, SortKey};
@@ -77,12 +80,14 @@ pub enum Node {
         rows: Vec<Vec<Expr>>,
     },
     Scan(Scan),
-    /// A system view, with equality conditions that it may use for lookups.
+    /// A system view, with the conditions by which it may generate fewer rows.
     VirtualScan {
         table: Table,
         columns: Vec<ColumnId>,
-        equal: Vec<(ColumnId, Expr)>,
+        keys: Vec<ViewKey>,
         filter: Option<Expr>,
+        /// The number of schemas that the database had when the statement was bound. Only estimates depend on it.
+        schemas: usize,
     },
     /// Set-returning functions in FROM (`ROWS FROM`), side by side.
     FunctionScan {

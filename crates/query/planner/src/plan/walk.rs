@@ -116,7 +116,9 @@ macro_rules! node_exprs {
                 scan.ranges.$exprs($visit);
                 each!($visit: &$($m)? scan.filter);
             }
-            Node::VirtualScan { equal, filter, .. } => each!($visit: equal.into_iter().map(|(_, expr)| expr), filter),
+            Node::VirtualScan { keys, filter, .. } => {
+                each!($visit: keys.into_iter().flat_map(|key| &$($m)? key.operands), filter)
+            }
             Node::FunctionScan { calls, .. } => each!($visit: calls.into_iter().flat_map(|call| &$($m)? call.args)),
             Node::Filter { condition, .. } => $visit(condition),
             Node::Sample { sample, .. } => each!($visit: [&$($m)? sample.percent], &$($m)? sample.seed),

@@ -6,13 +6,16 @@ use types::{Row, SqlType, format_type};
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};
 use crate::node_tree::default_text;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::updatable::is_column_updatable;
 use crate::{VirtualContext, collation};
 
 pub(super) fn columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let tables = relations(cx, selection, "table_schema", "table_name").into_iter();
-    tables.flat_map(|table| table.visible_columns().map(move |column| one(cx, selection, table, column))).collect()
+    let columns = tables.flat_map(|table| table.visible_columns().map(move |column| (table, column)));
+    let selected = columns.filter(|(_, column)| selection.admits_text("column_name", &column.name));
+    selected.map(|(table, column)| one(cx, selection, table, column)).collect()
 }
 
 fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column: &ColumnDescriptor) -> Row {
@@ -23,7 +26,7 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column
     let shown = definition.map_or(column.declared_type(), |domain| domain.base);
     let (ty, size) = (DataType::of(cx, shown), Size::of(shown));
     let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
-    row! { selection.relation;
+    row! { selection;
         table_catalog: cx.database_name(),
         table_schema: cx.schema_name(table.schema),
         table_name: &table.name,
@@ -82,7 +85,7 @@ fn interval_fields(ty: SqlType) -> Option<String> {
 pub(super) fn column_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
         let ty = DataType::of(cx, column.ty);
-        row! { selection.relation;
+        row! { selection;
             udt_catalog: cx.database_name(),
             udt_schema: ty.udt_schema,
             udt_name: ty.udt_name,
@@ -104,7 +107,7 @@ pub(super) fn generated_from(cx: &VirtualContext<'_>, selection: &Selection<'_>)
             let sources =
                 column.generated.iter().flat_map(|expression| expression.columns()).filter_map(|id| table.column(id));
             rows.extend(sources.map(|source| {
-                row! { selection.relation;
+                row! { selection;
                     table_catalog: cx.database_name(),
                     table_schema: cx.schema_name(table.schema),
                     table_name: &table.name,

@@ -10,7 +10,10 @@ use types::Row;
 use super::shared::{relations, yes_or_no};
 use super::user_types::all_domains;
 use crate::VirtualContext;
-use crate::row::{Selection, row};
+use crate::candidates::in_oid_order;
+use crate::class::relkind;
+use crate::row::row;
+use crate::selection::{Filter, Selection};
 
 /// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
 fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
@@ -35,9 +38,40 @@ fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor
     table.named_indexes().filter(|index| index.constraint.is_some() && (index.unique || index.without_overlaps))
 }
 
+/// At least the tables that have a constraint which is selected by `constraint_schema` and `constraint_name`.
+fn constrained<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
+    // The index of names lacks those that are built from OIDs.
+    let is_indexed = |name: &&Filter| name.texts().is_some_and(|all| !all.iter().any(|it| it.ends_with("_not_null")));
+    cx.constrained_relations(
+        selection.filter("constraint_schema"),
+        selection.filter("constraint_name").filter(is_indexed),
+    )
+}
+
+/// The tables of a view whose rows name both a constraint and its table.
+fn tables_or_constrained<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
+    let has = |column| selection.filter(column).is_some();
+    if !has("table_name") && !has("table_schema") && (has("constraint_name") || has("constraint_schema")) {
+        let mut tables = constrained(cx, selection);
+        tables.retain(|table| matches!(relkind(table), 'r' | 'p' | 'v'));
+        return tables;
+    }
+    relations(cx, selection, "table_schema", "table_name")
+}
+
+/// At least the tables whose constraints are selected, in a view whose rows name the table that a constraint uses.
+fn using<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
+    let has = |column| selection.filter(column).is_some();
+    if has("table_name") || has("table_schema") && !has("constraint_name") {
+        let used = cx.own_relations_named(selection, "table_schema", "table_name").into_iter();
+        return cx.unshadowed(in_oid_order(used.flat_map(|table| cx.with_referencing_tables(table))));
+    }
+    constrained(cx, selection)
+}
+
 pub(super) fn table_constraints(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, name: &str, kind: &str, deferrable: bool, deferred: bool| {
-        row! { selection.relation;
+        row! { selection;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
             constraint_name: name,
@@ -73,7 +107,7 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, selection: &Selection<'
         }
         rows
     };
-    relations(cx, selection, "table_schema", "table_name").into_iter().flat_map(of).collect()
+    tables_or_constrained(cx, selection).into_iter().flat_map(of).collect()
 }
 
 /// Keys of a table: name, columns, and for references the position of each column in the referenced key.
@@ -96,10 +130,13 @@ fn positions_in_target(cx: &VirtualContext<'_>, key: &ForeignKeyDescriptor) -> O
 
 pub(super) fn key_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for table in relations(cx, selection, "table_schema", "table_name") {
+    for table in tables_or_constrained(cx, selection) {
         for (name, columns, positions) in keys(cx, table) {
+            if !selection.admits_text("constraint_name", &name) {
+                continue;
+            }
             for (at, id) in columns.iter().enumerate() {
-                rows.push(row! { selection.relation;
+                rows.push(row! { selection;
                     constraint_catalog: cx.database_name(),
                     constraint_schema: cx.schema_name(table.schema),
                     constraint_name: &name,
@@ -119,9 +156,9 @@ pub(super) fn key_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) ->
 /// `(constraint's table, constraint, table that is used, columns that are used)`
 type Use<'a> = (&'a Table, &'a str, &'a Table, Vec<ColumnId>);
 
-fn check_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
+fn check_uses<'a>(tables: &[&'a Table]) -> Vec<Use<'a>> {
     let mut uses = Vec::new();
-    for table in cx.own_relations() {
+    for table in tables.iter().copied() {
         for check in table.listed_checks() {
             uses.push((table, check.name.as_str(), table, check.columns.clone()));
         }
@@ -129,9 +166,9 @@ fn check_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
     uses
 }
 
-fn key_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
+fn key_uses<'a>(cx: &VirtualContext<'a>, tables: &[&'a Table]) -> Vec<Use<'a>> {
     let mut uses = Vec::new();
-    for table in cx.own_relations() {
+    for table in tables.iter().copied() {
         for index in key_indexes(table) {
             uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
         }
@@ -145,10 +182,10 @@ fn key_uses<'a>(cx: &VirtualContext<'a>) -> Vec<Use<'a>> {
 }
 
 pub(super) fn used_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for (owner, constraint, table, columns) in check_uses(cx).into_iter().chain(key_uses(cx)) {
+    let (tables, mut rows) = (using(cx, selection), Vec::new());
+    for (owner, constraint, table, columns) in check_uses(&tables).into_iter().chain(key_uses(cx, &tables)) {
         for column in columns.iter().filter_map(|id| table.column(*id)) {
-            rows.push(row! { selection.relation;
+            rows.push(row! { selection;
                 table_catalog: cx.database_name(),
                 table_schema: cx.schema_name(table.schema),
                 table_name: &table.name,
@@ -165,7 +202,7 @@ pub(super) fn used_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
 /// The standard lists no checks here.
 pub(super) fn used_tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(owner, constraint, table, _): Use<'_>| {
-        row! { selection.relation;
+        row! { selection;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(table.schema),
             table_name: &table.name,
@@ -174,14 +211,14 @@ pub(super) fn used_tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) ->
             constraint_name: constraint,
         }
     };
-    key_uses(cx).into_iter().map(make).collect()
+    key_uses(cx, &using(cx, selection)).into_iter().map(make).collect()
 }
 
 pub(super) fn references(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of = |table: &Table, key: &ForeignKeyDescriptor| {
         let target = cx.catalog.table(key.target)?;
         let index = target.referenced_index(key).filter(|index| index.constraint.is_some());
-        Some(row! { selection.relation;
+        Some(row! { selection;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(table.schema),
             constraint_name: &key.name,
@@ -196,8 +233,7 @@ pub(super) fn references(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> 
     // The rows do not name their table, so they cannot be restricted afterwards like those of other views.
     let (principal, beyond_reading) =
         (cx.catalog.principal(cx.database(), cx.user), AclClass::Table.all() - Privileges::SELECT);
-    let tables = cx
-        .own_relations()
+    let tables = constrained(cx, selection)
         .into_iter()
         .filter(|table| principal.has_privileges_of(table.owner) || principal.has_on_any_column(table, beyond_reading));
     tables.flat_map(|table| table.listed_foreign_keys().filter_map(move |key| of(table, key))).collect()
@@ -207,7 +243,7 @@ pub(super) fn references(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> 
 /// copies of an inherited check are listed once.
 pub(super) fn checks(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name, clause): (types::Oid, String, String)| {
-        row! { selection.relation;
+        row! { selection;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(schema),
             constraint_name: name,
@@ -215,7 +251,7 @@ pub(super) fn checks(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
         }
     };
     let (principal, mut listed) = (cx.catalog.principal(cx.database(), cx.user), Vec::new());
-    for table in cx.own_relations().into_iter().filter(|table| principal.has_privileges_of(table.owner)) {
+    for table in constrained(cx, selection).into_iter().filter(|table| principal.has_privileges_of(table.owner)) {
         for check in table.listed_checks() {
             let clause = cx.deparser().expression(&check.condition, table);
             listed.push((table.schema, check.name.clone(), format!("({clause})")));

@@ -3,11 +3,13 @@
 use catalog::builtin::INFORMATION_SCHEMA;
 use catalog::virtual_relations;
 use sqlstate::SqlResult;
-use types::{Datum, Row};
+use types::Row;
 
+use crate::VirtualContext;
 use crate::access::position;
-use crate::row::{Selection, row};
-use crate::{VirtualContext, visibility};
+use crate::row::row;
+use crate::selection::Selection;
+use crate::visibility::Viewer;
 
 /// A view, the kind of its objects, and the columns that hold an object's schema and name.
 const SOURCES: [(&str, &str, &str, &str); 5] = [
@@ -24,11 +26,12 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlRes
         let relation = virtual_relations::by_name(INFORMATION_SCHEMA, view).expect("the view is built in");
         let [schema, name, identifier] =
             [schema, name, "dtd_identifier"].map(|column| position(relation, column).expect("the view has the column"));
-        let in_schema = selection.text("object_schema").map(|wanted| (schema, Datum::text(wanted)));
-        let mut described = super::rows(cx, &Selection { relation, pairs: in_schema.as_slice() })?;
-        visibility::restrict(cx, relation, &mut described);
+        let mut described = super::rows(cx, &selection.passed_to("object_schema", relation, schema))?;
+        if let Some(viewer) = Viewer::of(cx, relation) {
+            viewer.restrict(&mut described);
+        }
         rows.extend(described.iter().map(|source| {
-            row! { selection.relation;
+            row! { selection;
                 object_catalog: cx.database_name(),
                 object_schema: source[schema].clone(),
                 object_name: source[name].clone(),

@@ -7,7 +7,8 @@ use super::routine_list;
 use super::shared::relations;
 use super::user_types::{all_domains, composites};
 use crate::pg_type::type_collation;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::{VirtualContext, collation};
 
 /// The collation of a parameter or a result.
@@ -21,7 +22,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
         let oid = declared.unwrap_or_else(|| type_collation(cx.catalog, ty));
         let is_named = Collation::from_oid(oid) != Collation::DEFAULT;
         let collation = if is_named { collation::identity(cx, oid) } else { None };
-        rows.push(row! { selection.relation;
+        rows.push(row! { selection;
             object_catalog: cx.database_name(),
             object_schema: cx.schema_name(schema),
             object_name: name,

@@ -18,8 +18,8 @@ mod user_types;
 use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
-use super::row::Selection;
 use crate::VirtualContext;
+use crate::selection::Selection;
 
 /// These list foreign data and transforms, which Cairn does not have.
 const EMPTY: &[&str] = &[

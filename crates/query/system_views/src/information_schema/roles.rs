@@ -8,7 +8,7 @@ use types::{Datum, Oid, Row};
 
 use super::routine_list;
 use super::shared::{relations, yes_or_no};
-use crate::row::Selection;
+use crate::selection::Selection;
 use crate::{VirtualContext, collation};
 
 /// The values of a row by column name.

@@ -8,7 +8,7 @@ use functions::{FunctionEntry, FunctionKind};
 use types::Oid;
 
 use crate::routine::{language_of, source_of};
-use crate::row::Selection;
+use crate::selection::Selection;
 use crate::{VirtualContext, plpgsql};
 
 pub(super) struct Routine<'a> {
@@ -51,8 +51,8 @@ pub(super) fn list<'a>(
         routines.extend(schema.map(|schema| Routine::built_in(entry, schema)));
     }
     routines.extend(cx.routines().into_iter().map(|routine| Routine::stored(routine)));
-    if let Some(wanted) = schema_columns.iter().find_map(|column| selection.text(column)) {
-        routines.retain(|routine| cx.schema_name(routine.schema) == wanted);
+    if let Some(filter) = schema_columns.iter().find_map(|column| selection.filter(column)) {
+        routines.retain(|routine| filter.admits_text(cx.schema_name(routine.schema)));
     }
     routines
 }

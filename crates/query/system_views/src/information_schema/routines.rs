@@ -8,12 +8,13 @@ use super::data_type::DataType;
 use super::routine_list::{self, Argument, Routine};
 use super::shared::{relations, yes_or_no};
 use crate::VirtualContext;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 
 pub(super) fn routines(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |routine: &Routine<'_>| {
         let result = (routine.kind != FunctionKind::Procedure).then(|| DataType::of(cx, routine.result.into()));
-        row! { selection.relation;
+        row! { selection;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
             specific_name: routine.specific_name(),
@@ -51,7 +52,7 @@ pub(super) fn routines(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Ve
 pub(super) fn parameters(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |routine: &Routine<'_>, position: i32, parameter: Argument<'_>| {
         let ty = DataType::of(cx, parameter.ty.into());
-        row! { selection.relation;
+        row! { selection;
             specific_catalog: cx.database_name(),
             specific_schema: cx.schema_name(routine.schema),
             specific_name: routine.specific_name(),
@@ -87,7 +88,7 @@ pub(super) fn triggers(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Ve
                 && other.events.contains(&event)
                 && other.name < trigger.name
         };
-        row! { selection.relation;
+        row! { selection;
             trigger_catalog: cx.database_name(),
             trigger_schema: cx.schema_name(table.schema),
             trigger_name: &trigger.name,
@@ -116,7 +117,7 @@ pub(super) fn triggered_columns(cx: &VirtualContext<'_>, selection: &Selection<'
     let mut rows = Vec::new();
     for (table, trigger) in all_triggers(cx, selection) {
         rows.extend(trigger.columns.iter().filter_map(|id| table.column(*id)).map(|column| {
-            row! { selection.relation;
+            row! { selection;
                 trigger_catalog: cx.database_name(),
                 trigger_schema: cx.schema_name(table.schema),
                 trigger_name: &trigger.name,

@@ -4,7 +4,7 @@ use catalog::Table;
 
 use crate::VirtualContext;
 use crate::class::relkind;
-use crate::row::Selection;
+use crate::selection::Selection;
 
 pub(super) fn yes_or_no(is: bool) -> &'static str {
     if is { "YES" } else { "NO" }
@@ -17,6 +17,6 @@ pub(super) fn relations<'a>(
     schema: &str,
     name: &str,
 ) -> Vec<&'a Table> {
-    let found = cx.relations_named(selection.text(schema), selection.text(name)).into_iter();
+    let found = cx.relations_named(selection, schema, name).into_iter();
     found.filter(|table| matches!(relkind(table), 'r' | 'p' | 'v')).collect()
 }

@@ -7,28 +7,33 @@ use types::Row;
 use super::data_type::integer_bits;
 use super::shared::{relations, yes_or_no};
 use crate::class::relkind;
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::updatable::{has_instead_trigger, is_updatable};
 use crate::{VirtualContext, collation, view_definition};
 
 pub(super) fn catalog_name(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    vec![row! { selection.relation; catalog_name: cx.database_name() }]
+    vec![row! { selection; catalog_name: cx.database_name() }]
 }
 
 pub(super) fn schemata(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |schema: &catalog::SchemaDescriptor| {
-        row! { selection.relation;
+        row! { selection;
             catalog_name: cx.database_name(),
             schema_name: &schema.name,
             schema_owner: cx.role_name(schema.owner),
         }
     };
-    cx.schemas().into_iter().map(make).collect()
+    cx.schemas_for(selection.filter("schema_name"))
+        .into_iter()
+        .filter(|schema| cx.is_listed(schema.oid))
+        .map(make)
+        .collect()
 }
 
 pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| {
-        row! { selection.relation;
+        row! { selection;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(table.schema),
             table_name: &table.name,
@@ -47,7 +52,7 @@ pub(super) fn tables(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
 pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let make = |view: &Table| -> SqlResult<Row> {
         let is_updatable = yes_or_no(is_updatable(cx.catalog, cx.path, view));
-        Ok(row! { selection.relation;
+        Ok(row! { selection;
             table_catalog: cx.database_name(),
             table_schema: cx.schema_name(view.schema),
             table_name: &view.name,
@@ -74,7 +79,7 @@ pub(super) fn views(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> SqlRe
 pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table| match &table.kind {
         // The sequence of an identity column is part of the column.
-        RelationKind::Sequence(sequence) if !is_identity(cx, sequence) => Some(row! { selection.relation;
+        RelationKind::Sequence(sequence) if !is_identity(cx, sequence) => Some(row! { selection;
             sequence_catalog: cx.database_name(),
             sequence_schema: cx.schema_name(table.schema),
             sequence_name: &table.name,
@@ -90,10 +95,7 @@ pub(super) fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> V
         }),
         _ => None,
     };
-    cx.relations_named(selection.text("sequence_schema"), selection.text("sequence_name"))
-        .into_iter()
-        .filter_map(make)
-        .collect()
+    cx.relations_named(selection, "sequence_schema", "sequence_name").into_iter().filter_map(make).collect()
 }
 
 fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) -> bool {
@@ -102,7 +104,7 @@ fn is_identity(cx: &VirtualContext<'_>, sequence: &catalog::SequenceDescriptor) 
 }
 
 pub(super) fn character_sets(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    vec![row! { selection.relation;
+    vec![row! { selection;
         character_set_name: "UTF8",
         character_repertoire: "UCS",
         form_of_use: "UTF8",
@@ -112,7 +114,7 @@ pub(super) fn character_sets(cx: &VirtualContext<'_>, selection: &Selection<'_>)
 
 pub(super) fn collations(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name): (&str, &str)| {
-        row! { selection.relation;
+        row! { selection;
             collation_catalog: cx.database_name(),
             collation_schema: schema,
             collation_name: name,
@@ -124,7 +126,7 @@ pub(super) fn collations(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> 
 
 pub(super) fn collation_character_sets(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(schema, name): (&str, &str)| {
-        row! { selection.relation;
+        row! { selection;
             collation_catalog: cx.database_name(),
             collation_schema: schema,
             collation_name: name,

@@ -5,7 +5,7 @@ use types::{Datum, Row};
 
 use super::routine_list::specific_name;
 use crate::VirtualContext;
-use crate::row::Selection;
+use crate::selection::Selection;
 
 /// The kind of object at one end of an edge.
 #[derive(Clone, Copy, PartialEq, Eq)]

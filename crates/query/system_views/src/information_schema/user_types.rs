@@ -5,7 +5,8 @@ use types::Row;
 
 use super::data_type::{DataType, Size};
 use super::shared::{relations, yes_or_no};
-use crate::row::{Selection, row};
+use crate::row::row;
+use crate::selection::Selection;
 use crate::{VirtualContext, collation};
 
 pub(super) fn all_domains<'a>(
@@ -18,7 +19,7 @@ pub(super) fn domains(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
     let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
         let (base, size) = (DataType::of(cx, domain.base), Size::of(domain.base));
         let collation = domain.collation.and_then(|oid| collation::identity(cx, oid));
-        row! { selection.relation;
+        row! { selection;
             domain_catalog: cx.database_name(),
             domain_schema: cx.schema_name(ty.schema),
             domain_name: &ty.name,
@@ -45,7 +46,7 @@ pub(super) fn domains(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
 pub(super) fn domain_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |(ty, domain): (&TypeDescriptor, &DomainDefinition)| {
         let base = DataType::of(cx, domain.base);
-        row! { selection.relation;
+        row! { selection;
             udt_catalog: cx.database_name(),
             udt_schema: base.udt_schema,
             udt_name: base.udt_name,
@@ -59,7 +60,7 @@ pub(super) fn domain_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
 
 pub(super) fn domain_constraints(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |ty: &TypeDescriptor, name: &str| {
-        row! { selection.relation;
+        row! { selection;
             constraint_catalog: cx.database_name(),
             constraint_schema: cx.schema_name(ty.schema),
             constraint_name: name,
@@ -76,7 +77,7 @@ pub(super) fn domain_constraints(cx: &VirtualContext<'_>, selection: &Selection<
 pub(super) fn domain_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |table: &Table, column: &ColumnDescriptor| {
         let domain = cx.catalog.user_type(column.domain?)?;
-        Some(row! { selection.relation;
+        Some(row! { selection;
             domain_catalog: cx.database_name(),
             domain_schema: cx.schema_name(domain.schema),
             domain_name: &domain.name,
@@ -96,7 +97,7 @@ pub(super) fn composites<'a>(cx: &VirtualContext<'a>) -> impl Iterator<Item = &'
 
 pub(super) fn user_defined_types(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |ty: &Table| {
-        row! { selection.relation;
+        row! { selection;
             user_defined_type_catalog: cx.database_name(),
             user_defined_type_schema: cx.schema_name(ty.schema),
             user_defined_type_name: &ty.name,
@@ -111,7 +112,7 @@ pub(super) fn attributes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> 
     let make = |composite: &Table, column: &ColumnDescriptor| {
         let (ty, size) = (DataType::of(cx, column.declared_type()), Size::of(column.ty));
         let collation = column.collation.and_then(|oid| collation::identity(cx, oid));
-        row! { selection.relation;
+        row! { selection;
             udt_catalog: cx.database_name(),
             udt_schema: cx.schema_name(composite.schema),
             udt_name: &composite.name,

@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{
-    Catalog, ColumnId, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, StoredExpr, Table,
-    TableDescriptor, TableUse, TriggerEvent,
+    Catalog, IndexDescriptor, IndexState, Privileges, RelationKind, Securable, StoredExpr, Table, TableDescriptor,
+    TableUse, TriggerEvent,
 };
 use catalog_store::UsedTables;
 use env::{BoxFuture, Budget};
@@ -17,6 +17,7 @@ use executor::write::TriggerCall;
 use executor::{CallMemo, Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
 use functions::{Expr, Routine, Volatility};
 use monitor::proto::Progress;
+use planner::plan::view_request::ViewRequest;
 use server_views::ServerViews;
 use session_functions::Functions;
 use settings::Active;
@@ -409,7 +410,7 @@ impl TableLocking for SessionHost {
 }
 
 impl SystemViews for SessionHost {
-    fn virtual_rows<'a>(&'a self, table: Oid, equal: &'a [(ColumnId, Datum)]) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
+    fn virtual_rows<'a>(&'a self, table: Oid, request: &'a ViewRequest) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
             state.require_client()?;
@@ -417,14 +418,14 @@ impl SystemViews for SessionHost {
             super::replication::wait_for_slot_release(self.cx.session()).await;
             let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
-            let mut rows = system_views::rows(&cx, table, equal).await?;
+            let mut rows = system_views::rows(&cx, table, request).await?;
             super::dump_clients::adapt(state, catalog, table, &mut rows);
             Ok(rows)
         })
     }
 
-    fn stored_rows(&self, ctx: &Context, table: Oid, equal: &[(ColumnId, Datum)]) -> SqlResult<Option<StoredRows>> {
-        super::large_objects::stored_rows(ctx, self.functions.state.database.oid, table, equal)
+    fn stored_rows(&self, ctx: &Context, table: Oid, request: &ViewRequest) -> SqlResult<Option<StoredRows>> {
+        super::large_objects::stored_rows(ctx, self.functions.state.database.oid, table, request)
     }
 }
 

@@ -7,7 +7,7 @@ use super::graph::{JoinGraph, Link, Term};
 use super::memo::{Group, GroupId, GroupKind, Memo};
 use super::path::{JoinMethod, Path, Step};
 use super::relation_set::RelationSet;
-use super::system_views::view_lookups;
+use super::system_views::view_keys;
 use crate::optimise::analysis::sides::join_key;
 use crate::optimise::analysis::slots::{fill_all_slots, fill_slots};
 use crate::optimise::logical::{Column, PassContext, column};
@@ -54,9 +54,9 @@ impl Builder<'_, '_> {
             }
             Step::View { group, conditions, .. } => {
                 let mut plan = self.nodes[*group].take();
-                let lookups = view_lookups(&plan, conditions);
-                if let Node::VirtualScan { equal, .. } = &mut plan.node {
-                    *equal = lookups;
+                let found = view_keys(&plan, conditions);
+                if let Node::VirtualScan { keys, .. } = &mut plan.node {
+                    *keys = found;
                 }
                 estimated(plan, path).filtered(conditions.iter().cloned())
             }

@@ -221,18 +221,24 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
             JoinKind::Left | JoinKind::Anti => (is_turned, !is_turned),
             JoinKind::Right | JoinKind::Full => (false, false),
         };
-        // The executor passes no keys to a view if there turn out to be many. A join that runs for each outer row cannot risk
+        // The executor passes no keys to a view if they do not fit into memory. A join that runs for each outer row cannot risk
         // that.
         let may_hint = self.goal.conditions.is_empty();
-        let hints_outer = filters_outer && matches!(outer.step, Step::View { .. });
-        let outer_hinted = self.search.hinted_cost(outer, keys().map(|it| it.0), inner.rows);
-        let inner_hinted = self.search.hinted_cost(inner, keys().map(|it| it.1), outer.rows);
+        // If both inputs are views, the costlier one gets the keys.
+        let is_costlier_view =
+            |path: &Path| matches!(path.step, Step::View { .. }) && path.cost.total >= inner.cost.total;
+        let hints_outer = filters_outer && is_costlier_view(outer);
+        let inner_hinted = self.search.hinted_cost(inner, keys().map(|(outer, inner)| (inner, outer)), outer.rows);
+        let outer_hinted = self.search.hinted_cost(outer, keys(), inner.rows);
+        let outer_hinted =
+            outer_hinted.filter(|_| may_hint && filters_outer && (hints_outer || inner_hinted.is_none()));
+        let inner_hinted = inner_hinted.filter(|_| may_hint && filters_inner && !hints_outer);
         let reads_ahead = filters_inner && !self.goal.may_stop && outer.rows * READ_AHEAD_RATIO < inner.rows;
-        let (outer_rows, outer_cost) = match outer_hinted.filter(|_| may_hint && hints_outer) {
+        let (outer_rows, outer_cost) = match outer_hinted {
             Some(cost) => (sides.matches.min(outer.rows), cost),
             None => key_filtered(outer, sides.matches, || filters_outer && keys().any(|it| takes_key_filter(it.0))),
         };
-        let (inner_rows, inner_cost) = match inner_hinted.filter(|_| may_hint && filters_inner && !hints_outer) {
+        let (inner_rows, inner_cost) = match inner_hinted {
             Some(cost) => (sides.matches.min(inner.rows), cost),
             None => key_filtered(inner, sides.matches, || reads_ahead && keys().any(|it| takes_key_filter(it.1))),
         };
@@ -358,7 +364,7 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
     fn is_keyed_by(&self, path: &Path, slots: &[usize]) -> bool {
         let is_keyed = match &path.step {
             Step::Scan { access, .. } => access.is_keyed_by(slots),
-            Step::View { is_keyed, .. } => *is_keyed,
+            Step::View { keys, .. } => keys.selects_objects(),
             Step::Append { group, conditions, .. } => {
                 let append = &self.search.memo.nodes[*group];
                 share_read(&append.node, &append.ids, conditions) < 1.0

@@ -39,7 +39,7 @@ impl<'m> Search<'m> {
             Node::Window { calls, .. } => self.window_paths(id, calls, goal),
             Node::Append(_) => self.append_paths(id, goal),
             Node::SetOperation { .. } => self.set_operation_paths(id, goal),
-            Node::VirtualScan { table, .. } => self.view_paths(id, table, goal),
+            Node::VirtualScan { .. } => self.view_paths(id, goal),
             Node::Values { .. }
             | Node::FunctionScan { .. }
             | Node::CteScan { .. }

@@ -10,6 +10,7 @@ use super::cost::{Cost, Noise};
 use super::goal::Goal;
 use super::memo::GroupId;
 use super::relation_set::RelationSet;
+use super::view_cost::KeyCounts;
 use crate::plan::deeper;
 
 /// If there are more paths than fractions here, a path is kept only if it is the cheapest for reading one of these
@@ -41,11 +42,11 @@ pub enum Step {
         reverse: Option<bool>,
         conditions: Vec<Expr>,
     },
-    /// A system view under the `conditions` of the goal. Unless it `is_keyed`, it generates all its rows.
+    /// A system view under the `conditions` of the goal.
     View {
         group: GroupId,
         conditions: Vec<Expr>,
-        is_keyed: bool,
+        keys: KeyCounts,
     },
     /// The group's own node. With `ordered`, it relies on the order of its input.
     Node {
@@ -100,7 +101,7 @@ impl Path {
 
     /// Whether a step of the path may generate all rows of a system view.
     pub fn generates_whole_view(&self) -> bool {
-        matches!(self.step, Step::View { is_keyed: false, .. })
+        matches!(self.step, Step::View { keys, .. } if !keys.selects_objects())
             || self.inputs.iter().any(|input| deeper(|| input.generates_whole_view()))
     }
 

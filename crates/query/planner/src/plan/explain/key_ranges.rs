@@ -4,7 +4,7 @@ use catalog::{Deparser, IndexColumn, StoredExpr, Table};
 
 use super::column_name;
 use crate::plan::deparse::{expression, list, symbol};
-use crate::plan::{InvertedSearch, KeyBound, KeyMatch, KeyRange, KeyRanges, Partitioning, Scan};
+use crate::plan::{InvertedSearch, KeyBound, KeyMatch, KeyRange, KeyRanges, Partitioning, Scan, ViewKey, ViewTest};
 
 /// Longer lists of ranges or values are cut off.
 const SHOWN_MAX: usize = 10;
@@ -45,6 +45,23 @@ pub(super) fn partition_condition(catalog: Deparser<'_>, partitioning: &Partitio
     };
     let names = part_names(catalog, &partitioning.table, &scheme.columns, &scheme.expressions);
     Some(ranges.iter().map(|one| range(catalog, &names, one, &[])).collect::<Vec<_>>().join(" OR "))
+}
+
+pub(super) fn view_condition(catalog: Deparser<'_>, view: &Table, keys: &[ViewKey]) -> String {
+    let term = |key: &ViewKey| {
+        let (column, operands) = (column_name(view, key.column), list(catalog, &key.operands, &[]));
+        match key.test {
+            ViewTest::Equal => format!("({column} = {operands})"),
+            ViewTest::OneOf => format!("({column} IN ({operands}))"),
+            ViewTest::AnyOf => format!("({column} = ANY ({operands}))"),
+            ViewTest::Like => format!("({column} ~~ {operands})"),
+            ViewTest::Regex => format!("({column} ~ {operands})"),
+            ViewTest::StartsWith => format!("({column} ^@ {operands})"),
+            ViewTest::NotNull => format!("({column} IS NOT NULL)"),
+            ViewTest::OnSearchPath => format!("({column} on the search path)"),
+        }
+    };
+    keys.iter().map(term).collect::<Vec<_>>().join(" AND ")
 }
 
 fn inverted(catalog: Deparser<'_>, table: &Table, search: &InvertedSearch) -> String {

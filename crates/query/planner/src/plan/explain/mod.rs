@@ -183,13 +183,10 @@ impl Viewer<'_> {
             }
             Node::Values { .. } => Title::of("Values Scan").on("\"*VALUES*\"", "Alias", "*VALUES*"),
             Node::Scan(scan) => self.scan(scan, &[], &mut details),
-            Node::VirtualScan { table, equal, filter, columns } => {
+            Node::VirtualScan { table, keys, filter, columns, .. } => {
                 let names = self.table_columns(table, columns);
-                if !equal.is_empty() {
-                    let key = |(column, value): &(ColumnId, Expr)| {
-                        format!("({} = {})", column_name(table, *column), expression(self.catalog, value, &[]))
-                    };
-                    details.push(("Key", one(equal.iter().map(key).collect::<Vec<_>>().join(" AND "))));
+                if !keys.is_empty() {
+                    details.push(("Key", one(key_ranges::view_condition(self.catalog, table, keys))));
                 }
                 details.extend(filter.iter().map(|filter| ("Filter", one(expression(self.catalog, filter, &names)))));
                 Title::of("Catalog Scan").on_table(&table.name, self.relations.name(&table.name, columns))

@@ -1,8 +1,9 @@
 //! The rows of `pg_largeobject` and `pg_largeobject_metadata`, and those of `pg_description` for large objects.
 
-use catalog::{Catalog, ColumnId, LargeObject};
+use catalog::{Catalog, LargeObject};
 use executor::large_objects::{LargeObjects, parse_key};
 use executor::{Context, StoredRows};
+use planner::plan::view_request::{Restriction, ViewRequest};
 use sqlstate::SqlResult;
 use txn::KeyValue;
 use types::{Datum, Oid, Row};
@@ -12,19 +13,19 @@ const PG_LARGEOBJECT: Oid = Oid(2613);
 const PG_LARGEOBJECT_METADATA: Oid = Oid(2995);
 
 /// See [`executor::host::SystemViews::stored_rows`].
-pub fn stored_rows(
-    ctx: &Context,
-    database: Oid,
-    table: Oid,
-    equal: &[(ColumnId, Datum)],
-) -> SqlResult<Option<StoredRows>> {
+pub fn stored_rows(ctx: &Context, database: Oid, table: Oid, request: &ViewRequest) -> SqlResult<Option<StoredRows>> {
     let catalog = &ctx.shared.catalog;
     let has_comments = || catalog.database_by_oid(database).is_some_and(|it| it.has_large_object_comments);
     let scan = |index| -> SqlResult<txn::Scan> {
         // The object's OID is the first column of all three.
         let column = catalog.table(table).map(|table| table.columns[0].id);
-        let oid = equal.iter().find_map(|(id, value)| match value {
-            Datum::Oid(oid) if Some(*id) == column => Some(Oid(*oid)),
+        let oid = request.restrictions.iter().find_map(|(id, restriction)| match restriction {
+            Restriction::Listed(values)
+                if Some(*id) == column
+                    && let [Datum::Oid(oid)] = values[..] =>
+            {
+                Some(Oid(oid))
+            }
             _ => None,
         });
         Ok(ctx.txn().scan(LargeObjects::of(catalog, database, ctx.txn(), ctx.snapshot())?.entries(index, oid)))

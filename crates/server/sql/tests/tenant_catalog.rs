@@ -1,0 +1,94 @@
+//! The catalog queries for one tenant or one table do not generate the rows of the others.
+
+use sql::session::Session;
+
+use crate::allocations::allocated_bytes;
+use crate::support::{block_on, connect, must, server};
+
+/// Queries of the forms that drivers, ORMs and psql send.
+const QUERIES: &[&str] = &[
+    "SELECT n.nspname, c.relname, a.attname, t.typname, pg_get_expr(d.adbin, d.adrelid)
+     FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_attribute a ON a.attrelid = c.oid
+     JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+     WHERE a.attnum > 0 AND n.nspname LIKE 'tenant1' AND c.relname LIKE 'item'",
+    "SELECT k.conname, p.oid::regclass, a.attname
+     FROM pg_constraint k JOIN pg_class t ON t.oid = k.conrelid JOIN pg_class p ON p.oid = k.confrelid
+     JOIN pg_namespace n ON n.oid = k.connamespace JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = k.conkey[1]
+     WHERE k.contype = 'f' AND t.relname = 'item' AND n.nspname = ANY (current_schemas(false))",
+    "SELECT c.relname FROM pg_class c LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
+     WHERE n.nspname = ANY (current_schemas(false)) AND c.relkind IN ('r', 'p')",
+    "SELECT t.oid, t.typname, r.rngsubtype FROM pg_type t LEFT JOIN pg_range r ON r.rngtypid = t.oid
+     WHERE t.typtype IN ('r', 'e', 'd')",
+    "SELECT n.nspname, c.relname FROM pg_class c LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
+     WHERE c.relname OPERATOR(pg_catalog.~) '^(item)$' COLLATE pg_catalog.default AND pg_table_is_visible(c.oid)",
+    "SELECT typname FROM pg_type WHERE typname IN ('int4', '_text', 'numeric')",
+    "SELECT c.constraint_name, k.column_name FROM information_schema.table_constraints c
+     JOIN information_schema.key_column_usage k USING (constraint_schema, constraint_name)
+     WHERE c.table_schema = 'tenant1' AND c.table_name = 'item'",
+];
+
+async fn with_tenants<T>(tenants: usize, work: impl AsyncFnOnce(&mut Session) -> T) -> T {
+    let server = server(Vec::new()).await;
+    let mut session = connect(&server).await;
+    for number in 0..tenants {
+        let table = format!("tenant{number}.item");
+        let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
+        must(&mut session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
+    }
+    must(&mut session, "SET search_path = tenant1").await;
+    work(&mut session).await
+}
+
+/// The least number of bytes that each query allocates in a few runs.
+async fn allocations(session: &mut Session) -> Vec<usize> {
+    let mut all = Vec::new();
+    for query in QUERIES {
+        let mut least = usize::MAX;
+        for _ in 0..4 {
+            let before = allocated_bytes();
+            assert!(!must(session, query).await.rows.is_empty(), "{query}");
+            least = least.min(allocated_bytes() - before);
+        }
+        all.push(least);
+    }
+    all
+}
+
+#[test]
+fn queries_for_one_tenant_cost_about_the_same_beside_100_and_400_others() {
+    let [few, many] = [100, 400].map(|tenants| block_on(with_tenants(tenants, allocations)));
+    for ((query, few), many) in QUERIES.iter().zip(few).zip(many) {
+        assert!(many <= 2 * few, "{many} bytes against {few} for {query}");
+    }
+}
+
+#[test]
+fn restricted_views_return_what_whole_ones_do() {
+    let many_keys = "SELECT n.nspname, a.attname FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+        JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relname LIKE 'it%' AND a.attnum > 0";
+    // The rows of a single view also keep their order.
+    let ordered = [
+        "SELECT oid, relname FROM pg_class WHERE relname LIKE 'item%'",
+        "SELECT oid, relname FROM pg_class WHERE pg_table_is_visible(oid)",
+        "SELECT oid, typname FROM pg_type WHERE typname ~ '^_?item$'",
+        "SELECT oid, typname FROM pg_type WHERE typname LIKE '\\_item'",
+        "SELECT nspname FROM pg_namespace WHERE nspname ^@ 'tenant1'",
+        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'tenant2%'",
+        "SELECT oid, conname FROM pg_constraint WHERE conname LIKE 'item_p%'",
+    ];
+    block_on(with_tenants(40, async |session: &mut Session| {
+        for query in QUERIES.iter().chain([&many_keys]).chain(&ordered) {
+            let mut results = Vec::new();
+            for mode in ["on", "off"] {
+                must(session, &format!("SET cairn.fast_paths = {mode}")).await;
+                let mut rows = must(session, query).await.rows;
+                if !ordered.contains(query) {
+                    rows.sort();
+                }
+                results.push(rows);
+            }
+            assert!(!results[0].is_empty(), "{query}");
+            assert_eq!(results[0], results[1], "{query}");
+        }
+    }));
+}
