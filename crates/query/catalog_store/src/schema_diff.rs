@@ -4,6 +4,7 @@
 //! that this file does not name is therefore guarded. DDL takes its table locks by the same rule ([`locks_for_change`]), so it
 //! waits for exactly the open writers that it would otherwise fail.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
@@ -137,10 +138,12 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) 
     if let (RelationKind::Partitioned(old), RelationKind::Partitioned(new)) = (&old.kind, &mut new.kind)
         && how != TableUse::Read
     {
-        new.partitions.retain(|partition| old.bound_of(partition.table).is_some());
+        let known: BTreeSet<Oid> = old.partitions.iter().map(|partition| partition.table).collect();
+        new.partitions.retain(|partition| known.contains(&partition.table));
     }
     if how != TableUse::Read {
-        new.children.retain(|child| old.children.contains(child));
+        let known: BTreeSet<Oid> = old.children.iter().copied().collect();
+        new.children.retain(|child| known.contains(child));
     }
     old == new
 }

@@ -74,7 +74,11 @@ pub fn tables_with_edited_membership(changes: Changes<'_>) -> Vec<&Table> {
         return before.relations(changes.database());
     }
     let edited = changes.edited.iter().filter_map(|(_, oid)| before.table(*oid));
-    let oids: BTreeSet<Oid> = edited.flat_map(|table| before.partition_tree(table)).map(|it| it.oid).collect();
+    // A publication includes a partition by the identities and schemas of its ancestors, and by nothing else of theirs.
+    let place = |table: &Table| (table.schema, table.partition_of);
+    let is_moved = |table: &Table| changes.after.table(table.oid).map(place) != Some(place(table));
+    let tables = edited.flat_map(|table| if is_moved(table) { before.partition_tree(table) } else { vec![table] });
+    let oids: BTreeSet<Oid> = tables.map(|it| it.oid).collect();
     oids.into_iter().filter_map(|oid| before.table(oid)).filter(|it| it.database == changes.database()).collect()
 }
 

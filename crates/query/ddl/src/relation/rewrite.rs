@@ -5,6 +5,7 @@
 //! rows under the old id. A new index is built by the same plan, which then writes only that index's entries.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use catalog::{
     CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, Table, TableDescriptor,
@@ -103,7 +104,12 @@ async fn write_entries(editor: &mut Editor<'_>, table: &Table, index: IndexId) -
     };
     let exprs = table.row_columns().map(value).collect();
     let rows = whole_scan(editor, table, read).await?.project(exprs);
-    load(editor, table, &bind::load_rows(table, rows, Some(index))).await.map(drop)
+    // No row is routed or checked against bounds. A plan that knew the parent would examine all its partitions.
+    let target = match table.partition_of {
+        Some(_) => Arc::new(TableDescriptor { partition_of: None, ..TableDescriptor::clone(table) }),
+        None => table.clone(),
+    };
+    load(editor, table, &bind::load_rows(&target, rows, Some(index))).await.map(drop)
 }
 
 /// Stores the result of a query in a table that is saved already. Returns the row count.
