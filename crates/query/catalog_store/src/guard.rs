@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse, TableUses};
 use env::BoxFuture;
 use env::sync::Mutex;
+use imbl::OrdMap;
 use smallvec::SmallVec;
 use txn::{CatalogTimestamp, GuardedTxn, Isolation, LockMode, SchemaGuard, TxnResult};
 use types::Oid;
@@ -70,13 +71,13 @@ impl Recorded {
     }
 }
 
-/// The table locks of a transaction.
+/// The table locks of a transaction. Each DDL statement takes a copy, so the maps are persistent.
 #[derive(Clone, Debug, Default)]
 pub struct TableModes {
     /// LOCK TABLE in a weak mode, or `nextval`: a use like that of a statement.
-    stated: BTreeMap<Oid, LockMode>,
+    stated: OrdMap<Oid, LockMode>,
     /// Held in the queue of the table's key.
-    held: BTreeMap<Oid, LockMode>,
+    held: OrdMap<Oid, LockMode>,
     /// At a savepoint, the number of tables that were defined before it.
     defined: usize,
 }
@@ -233,9 +234,23 @@ impl UsedTables {
 
     /// The weak locks that the uses so far stand for.
     pub fn weak_modes(&self) -> BTreeMap<Oid, LockMode> {
-        let mut modes = self.locks.lock().stated.clone();
-        self.uses().iter().for_each(|(table, how)| join(&mut modes, table.oid, weak_mode(*how)));
+        let mut modes: BTreeMap<Oid, LockMode> = self.locks.lock().stated.clone().into_iter().collect();
+        for (table, how) in self.uses() {
+            let mode = weak_mode(how);
+            modes.entry(table.oid).and_modify(|known| *known = known.with(mode)).or_insert(mode);
+        }
         modes
+    }
+
+    /// One entry of [`UsedTables::weak_modes`], at a cost that does not grow with the transaction.
+    pub fn weak_mode_on(&self, table: Oid) -> Option<LockMode> {
+        let stated = self.locks.lock().stated.get(&table).copied();
+        let mut uses: Vec<TableUse> = self.used.lock().get(&table).into_iter().flatten().map(|it| it.how).collect();
+        for (list, _) in self.shared.lock().iter() {
+            uses.extend(list.iter().filter(|(it, _)| it.oid == table && can_change(it)).map(|(_, how)| *how));
+        }
+        uses.extend(self.is_defined(table).then_some(TableUse::Define));
+        stated.into_iter().chain(uses.into_iter().map(weak_mode)).reduce(LockMode::with)
     }
 
     pub fn hold_lock(&self, table: Oid, mode: LockMode) {
@@ -293,7 +308,7 @@ fn can_change(table: &Table) -> bool {
     !matches!(table.kind, RelationKind::Virtual) && !table.is_temporary()
 }
 
-fn join(modes: &mut BTreeMap<Oid, LockMode>, table: Oid, mode: LockMode) {
+fn join(modes: &mut OrdMap<Oid, LockMode>, table: Oid, mode: LockMode) {
     let known = modes.entry(table).or_insert(mode);
     *known = known.with(mode);
 }

@@ -185,7 +185,7 @@ impl LockHolders for Registry {
     fn users_of(&self, announcement: Announcement) -> Vec<(LockHandle, LockMode)> {
         let open = self.with_proxies().into_iter().filter_map(|session| session.open());
         let conflicting = |open: OpenTransaction| {
-            let mode = *open.used.upgrade()?.weak_modes().get(&announcement.table)?;
+            let mode = open.used.upgrade()?.weak_mode_on(announcement.table)?;
             let is_other = open.handle.id().is_some_and(|id| id != announcement.owner);
             (is_other && !mode.is_compatible_with(announcement.mode)).then_some((open.handle, mode))
         };
