@@ -35,9 +35,9 @@ pub use descriptor::*;
 pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
 pub use snapshot::{
-    Catalog, CatalogDefinitions, CatalogReads, ColocationGroup, KeyLimits, LeadingColumn, NameMatch, Named, Principal,
-    Protection, Published, RequiredColumns, Requirement, RoleUse, RowTracer, SearchPath, ValueEncoding,
-    check_job_count, check_other_nodes, converts_to_json,
+    Catalog, CatalogDefinitions, CatalogReads, ColocationGroup, DescriptorSet, KeyLimits, LeadingColumn, Mark,
+    NameMatch, Named, Principal, Protection, Published, RequiredColumns, Requirement, RoleUse, RowTracer, SearchPath,
+    ValueEncoding, check_job_count, check_other_nodes, converts_to_json,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

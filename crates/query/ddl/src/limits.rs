@@ -1,6 +1,6 @@
 //! The limits on what the definitions of roles other than superusers make a node hold, beside the catalog itself.
 
-use catalog::{Catalog, Descriptor};
+use catalog::{Catalog, Descriptor, Mark};
 use sqlstate::SqlResult;
 use syntax::ast::Ddl;
 
@@ -32,7 +32,7 @@ pub async fn check(editor: &Editor<'_>, statement: &Ddl) -> SqlResult<()> {
     if edited_jobs(after) <= edited_jobs(before) {
         return Ok(());
     }
-    catalog::check_job_count(after.descriptors().map(|it| jobs_of(after, it)).sum())
+    catalog::check_job_count(after.marked(Mark::Jobs).map(|it| jobs_of(after, it)).sum())
 }
 
 /// The number of background jobs that maintain an object.

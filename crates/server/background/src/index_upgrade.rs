@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, IndexDescriptor, IndexState, Table};
+use catalog::{Catalog, IndexDescriptor, IndexState, Mark, Table};
 use env::BoxFuture;
 use gateway::Server;
 use jobs::{Job, JobKind, Jobs, NewJob};
@@ -82,11 +82,9 @@ fn subject_of(index: &IndexDescriptor) -> Option<u64> {
 
 fn outdated_indexes(catalog: &Catalog) -> Vec<(&Table, &IndexDescriptor)> {
     let mut found = Vec::new();
-    for descriptor in catalog.descriptors() {
-        let Descriptor::Relation(table) = descriptor else { continue };
+    for table in catalog.marked_relations(Mark::UntypedKeys) {
         let is_outdated = |index: &IndexDescriptor| {
-            table.stores_rows()
-                && index.key_format == KeyFormat::Untyped
+            index.key_format == KeyFormat::Untyped
                 && index.state == IndexState::Public
                 && !catalog.index_limits(table, index).is_empty()
         };

@@ -52,7 +52,7 @@ impl SubscriptionJobs {
     pub async fn maintain(&self) {
         loop {
             self.env().sleep(CHECK_INTERVAL).await;
-            if self.server.catalogs.newest().is_some_and(|catalog| all(&catalog).next().is_some())
+            if self.server.catalogs.newest().is_some_and(|catalog| catalog.all_subscriptions().next().is_some())
                 && let Err(error) = self.create_missing_jobs().await
             {
                 tracing::debug!(%error, "could not check the jobs of subscriptions");
@@ -62,7 +62,7 @@ impl SubscriptionJobs {
 
     async fn create_missing_jobs(&self) -> SqlResult<()> {
         let ((jobs, _), catalog) = (self.jobs.active().await?, self.catalog().await?);
-        for new in all(&catalog).map(|subscription| new_job(&catalog, subscription)).collect::<Vec<_>>() {
+        for new in catalog.all_subscriptions().map(|subscription| new_job(&catalog, subscription)).collect::<Vec<_>>() {
             if !jobs.iter().any(|job| job.kind == JOB_KIND && job.subject == new.subject) {
                 self.jobs.create(&new).await?;
             }
@@ -164,10 +164,6 @@ impl JobKind for SubscriptionJobs {
             self.finish(job, oid).await
         })
     }
-}
-
-fn all(catalog: &Catalog) -> impl Iterator<Item = &Arc<SubscriptionDescriptor>> {
-    catalog.databases().into_iter().flat_map(|database| catalog.subscriptions(database.oid))
 }
 
 /// Returns false if the last attempt has ended in the same way.

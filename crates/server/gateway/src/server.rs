@@ -13,7 +13,7 @@ use env::{BoxFuture, Budget, Env, Mono};
 use executor::SpillSpace;
 use executor::shuffle::Workers;
 use executor::statistics::StatisticsCache;
-use keyspace::{NodeId, TableId, Timestamp};
+use keyspace::{NodeId, Timestamp};
 use monitor::proto::Period;
 use monitor::{EventLog, StatementStatistics, TableUsage};
 use notifications::NotificationBus;
@@ -231,14 +231,6 @@ impl Server {
     /// The lowest timestamp at which this node may still read. The GC threshold stays below it.
     pub fn oldest_read(&self) -> Option<Timestamp> {
         self.sessions.oldest_read(self.config.env.now()).into_iter().chain(self.notifications.oldest_read()).min()
-    }
-
-    /// The names of all tables by storage id, from the newest cached catalog. It works without a quorum.
-    pub fn table_names(&self) -> BTreeMap<TableId, String> {
-        let Some(catalog) = self.catalogs.newest() else { return BTreeMap::new() };
-        let databases = catalog.databases();
-        let tables = databases.iter().flat_map(|database| catalog.relations(database.oid));
-        tables.filter_map(|table| Some((table.storage()?, table.name.clone()))).collect()
     }
 
     /// The open sessions of clients.

@@ -1,6 +1,5 @@
 //! Shows storage keys as a table, an index and column values.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use catalog::quote::quote_ident;
@@ -9,10 +8,9 @@ use keyspace::{FIRST_USER_TABLE, IndexId, Key, TableId, encoding};
 use planner::plan::write::inverted_classes;
 use types::{EvalContext, WithDefinitions, keys};
 
-/// The tables of all databases by their storage ids. Make it once for many keys.
+/// Names the keys of all databases.
 pub struct KeyNames<'c> {
     catalog: &'c Catalog,
-    tables: BTreeMap<TableId, &'c Table>,
 }
 
 /// A whole key, or the prefix of one at which a range begins.
@@ -26,13 +24,14 @@ pub struct KeyName<'c> {
 
 impl<'c> KeyNames<'c> {
     pub fn new(catalog: &'c Catalog) -> KeyNames<'c> {
-        let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-        let tables = tables.flat_map(|table| table.rewrite.iter().map(|rewrite| &rewrite.target).chain([table]));
-        KeyNames { catalog, tables: tables.filter_map(|table| Some((table.storage()?, table))).collect() }
+        KeyNames { catalog }
     }
 
+    /// For the storage that an online rewrite is filling, the table as it will be.
     pub fn table(&self, key: &Key) -> Option<&'c Table> {
-        self.tables.get(&storage_of(key)?).copied()
+        let storage = storage_of(key)?;
+        let table = self.catalog.relation_with_storage(storage)?;
+        Some(table.rewrite.as_ref().filter(|_| table.storage() != Some(storage)).map_or(table, |it| &it.target))
     }
 
     pub fn name(&self, key: &Key) -> KeyName<'c> {

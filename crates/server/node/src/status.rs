@@ -5,11 +5,11 @@ pub mod loads;
 mod overview;
 pub mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use background::health::Problem;
-use keyspace::{Locality, NodeId, SYSTEM_RANGE, TableId, encoding};
+use keyspace::{Locality, NodeId, SYSTEM_RANGE};
 use rpc::cluster::{ClusterState, NodeInfo, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::disks::SlowNode;
 use rpc::range::ReplicaRole;
@@ -40,8 +40,6 @@ pub struct StatusInput<'a> {
     pub node: NodeId,
     /// The cluster version.
     pub version: u32,
-    /// Names, by storage ids.
-    pub tables: &'a BTreeMap<TableId, String>,
 }
 
 /// Describes the disk of a node that is low on free space, and has `free_bytes`, or is slow.
@@ -207,7 +205,6 @@ impl StatusInput<'_> {
             replicas.map(|replica| replica.node.0.to_string()).collect::<Vec<_>>().join(",")
         };
         let (start, end) = (range.descriptor.spans.main_start(), range.descriptor.spans.end());
-        let table = encoding::take_uint(&mut &start[..]).and_then(|table| self.tables.get(&TableId(table)));
         let missing: Vec<String> = missing(range, &self.cluster_state.nodes).iter().map(ToString::to_string).collect();
         json!({
             "range": range.descriptor.id.0,
@@ -216,7 +213,7 @@ impl StatusInput<'_> {
             "end": end.to_string(),
             "start_name": labels.text(start),
             "end_name": labels.text(end),
-            "table": table,
+            "table": labels.table_name(start),
             "leader": range.leader.map(|node| node.0),
             "voters": with_role(ReplicaRole::Voter),
             "learners": with_role(ReplicaRole::Learner),
@@ -237,8 +234,10 @@ fn spare(range: &RangeSummary, can: impl Fn(NodeId) -> bool) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use keyspace::{RangeId, ReplicaId, Span};
+    use catalog::testing;
+    use keyspace::{RangeId, ReplicaId, Span, TableId};
     use rpc::range::{RangeDescriptor, ReplicaDescriptor};
+    use types::Oid;
 
     fn cluster_state(live: &[bool], voters: &[u64]) -> ClusterState {
         let info = |(index, live): (usize, &bool)| NodeInfo {
@@ -283,7 +282,6 @@ mod tests {
             not_ready: None,
             node: NodeId(1),
             version: 1,
-            tables: &BTreeMap::new(),
         }
         .summary()
     }
@@ -295,7 +293,7 @@ mod tests {
         cluster_state.ranges[0].descriptor.spans = keyspace::table_span(TableId(1_000)).into();
         cluster_state.ranges.insert(0, whole);
         cluster_state.ranges[0].descriptor.replicas.truncate(1);
-        let tables = BTreeMap::from([(TableId(1_000), "t".to_owned())]);
+        let catalog = testing::catalog(Oid(5), &[], vec![testing::table(Oid(1_000), Oid(2200), "t", &[])]);
         let (silence, expiry) = (Some(Duration::ZERO), Duration::from_secs(5));
         let input = StatusInput {
             cluster_state: &cluster_state,
@@ -311,9 +309,8 @@ mod tests {
             not_ready: None,
             node: NodeId(1),
             version: 1,
-            tables: &tables,
         };
-        let json = input.to_json(&KeyLabels::new(&catalog::Catalog::default(), None));
+        let json = input.to_json(&KeyLabels::new(&catalog, None));
         assert_eq!(json["has_quorum"], false);
         let ranges = &json["ranges"];
         assert_eq!((&ranges[0]["missing"], &ranges[0]["table"]), (&json!("n2, n3"), &json!("t")), "it comes first");

@@ -8,10 +8,8 @@ use crate::ViewContext;
 
 pub(crate) fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for group in cx.catalog.colocation_groups() {
-        let Some((first, _)) = group.members.first().filter(|(table, _)| table.database == cx.path.database) else {
-            continue;
-        };
+    for group in cx.catalog.colocation_groups(cx.path.database) {
+        let (first, _) = group.members[0];
         for (table, index) in &group.members {
             let column = index.columns.first().and_then(|part| table.column(part.column));
             rows.push(row! { selection.relation;

@@ -1,6 +1,6 @@
 //! `cairn.incremental_views`: the state and the lag of the incremental materialized views of all databases.
 
-use catalog::{Descriptor, Table};
+use catalog::{Mark, Table};
 use executor::incremental::Progress;
 use jobs::{INCREMENTAL_VIEW, Job, JobState};
 use sqlstate::SqlResult;
@@ -12,14 +12,7 @@ use types::{Datum, Row};
 use crate::ViewContext;
 
 pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
-    let mut views: Vec<Table> = Vec::new();
-    for descriptor in cx.catalog.descriptors() {
-        if let Descriptor::Relation(view) = descriptor
-            && view.is_incremental()
-        {
-            views.push(view.clone());
-        }
-    }
+    let views: Vec<Table> = cx.catalog.marked_relations(Mark::Jobs).filter(|it| it.is_incremental()).cloned().collect();
     let Some(service) = cx.views.jobs.get().filter(|_| !views.is_empty()) else { return Ok(Vec::new()) };
     let ((jobs, _), client) = (service.jobs.active().await?, &service.changes.txn);
     let (now, mut rows) = (client.timestamp().await?.at, Vec::new());

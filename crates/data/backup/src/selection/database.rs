@@ -22,13 +22,13 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
         .with_hint("Restore it under a new name, or drop it first."));
     }
     let mut members = Vec::new();
-    for descriptor in oids.source.descriptors() {
+    for descriptor in oids.source.descriptors_of(database) {
         let is_elsewhere = oids.source.database_containing(descriptor).is_some_and(|it| it != database);
         if is_elsewhere || oids.source.is_temporary(descriptor) {
             continue;
         }
         let mentioned = mentions(descriptor);
-        if !mentioned.contains(&database) || matches!(descriptor, Descriptor::Role(_) | Descriptor::Comment(_)) {
+        if !mentioned.contains(&database) {
             continue;
         }
         // An initial database or schema has an OID among the built-in ones.

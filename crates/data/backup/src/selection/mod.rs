@@ -20,7 +20,7 @@ mod table;
 use std::sync::Arc;
 
 pub(crate) use self::restored::Restored;
-use catalog::{Catalog, Descriptor, DescriptorKind, TableDescriptor};
+use catalog::{Catalog, Descriptor, DescriptorKind, Mark, TableDescriptor};
 use sqlstate::SqlResult;
 
 pub(crate) use self::cluster::not_empty;
@@ -69,8 +69,7 @@ pub(crate) fn select_template(
 /// Jobs are not restored, so a table that is being rewritten is taken as it was before.
 fn without_rewrites(source: &Catalog) -> Catalog {
     let mut catalog = source.clone();
-    for descriptor in source.descriptors() {
-        let Descriptor::Relation(table) = descriptor else { continue };
+    for table in source.marked_relations(Mark::Rewritten) {
         let Some(rewrite) = &table.rewrite else { continue };
         catalog.put(source.base(), TableDescriptor { rewrite: None, ..TableDescriptor::clone(table) }.into());
         for (sequence, _) in &rewrite.sequences {

@@ -4,6 +4,7 @@ use imbl::OrdMap;
 use keyspace::Timestamp;
 use types::Oid;
 
+use super::diff::changed_keys;
 use super::{Catalog, Later};
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, ObjectId, RoutineDescriptor, Table, TableDescriptor,
@@ -39,23 +40,18 @@ impl Catalog {
 
     /// The descriptors, temporary ones included, that the transaction has created, changed or dropped since it held `earlier`.
     pub fn changed_since(&self, earlier: &Catalog) -> Vec<DescriptorId> {
-        let mut changed = Vec::new();
-        for (id, descriptor) in &self.own {
-            if earlier.own.get(id) != Some(descriptor) {
-                changed.push(*id);
-            }
-        }
-        for (id, descriptor) in &self.temporary {
-            if earlier.temporary.get(id) != Some(descriptor) {
-                changed.push(*id);
-            }
-        }
-        changed.extend(earlier.temporary.keys().copied().filter(|id| !self.temporary.contains_key(id)));
-        changed
+        let own = changed_keys(&earlier.own, &self.own).filter(|id| self.own.contains_key(id));
+        own.chain(changed_keys(&earlier.temporary, &self.temporary)).collect()
+    }
+
+    /// The relations among [`Catalog::changed_since`] that still exist.
+    pub fn relations_changed_since(&self, earlier: &Catalog) -> Vec<&Table> {
+        let relations = self.changed_since(earlier).into_iter().filter(|(kind, _)| *kind == DescriptorKind::Relation);
+        relations.filter_map(|(_, oid)| self.table(oid)).collect()
     }
 
     /// The permanent relations that the transaction has created or changed.
-    pub fn changed_relations(&self) -> impl Iterator<Item = &Table> {
+    pub(super) fn changed_relations(&self) -> impl Iterator<Item = &Table> {
         self.own.values().flatten().filter_map(TableDescriptor::of)
     }
 

@@ -1,12 +1,14 @@
 //! Colocation groups: the tables and indexes whose keys begin with the same value
 //! (docs/internals/decisions/0142-colocation-groups.md).
 
+use std::collections::BTreeSet;
+
 use keyspace::{PlacementRules, RANGE_SPANS_MAX};
 use types::keys::{self, KeyColumn};
 use types::{Collation, Oid, SqlType};
 
 use super::Catalog;
-use crate::Map;
+use super::index::IndexKey;
 use crate::descriptor::{ColumnId, ForeignKeyDescriptor, IndexDescriptor, IndexMethod, Table, TableDescriptor};
 
 /// A range needs one span for each member. Later members are left out, so that it has spans to spare.
@@ -16,6 +18,21 @@ pub struct ColocationGroup<'c> {
     pub encoding: ValueEncoding,
     /// At least two, in key order. The first is a primary index.
     pub members: Vec<(&'c Table, &'c IndexDescriptor)>,
+}
+
+impl<'c> ColocationGroup<'c> {
+    /// The group of one set of [`Catalog::colocated_tables`], if it has two members.
+    pub fn of(tables: &[&'c Table]) -> Option<ColocationGroup<'c>> {
+        let (encoding, mut members) = (LeadingColumn::of_table(tables.first()?)?.encoding, Vec::new());
+        for &table in tables {
+            let leading = LeadingColumn::of_table(table)?;
+            let indexes = table.indexes.iter().filter(|index| LeadingColumn::of_index(table, index) == Some(leading));
+            members.extend(indexes.map(|index| (table, index)));
+        }
+        members.sort_by_key(|(table, index)| (table.storage(), index.id));
+        members.truncate(MEMBERS_MAX);
+        (members.len() > 1).then_some(ColocationGroup { encoding, members })
+    }
 }
 
 /// How a key stores its first value. Under equal encodings, equal values have equal bytes.
@@ -75,64 +92,58 @@ impl Catalog {
         self.table(table.colocate_with?).filter(|target| target.database == table.database && target.stores_rows())
     }
 
-    /// The groups of all databases.
-    pub fn colocation_groups(&self) -> Vec<ColocationGroup<'_>> {
-        let keyed = self.find_all::<TableDescriptor>().filter_map(|it| Some((it, LeadingColumn::of_table(it)?)));
-        let mut tables: Vec<(&Table, LeadingColumn)> = keyed.collect();
-        tables.sort_by_key(|(table, _)| table.storage());
-        let mut sets = self.linked_sets(&tables);
-        let mut groups: Vec<ColocationGroup<'_>> = Vec::new();
-        for (number, (table, leading)) in tables.into_iter().enumerate() {
-            groups.push(ColocationGroup { encoding: leading.encoding, members: Vec::new() });
-            let indexes = table.indexes.iter().filter(|index| LeadingColumn::of_index(table, index) == Some(leading));
-            groups[sets.first_of(number)].members.extend(indexes.map(|index| (table, index)));
-        }
-        groups.retain(|group| group.members.len() > 1);
-        for group in &mut groups {
-            group.members.sort_by_key(|(table, index)| (table.storage(), index.id));
-            group.members.truncate(MEMBERS_MAX);
-        }
+    /// The groups of one database, in the order of their first keys.
+    pub fn colocation_groups(&self, database: Oid) -> Vec<ColocationGroup<'_>> {
+        let sets = self.colocated_tables(self.relations(database));
+        let mut groups: Vec<ColocationGroup<'_>> = sets.iter().filter_map(|set| ColocationGroup::of(set)).collect();
+        groups.sort_by_key(|group| group.members[0].0.storage());
         groups
     }
 
-    /// Joins each table with those that it declares or references. A table with placement rules shares no range with another.
-    fn linked_sets(&self, tables: &[(&Table, LeadingColumn)]) -> DisjointSets {
-        let without_rules =
-            tables.iter().enumerate().filter(|(_, (it, _))| it.placement_rules() == PlacementRules::default());
-        let numbers: Map<Oid, usize> = without_rules.map(|(number, (table, _))| (table.oid, number)).collect();
-        let mut sets = DisjointSets((0..tables.len()).collect());
-        for &number in numbers.values() {
-            let (table, leading) = tables[number];
-            let compatible =
-                |oid: Oid| numbers.get(&oid).copied().filter(|it| tables[*it].1.encoding == leading.encoding);
-            let referenced = |key: &ForeignKeyDescriptor| {
-                let other = compatible(key.target).filter(|_| !table.is_derived_key(key))?;
-                let mut pairs = key.columns.iter().zip(&key.target_columns);
-                pairs.any(|(own, target)| (*own, *target) == (leading.column, tables[other].1.column)).then_some(other)
-            };
-            let declared = self.colocation_target(table).and_then(|target| compatible(target.oid));
-            for other in table.foreign_keys.iter().filter_map(referenced).chain(declared) {
-                sets.join(number, other);
+    /// The disjoint sets of tables that are joined to one of `tables`, directly or through others.
+    pub fn colocated_tables<'c>(&'c self, tables: impl IntoIterator<Item = &'c Table>) -> Vec<Vec<&'c Table>> {
+        let (mut sets, mut seen) = (Vec::new(), BTreeSet::new());
+        for first in tables {
+            let (mut set, mut pending) = (Vec::new(), Vec::from_iter(seen.insert(first.oid).then_some(first)));
+            while let Some(table) = pending.pop() {
+                let joined =
+                    self.colocation_neighbors(table).into_iter().filter(|it| table.joins(it) || it.joins(table));
+                pending.extend(joined.filter(|it| seen.insert(it.oid)));
+                set.push(table);
             }
+            sets.extend((!set.is_empty()).then_some(set));
         }
         sets
     }
+
+    /// The tables that may be joined directly to `table`, which may also be an earlier version or a dropped one.
+    pub fn colocation_neighbors(&self, table: &TableDescriptor) -> Vec<&Table> {
+        let targets = table.colocation_targets().into_iter().filter_map(|oid| self.table(oid));
+        targets.chain(self.find_by::<TableDescriptor>(IndexKey::ColocationTarget(table.oid))).collect()
+    }
 }
 
-/// A union-find structure in which the lowest element represents its set.
-struct DisjointSets(Vec<usize>);
-
-impl DisjointSets {
-    fn first_of(&mut self, mut element: usize) -> usize {
-        while self.0[element] != element {
-            self.0[element] = self.0[self.0[element]];
-            element = self.0[element];
-        }
-        element
+impl TableDescriptor {
+    /// The tables that this one may [join](TableDescriptor::joins), as far as its own descriptor shows.
+    pub(super) fn colocation_targets(&self) -> Vec<Oid> {
+        let Some(leading) = LeadingColumn::of_table(self) else { return Vec::new() };
+        let keys = self.foreign_keys.iter().filter(|key| key.columns.contains(&leading.column));
+        keys.map(|key| key.target).chain(self.colocate_with).collect()
     }
 
-    fn join(&mut self, one: usize, other: usize) {
-        let (one, other) = (self.first_of(one), self.first_of(other));
-        self.0[one.max(other)] = one.min(other);
+    /// True if this table declares or references `other` as its group. A table with placement rules shares no range with another.
+    fn joins(&self, other: &TableDescriptor) -> bool {
+        let leading = |table: &TableDescriptor| {
+            LeadingColumn::of_table(table).filter(|_| table.placement_rules() == PlacementRules::default())
+        };
+        let Some((own, theirs)) = leading(self).zip(leading(other)) else { return false };
+        let references = |key: &ForeignKeyDescriptor| {
+            let mut pairs = key.columns.iter().zip(&key.target_columns);
+            key.target == other.oid
+                && pairs.any(|pair| pair == (&own.column, &theirs.column))
+                && !self.is_derived_key(key)
+        };
+        let declares = self.colocate_with == Some(other.oid) && self.database == other.database;
+        own.encoding == theirs.encoding && (declares || self.foreign_keys.iter().any(references))
     }
 }

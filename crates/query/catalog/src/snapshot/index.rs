@@ -7,6 +7,7 @@ use imbl::OrdSet;
 use keyspace::TableId;
 use types::Oid;
 
+use super::marks::Mark;
 use crate::descriptor::{Descriptor, DescriptorId, DescriptorKind, NameClass, TableDescriptor};
 
 /// The names that a listing selects.
@@ -41,13 +42,16 @@ pub(super) enum IndexKey {
     Name(Namespace, Arc<str>),
     /// The storage of a relation, and the one that an online rewrite is filling.
     Storage(TableId),
-    /// The tables of a database that an online rewrite is copying.
-    Rewritten(Oid),
+    /// A table with which this one may form a colocation group.
+    ColocationTarget(Oid),
+    Marked(Mark),
 }
 
 fn keys_of(descriptor: &Descriptor) -> Vec<IndexKey> {
-    let Some(database) = descriptor.database() else { return Vec::new() };
-    let mut keys = vec![IndexKey::Database(database)];
+    let marks = Mark::ALL.into_iter().filter(|mark| mark.applies_to(descriptor));
+    let mut keys: Vec<IndexKey> = marks.map(IndexKey::Marked).collect();
+    let Some(database) = descriptor.database() else { return keys };
+    keys.push(IndexKey::Database(database));
     keys.extend(descriptor.schema().map(IndexKey::Schema));
     let names = descriptor.names().into_iter();
     keys.extend(names.map(|it| IndexKey::Name(Namespace::Database(database, it.class), it.name.into())));
@@ -64,7 +68,7 @@ fn add_relation_keys(table: &TableDescriptor, keys: &mut Vec<IndexKey>) {
         keys.extend(namespaces.map(|namespace| IndexKey::Name(namespace, name.clone())));
     }
     keys.extend(table.storage().into_iter().chain(table.next_storage()).map(IndexKey::Storage));
-    keys.extend(table.rewrite.is_some().then_some(IndexKey::Rewritten(table.database)));
+    keys.extend(table.colocation_targets().into_iter().map(IndexKey::ColocationTarget));
 }
 
 #[derive(Clone, Debug, Default)]
@@ -86,6 +90,15 @@ impl Index {
     /// The descriptors of one kind that have the key, sorted by OID.
     pub fn get(&self, kind: DescriptorKind, key: IndexKey) -> impl Iterator<Item = DescriptorId> {
         self.0.range((kind, key.clone(), Oid(0))..=(kind, key, Oid(u32::MAX))).map(|(kind, _, oid)| (*kind, *oid))
+    }
+
+    /// The relations with each storage id from `first` on, in the order of those ids.
+    pub fn storages_from(&self, first: TableId) -> impl Iterator<Item = (TableId, DescriptorId)> {
+        let rest = self.0.range((DescriptorKind::Relation, IndexKey::Storage(first), Oid(0))..);
+        rest.map_while(|(kind, key, oid)| match key {
+            IndexKey::Storage(storage) => Some((*storage, (*kind, *oid))),
+            _ => None,
+        })
     }
 
     /// The descriptors of one kind that have a matching name, sorted by OID.

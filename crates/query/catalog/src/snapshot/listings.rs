@@ -1,5 +1,5 @@
-//! Lists of user objects by database, schema, name and storage. Each is sorted by OID, and costs time in proportion to its
-//! length. Built-in objects are not listed.
+//! Lists of user objects by database, schema, name, storage and mark. Each costs time in proportion to its length, and is sorted
+//! by OID unless it says otherwise. Built-in objects are not listed.
 
 use std::sync::Arc;
 
@@ -8,10 +8,17 @@ use types::Oid;
 
 use super::Catalog;
 use super::index::{IndexKey, NameMatch, Namespace};
+use super::marks::Mark;
 use crate::descriptor::*;
 
 impl Catalog {
     // ---- by database ----
+
+    /// A database and the objects in it, without comments. They are sorted by kind first.
+    pub fn descriptors_of(&self, database: Oid) -> impl Iterator<Item = &Descriptor> {
+        let own = self.entry((DescriptorKind::Database, database)).map(|entry| &entry.descriptor);
+        own.into_iter().chain(self.descriptors_by(IndexKey::Database(database)))
+    }
 
     pub fn relations(&self, database: Oid) -> Vec<&Table> {
         self.find_by(IndexKey::Database(database)).collect()
@@ -40,7 +47,7 @@ impl Catalog {
 
     /// The tables of a database that an online rewrite is copying.
     pub fn rewritten_tables(&self, database: Oid) -> impl Iterator<Item = &Table> {
-        self.find_by(IndexKey::Rewritten(database))
+        self.marked_relations(Mark::Rewritten).filter(move |table| table.database == database)
     }
 
     // ---- by schema ----
@@ -96,16 +103,43 @@ impl Catalog {
         self.find_by(IndexKey::Storage(storage)).next()
     }
 
+    /// The relations whose storage id is `first` or higher, in the order of their keys.
+    pub fn relations_by_storage(&self, first: TableId) -> impl Iterator<Item = (TableId, &Table)> {
+        let found = self.all_objects().index.storages_from(first);
+        let tables = found.filter_map(|(storage, id)| Some((storage, TableDescriptor::of(self.indexed(id))?)));
+        tables.filter(|(storage, table)| table.storage() == Some(*storage))
+    }
+
+    // ---- in all databases ----
+
+    /// They are sorted by kind first.
+    pub fn marked(&self, mark: Mark) -> impl Iterator<Item = &Descriptor> {
+        self.descriptors_by(IndexKey::Marked(mark))
+    }
+
+    pub fn marked_relations(&self, mark: Mark) -> impl Iterator<Item = &Table> {
+        self.find_by(IndexKey::Marked(mark))
+    }
+
+    pub fn all_subscriptions(&self) -> impl Iterator<Item = &Arc<SubscriptionDescriptor>> {
+        self.find_all()
+    }
+
+    fn descriptors_by(&self, key: IndexKey) -> impl Iterator<Item = &Descriptor> {
+        let index = &self.all_objects().index;
+        DescriptorKind::ALL.into_iter().flat_map(move |kind| index.get(kind, key.clone())).map(|id| self.indexed(id))
+    }
+
     pub(super) fn find_by<T: DescriptorVariant>(&self, key: IndexKey) -> impl Iterator<Item = &Arc<T>> {
-        self.all_objects().index.get(T::KIND, key).map(|id| self.indexed(id))
+        self.all_objects().index.get(T::KIND, key).filter_map(|id| T::of(self.indexed(id)))
     }
 
     fn find_by_name<T: DescriptorVariant>(&self, namespace: Namespace, name: NameMatch<'_>) -> Vec<&Arc<T>> {
-        self.all_objects().index.named(T::KIND, namespace, name).into_iter().map(|id| self.indexed(id)).collect()
+        let ids = self.all_objects().index.named(T::KIND, namespace, name);
+        ids.into_iter().filter_map(|id| T::of(self.indexed(id))).collect()
     }
 
-    fn indexed<T: DescriptorVariant>(&self, id: DescriptorId) -> &Arc<T> {
-        let entry = self.objects.descriptors.get(&id);
-        entry.and_then(|entry| T::of(&entry.descriptor)).expect("the index lists only existing descriptors")
+    fn indexed(&self, id: DescriptorId) -> &Descriptor {
+        &self.objects.descriptors.get(&id).expect("the index lists only existing descriptors").descriptor
     }
 }

@@ -127,6 +127,9 @@ impl Catalog {
     /// This catalog with the enum labels that the committed catalog `now` has; `None` if it has them already. Unless
     /// `follows_renames`, a type stays as it is if one of its labels was renamed.
     pub fn with_labels_of(&self, now: &Catalog, follows_renames: bool) -> Option<Catalog> {
+        if now.version == self.version {
+            return None;
+        }
         let mut catalog = None;
         for old in self.find_all::<TypeDescriptor>().filter(|ty| now.supersedes(self, (DescriptorKind::Type, ty.oid))) {
             let Some((committed, Descriptor::Type(new))) = now.get(DescriptorKind::Type, old.oid) else { continue };
@@ -193,14 +196,6 @@ impl Catalog {
     pub fn supersedes(&self, then: &Catalog, id: DescriptorId) -> bool {
         let Some(old) = then.entry(id).filter(|old| old.committed != Timestamp::ZERO) else { return false };
         self.entry(id).map_or(self.version, |new| new.committed) > old.committed
-    }
-
-    /// The entries that `other` lacks or has in another version.
-    pub(super) fn differences_from(&self, other: &Catalog) -> impl Iterator<Item = (&DescriptorId, &Entry)> {
-        let is_shared = Arc::ptr_eq(&self.objects, &other.objects);
-        let entries = (!is_shared).then(|| self.objects.descriptors.iter()).into_iter().flatten();
-        let theirs = other.objects.descriptors.clone();
-        entries.filter(move |(id, entry)| theirs.get(*id).is_none_or(|theirs| theirs.committed != entry.committed))
     }
 
     /// False if another object has the descriptor's name here, or its schema is missing.

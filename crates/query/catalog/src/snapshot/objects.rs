@@ -33,6 +33,13 @@ impl Entry {
     }
 }
 
+/// Equal entries are the same version of one object.
+impl PartialEq for Entry {
+    fn eq(&self, other: &Entry) -> bool {
+        self.committed == other.committed && self.descriptor.is_same(&other.descriptor)
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Objects {
     /// Identifies the contents within this process: every change assigns a new one.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use types::{FunctionId, Oid, SqlType};
 
-use super::Catalog;
+use super::{Catalog, Mark};
 use crate::builtin::{self, ROOT, TRUSTED_LANGUAGES};
 use crate::descriptor::*;
 
@@ -164,6 +164,6 @@ impl Catalog {
 
     /// The databases, schemas and relations on which PUBLIC still has all privileges because an earlier release made them.
     pub fn legacy_objects(&self) -> impl Iterator<Item = &Descriptor> {
-        self.descriptors().filter(|descriptor| descriptor.protection().is_some_and(|it| it.is_legacy()))
+        self.marked(Mark::LegacyPrivileges)
     }
 }

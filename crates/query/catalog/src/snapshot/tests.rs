@@ -232,3 +232,36 @@ fn listings_have_the_objects_of_one_database_schema_name_or_storage() {
     assert_eq!(catalog.relation_with_storage(TableId(7)).map(|table| table.oid), Some(Oid(16_403)));
     assert!(catalog.has_constraint_named(PUBLIC, "item_pkey") && !catalog.has_constraint_named(SHOP, "item_pkey"));
 }
+
+#[test]
+fn a_mark_follows_its_descriptor() {
+    let mut catalog = catalog();
+    let plain = TableDescriptor::clone(catalog.table(Oid(16_402)).unwrap());
+    let options = vec![("replicas".to_owned(), "5".to_owned())];
+    catalog.put(Timestamp(2), TableDescriptor { options, ..plain.clone() }.into());
+    assert_eq!(oids(catalog.marked_relations(Mark::PlacementRules).collect()), [16_402]);
+    assert_eq!(catalog.marked(Mark::Jobs).count(), 0);
+    catalog.put(Timestamp(3), plain.into());
+    assert_eq!(catalog.marked(Mark::PlacementRules).count(), 0);
+    assert_eq!(oids(catalog.relations_by_storage(TableId(16_402)).map(|(_, table)| table).collect()), [16_402, 16_403]);
+}
+
+#[test]
+fn a_difference_has_exactly_the_changed_descriptors() {
+    let table = |oid: u32| testing::table(Oid(oid), PUBLIC, &format!("t{oid}"), &[]);
+    let mut earlier = catalog();
+    (20_000..20_600).step_by(2).for_each(|oid| earlier.put_own(table(oid).into()));
+    // The changes fall at every position of the maps' nodes.
+    for oid in (20_000..20_500).step_by(2) {
+        let mut later = earlier.clone();
+        later.put_own(TableDescriptor { row_security: true, ..table(oid) }.into());
+        later.put_own(table(oid + 33).into());
+        later.remove_own(DescriptorKind::Relation, Oid(oid + 64));
+        let (before, after) = (earlier.descriptor_set(), later.descriptor_set());
+        let oid_of = |descriptor: Option<&Descriptor>| descriptor.map(|it| it.oid().0);
+        let diff: Vec<_> = before.diff(&after).map(|(old, new)| (oid_of(old), oid_of(new))).collect();
+        assert_eq!(diff, [(Some(oid), Some(oid)), (None, Some(oid + 33)), (Some(oid + 64), None)]);
+        assert_eq!(later.changed_since(&earlier).len(), 3);
+        assert_eq!(oids(later.relations_changed_since(&earlier)), [oid, oid + 33]);
+    }
+}

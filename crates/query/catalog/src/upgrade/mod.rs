@@ -20,7 +20,7 @@ use std::sync::Arc;
 use self::indexes::stale_indexes;
 use crate::deparse::Deparser;
 use crate::descriptor::{DependencyKind, Descriptor, DescriptorId, ObjectId, Provenance, StoredQuery};
-use crate::snapshot::{Catalog, RowTracer, SearchPath};
+use crate::snapshot::{Catalog, Mark, RowTracer, SearchPath};
 
 /// The binder, which is in a crate above this one.
 pub trait Converter: RowTracer {
@@ -56,7 +56,14 @@ pub fn is_outdated(descriptor: &Descriptor) -> bool {
 
 /// Describes the objects whose meaning the conversion may have changed, and the views, indexes and others that use them.
 pub fn changed_objects(catalog: &Catalog) -> Vec<String> {
-    with_dependents(catalog, catalog.descriptors().flat_map(|it| changed_parts(catalog, it)).collect())
+    let candidates = catalog.marked(Mark::UncertainConversion).chain(catalog.marked(Mark::UntypedKeys));
+    with_dependents(catalog, candidates.flat_map(|it| changed_parts(catalog, it)).collect())
+}
+
+impl Descriptor {
+    pub(crate) fn has_uncertain_conversion(&self) -> bool {
+        !uncertain_definitions(self).is_empty()
+    }
 }
 
 /// The stored queries of a descriptor, each with the object that it defines.
@@ -89,10 +96,15 @@ fn unbound_expressions(descriptor: &Descriptor) -> Vec<ObjectId> {
     defaults.chain(checks.map(|it| ObjectId::Constraint { table, constraint: it.oid })).collect()
 }
 
-/// The parts of a converted descriptor that have not certainly kept their meaning.
-fn changed_parts(catalog: &Catalog, descriptor: &Descriptor) -> Vec<ObjectId> {
+/// The queries and expressions of a converted descriptor that have not certainly kept their meaning.
+fn uncertain_definitions(descriptor: &Descriptor) -> Vec<ObjectId> {
     let changed = queries(descriptor).into_iter().filter(|(_, query)| query.provenance == Provenance::Changed);
-    let mut parts: Vec<ObjectId> = changed.map(|(object, _)| object).chain(unbound_expressions(descriptor)).collect();
+    changed.map(|(object, _)| object).chain(unbound_expressions(descriptor)).collect()
+}
+
+/// Those definitions, and the indexes whose entries may not match their rows.
+fn changed_parts(catalog: &Catalog, descriptor: &Descriptor) -> Vec<ObjectId> {
+    let mut parts = uncertain_definitions(descriptor);
     if let Descriptor::Relation(table) = descriptor {
         parts.extend(stale_indexes(catalog, table));
     }

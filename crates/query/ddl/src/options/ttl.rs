@@ -29,11 +29,11 @@ pub fn check(name: &str, value: &str) -> SqlResult<bool> {
     }
 }
 
-/// Validates the TTL of each table that the transaction has changed. The parameter holds the column's name, so this
+/// Validates the TTL of each table that the statement has changed. The parameter holds the column's name, so this
 /// also keeps that column from being dropped, renamed or given another type.
 pub fn check_tables(editor: &Editor<'_>) -> SqlResult<()> {
-    let mut tables = editor.catalog.changed_relations().chain(editor.catalog.temporary_relations());
-    tables.try_for_each(|table| RowTtl::of(table).map(drop))
+    let tables = editor.catalog.relations_changed_since(editor.cx.catalog);
+    tables.into_iter().try_for_each(|table| RowTtl::of(table).map(drop))
 }
 
 impl<'t> RowTtl<'t> {

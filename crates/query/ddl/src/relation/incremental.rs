@@ -8,9 +8,9 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use crate::Editor;
 use crate::relation::rewrite;
 
-/// Validates the parameter in the relations that the transaction has changed, and the query of a view that has just got it.
+/// Validates the parameter in the relations that the statement has changed, and the query of a view that has just got it.
 pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
-    let relations = editor.catalog.changed_relations().chain(editor.catalog.temporary_relations());
+    let relations = editor.catalog.relations_changed_since(editor.cx.catalog).into_iter();
     let views: Vec<&Table> =
         relations.filter(|table| table.options.iter().any(|(name, _)| name == "refresh")).collect();
     for view in views {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, Table};
+use catalog::{Catalog, Mark, Table};
 use ddl::RowTtl;
 use env::BoxFuture;
 use gateway::Server;
@@ -108,11 +108,7 @@ impl JobKind for TtlJobs {
 }
 
 fn tables_with_ttl(catalog: &Catalog) -> Vec<Table> {
-    let with_ttl = catalog.descriptors().filter_map(|descriptor| match descriptor {
-        Descriptor::Relation(table) if matches!(RowTtl::of(table), Ok(Some(_))) => Some(table.clone()),
-        _ => None,
-    });
-    with_ttl.collect()
+    catalog.marked_relations(Mark::Jobs).filter(|table| matches!(RowTtl::of(table), Ok(Some(_)))).cloned().collect()
 }
 
 fn ttl_of<'c>(catalog: &'c Catalog, job: &Job) -> Option<(&'c Table, RowTtl<'c>)> {

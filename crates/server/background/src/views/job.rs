@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, Descriptor, Table};
+use catalog::{Catalog, Mark, Table};
 use env::BoxFuture;
 use gateway::{JobService, Server};
 use jobs::{Control, INCREMENTAL_VIEW, Job, JobError, JobKind, JobState, NewJob, ProtectionScope, protection_owner};
@@ -175,9 +175,5 @@ fn view_of(job: &Job) -> Oid {
 }
 
 fn maintained_views(catalog: &Catalog) -> Vec<Table> {
-    let views = catalog.descriptors().filter_map(|descriptor| match descriptor {
-        Descriptor::Relation(view) if view.is_maintained() => Some(view.clone()),
-        _ => None,
-    });
-    views.collect()
+    catalog.marked_relations(Mark::Jobs).filter(|view| view.is_maintained()).cloned().collect()
 }

@@ -75,9 +75,12 @@ impl Note {
 
     /// True if a table still uses this storage or index. It must then not be cleared, whatever the row says.
     fn is_in_use(&self, catalog: &Catalog) -> bool {
-        let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-        let mut holders = tables.filter(|table| table.storage() == Some(self.storage));
-        holders.any(|table| self.index.is_none_or(|id| table.indexes.iter().any(|index| index.id == id)))
+        self.holder(catalog).is_some_and(|table| self.index.is_none_or(|id| table.index(id).is_some()))
+    }
+
+    /// The relation whose rows are in this storage.
+    fn holder<'c>(&self, catalog: &'c Catalog) -> Option<&'c Table> {
+        catalog.relation_with_storage(self.storage).filter(|table| table.storage() == Some(self.storage))
     }
 }
 
@@ -197,8 +200,7 @@ impl Clearing {
         if self.is_large_or_apart(note).await? {
             let before = CatalogTimestamp { at: note.at.before(), catalog: Timestamp::ZERO, unsettled: true };
             let catalog = self.history.sql.catalogs().at(before, None).await?;
-            let mut tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-            table = tables.find(|table| table.storage() == Some(note.storage)).cloned();
+            table = note.holder(&catalog).cloned();
         }
         self.former_tables.insert(note.key.clone(), table.clone());
         Ok(table)

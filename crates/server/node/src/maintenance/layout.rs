@@ -3,9 +3,11 @@
 //! It is the order of the keys, except that a colocation group stands at the place of its first member, and is ordered by its
 //! leading value before its members. Every automatic split cuts this order at one [`Position`].
 
+mod span_map;
+
 use std::sync::Arc;
 
-use catalog::{Catalog, Descriptor, ValueEncoding};
+use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, Table, ValueEncoding};
 use keyspace::cluster_version::V9;
 use keyspace::{
     IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix, index_span,
@@ -14,26 +16,32 @@ use keyspace::{
 use ranges::Store;
 use rpc::{KvError, KvResult};
 
+use self::span_map::SpanMap;
 use super::thresholds::storage_span;
 
 /// Values that share a prefix of this length count as one. A range repeats its bounds for each member.
 const VALUE_BYTES_MAX: usize = 256;
 
 /// What the catalog says about the keys that belong together.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Layout {
-    groups: Vec<Group>,
-    /// The members of all groups in key order, each with the number of its group.
-    members: Vec<(Span, usize)>,
-    /// The storage of the tables with placement rules, in key order.
-    ruled: Vec<Span>,
+    /// The version and the descriptors of the catalog that it reflects.
+    version: Timestamp,
+    descriptors: DescriptorSet,
+    has_groups: bool,
+    /// The members of all groups.
+    members: SpanMap<Arc<Group>>,
+    /// The storage of the tables with placement rules.
+    ruled: SpanMap<()>,
     /// The keys that existing relations may have.
-    used: SpanSet,
+    used: SpanMap<()>,
     /// The tables without a key or an index.
-    keyless: SpanSet,
+    keyless: SpanMap<()>,
 }
 
 pub struct Group {
+    /// The version of the catalog at which the group may last have changed.
+    version: Timestamp,
     encoding: ValueEncoding,
     /// The spans of its indexes, in key order.
     pub members: Vec<Span>,
@@ -93,46 +101,90 @@ fn concat(prefix: &[u8], rest: &[u8]) -> Key {
     Key::from([prefix, rest].concat())
 }
 
+fn relation(descriptor: Option<&Descriptor>) -> Option<&Table> {
+    if let Some(Descriptor::Relation(table)) = descriptor { Some(table) } else { None }
+}
+
+/// A relation's part of [`Layout::ruled`], [`Layout::used`] and [`Layout::keyless`].
+fn spans_of(table: &Table) -> [Vec<Span>; 3] {
+    let Some(storage) = table.storage() else { return Default::default() };
+    let has_rules = table.placement_rules() != PlacementRules::default();
+    let ruled = [storage].into_iter().chain(table.next_storage()).filter(|_| has_rules).map(storage_span);
+    let internal = if table.stores_rows() { IndexId::REWRITE_LINKS } else { IndexId(0) };
+    let mut used = vec![Span::new(index_span(storage, internal).start, table_span(storage).end)];
+    used.extend(table.indexes.iter().map(|index| index_span(storage, index.id)));
+    used.extend(table.next_storage().map(table_span));
+    let is_keyless = table.row_id().is_some() && table.indexes.len() == 1;
+    let keyless = is_keyless.then(|| index_span(storage, IndexId::PRIMARY));
+    [ruled.collect(), SpanSet::from_iter(used).as_slice().to_vec(), Vec::from_iter(keyless)]
+}
+
 impl Layout {
     pub fn new(catalog: &Catalog, has_groups: bool) -> Layout {
-        let (mut layout, mut used, mut keyless) = (Layout::default(), Vec::new(), Vec::new());
-        for group in if has_groups { catalog.colocation_groups() } else { Vec::new() } {
-            let spans = group.members.iter().filter_map(|(table, index)| Some(index_span(table.storage()?, index.id)));
-            let (members, number): (Vec<Span>, _) = (spans.collect(), layout.groups.len());
-            layout.members.extend(members.iter().map(|member| (member.clone(), number)));
-            layout.groups.push(Group { encoding: group.encoding, members });
-        }
-        for descriptor in catalog.descriptors() {
-            let Descriptor::Relation(table) = descriptor else { continue };
-            let Some(storage) = table.storage() else { continue };
-            if table.placement_rules() != PlacementRules::default() {
-                layout.ruled.extend([storage].into_iter().chain(table.next_storage()).map(storage_span));
-            }
-            if table.row_id().is_some() && table.indexes.len() == 1 {
-                keyless.push(index_span(storage, IndexId::PRIMARY));
-            }
-            let internal = if table.stores_rows() { IndexId::REWRITE_LINKS } else { IndexId(0) };
-            used.push(Span::new(index_span(storage, internal).start, table_span(storage).end));
-            used.extend(table.indexes.iter().map(|index| index_span(storage, index.id)));
-            used.extend(table.next_storage().map(table_span));
-        }
-        layout.members.sort_unstable();
-        layout.ruled.sort_unstable();
-        Layout { used: used.into_iter().collect(), keyless: keyless.into_iter().collect(), ..layout }
+        let mut layout = Layout { has_groups, ..Layout::default() };
+        layout.update(catalog);
+        layout
     }
 
-    pub fn groups(&self) -> &[Group] {
-        &self.groups
+    /// Moves to another version of the catalog. It visits only the relations that differ, and their groups.
+    fn update(&mut self, catalog: &Catalog) {
+        let later = catalog.descriptor_set();
+        let earlier = std::mem::replace(&mut self.descriptors, later.clone());
+        self.version = catalog.base();
+        let (mut old, mut new) = (Vec::new(), Vec::new());
+        for (before, after) in earlier.diff(&later) {
+            old.extend(relation(before));
+            new.extend(relation(after));
+        }
+        let mut maps = [&mut self.ruled, &mut self.used, &mut self.keyless];
+        for table in &old {
+            for (map, spans) in maps.iter_mut().zip(spans_of(table)) {
+                spans.iter().for_each(|span| map.remove(span));
+            }
+        }
+        for table in &new {
+            for (map, spans) in maps.iter_mut().zip(spans_of(table)) {
+                spans.into_iter().for_each(|span| map.insert(span, ()));
+            }
+        }
+        if self.has_groups {
+            self.update_groups(catalog, &old, &new);
+        }
+    }
+
+    /// Forms the groups of the changed tables again. If a group falls apart, each part has a neighbor of an `old` table.
+    fn update_groups(&mut self, catalog: &Catalog, old: &[&Table], new: &[&Table]) {
+        let neighbors = old.iter().flat_map(|table| catalog.colocation_neighbors(table));
+        let sets = catalog.colocated_tables(new.iter().copied().chain(neighbors));
+        for storage in old.iter().chain(sets.iter().flatten()).filter_map(|table| table.storage()) {
+            let outdated = self.members.overlapping(&table_span(storage)).next().map(|(_, group)| group.clone());
+            outdated.iter().flat_map(|group| &group.members).for_each(|member| self.members.remove(member));
+        }
+        for group in sets.iter().filter_map(|set| ColocationGroup::of(set)) {
+            let spans = group.members.iter().filter_map(|(table, index)| Some(index_span(table.storage()?, index.id)));
+            let group = Arc::new(Group { version: self.version, encoding: group.encoding, members: spans.collect() });
+            group.members.iter().for_each(|member| self.members.insert(member.clone(), group.clone()));
+        }
+    }
+
+    pub fn version(&self) -> Timestamp {
+        self.version
+    }
+
+    /// The groups in key order: all, or those that may have changed since the layout had a version.
+    pub fn groups(&self, since: Option<Timestamp>) -> impl Iterator<Item = &Group> {
+        let changed = self.members.iter().filter(move |(_, group)| Some(group.version) > since);
+        changed.filter(|(member, group)| *member == group.members[0]).map(|(_, group)| &**group)
     }
 
     /// False if the span has only keys of relations that have been dropped, or that the catalog does not know yet.
     pub fn is_used(&self, span: &Span) -> bool {
-        self.used.overlaps(span)
+        self.used.overlapping(span).next().is_some()
     }
 
     /// True if the key's table stores new rows where their transaction already writes (decision 144).
     pub fn follows_other_writes(&self, key: &Key) -> bool {
-        self.keyless.contains(key)
+        self.keyless.at(key).is_some()
     }
 
     /// The slices of the key's table, if it is such a table.
@@ -142,20 +194,12 @@ impl Layout {
 
     /// False if one range with these keys would hold a table with placement rules beside other keys.
     pub fn may_share_range(&self, spans: &SpanSet) -> bool {
-        let ruled_at = |span: &Span| {
-            self.ruled.get(self.ruled.partition_point(|table| table.end <= span.start)).filter(|it| it.overlaps(span))
-        };
-        spans.iter().find_map(ruled_at).is_none_or(|table| table.contains_span(&spans.hull()))
-    }
-
-    /// The members that have keys at or above `key`.
-    fn members_from(&self, key: &Key) -> &[(Span, usize)] {
-        &self.members[self.members.partition_point(|(member, _)| member.end <= *key)..]
+        let ruled = spans.iter().find_map(|span| self.ruled.overlapping(span).next());
+        ruled.is_none_or(|(table, ())| table.contains_span(&spans.hull()))
     }
 
     fn member_at(&self, key: &Key) -> Option<(&Span, &Group)> {
-        let (member, number) = self.members_from(key).first().filter(|(member, _)| member.contains(key))?;
-        Some((member, &self.groups[*number]))
+        self.members.at(key).map(|(member, group)| (member, &**group))
     }
 
     pub fn position(&self, key: &Key) -> Position {
@@ -180,11 +224,9 @@ impl Layout {
     pub fn keys_from(&self, cut: &Position, spans: &SpanSet) -> SpanSet {
         let (mut grouped, mut after) = (Vec::new(), Vec::new());
         for span in spans {
-            for (member, number) in
-                self.members_from(&span.start).iter().take_while(|(member, _)| member.start < span.end)
-            {
+            for (member, group) in self.members.overlapping(span) {
                 grouped.push(member.clone());
-                let anchor = &self.groups[*number].members[0].start;
+                let anchor = &group.members[0].start;
                 if *anchor > cut.anchor {
                     after.push(member.clone());
                 } else if *anchor == cut.anchor {
@@ -203,8 +245,7 @@ impl Layout {
 pub struct Layouts {
     sql: Arc<gateway::Server>,
     store: Store,
-    /// With the catalog's version, and whether it has groups.
-    cached: Arc<tokio::sync::Mutex<Option<((Timestamp, bool), Arc<Layout>)>>>,
+    cached: Arc<tokio::sync::Mutex<Arc<Layout>>>,
 }
 
 impl Layouts {
@@ -220,11 +261,17 @@ impl Layouts {
     pub async fn current(&self) -> KvResult<Arc<Layout>> {
         let loaded = Box::pin(self.sql.catalogs().latest(None)).await;
         let catalog = loaded.map_err(|error| KvError::Refused { why: error.to_string() })?;
-        let (mut cached, wanted) = (self.cached.lock().await, (catalog.base(), self.have_groups()));
-        cached.take_if(|(known, _)| *known != wanted);
-        Ok(cached.get_or_insert_with(|| (wanted, Arc::new(Layout::new(&catalog, wanted.1)))).1.clone())
+        let (mut cached, has_groups) = (self.cached.lock().await, self.have_groups());
+        if cached.has_groups != has_groups {
+            *cached = Arc::new(Layout::new(&catalog, has_groups));
+        } else if cached.version < catalog.base() {
+            Arc::make_mut(&mut *cached).update(&catalog);
+        }
+        Ok(Arc::clone(&cached))
     }
 }
 
 #[cfg(test)]
 pub mod fixture;
+#[cfg(test)]
+mod tests;

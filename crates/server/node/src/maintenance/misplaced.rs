@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::{Key, RangeId, SYSTEM_RANGE, Span, SpanSet, encoding};
+use keyspace::{Key, RangeId, SYSTEM_RANGE, Span, SpanSet, Timestamp, encoding};
 use rpc::range::RangeDescriptor;
 
 use super::layout::{Group, Layout};
@@ -170,9 +170,16 @@ impl Plan<'_> {
 }
 
 /// The next moves. They are independent of each other, and there are none once everything is in place or postponed.
-pub fn plan(layout: &Layout, owners: &Owners, is_postponed: &dyn Fn(&MoveId) -> bool) -> Vec<Move> {
+///
+/// `settled` is a version of the layout that needed no move with the same ranges. Its groups are not examined again.
+pub fn plan(
+    layout: &Layout,
+    settled: Option<Timestamp>,
+    owners: &Owners,
+    is_postponed: &dyn Fn(&MoveId) -> bool,
+) -> Vec<Move> {
     let mut plan = Plan { moves: Vec::new(), busy: BTreeSet::new(), is_postponed };
-    for group in layout.groups() {
+    for group in layout.groups(settled) {
         let intervals = intervals(group, owners);
         plan.gather_split_values(group, &intervals);
         plan.gather_values(group, &intervals);
@@ -213,7 +220,7 @@ mod tests {
             let describe =
                 |(spans, id)| RangeDescriptor { id: RangeId(id), epoch: Default::default(), spans, replicas: vec![] };
             let ranges: Vec<RangeDescriptor> = all.map(describe).collect();
-            plan(&layout(), &Owners::new(ranges.iter()).unwrap(), &|_| false)
+            plan(&layout(), None, &Owners::new(ranges.iter()).unwrap(), &|_| false)
         }
 
         /// Carries out all plans. The last range of each move takes the keys, or with `backwards` the first.

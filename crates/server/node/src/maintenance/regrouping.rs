@@ -33,8 +33,16 @@ pub struct Regrouping {
     layouts: Layouts,
     /// The moves that are left out of plans, each until that time.
     postponed: BTreeMap<MoveId, Mono>,
-    /// The last change of the catalog, the count of ranges and the sum of their span versions, when there was nothing to do.
-    settled: Option<(Timestamp, usize, u64)>,
+    settled: Option<Settled>,
+}
+
+/// The state in which there was nothing to do.
+#[derive(Clone, Copy)]
+struct Settled {
+    /// The count of ranges, and the sum of their span versions.
+    ranges: (usize, u64),
+    last_catalog_change: Timestamp,
+    layout_version: Timestamp,
 }
 
 /// The inputs of one plan.
@@ -83,14 +91,21 @@ impl Regrouping {
         self.postponed.retain(|_, until| now < *until);
         self.settled = self.settled.filter(|_| self.postponed.len() == postponed);
         let versions: u64 = ranges.iter().map(|range| range.descriptor.epoch.span).sum();
-        let fingerprint = (store.system_key(&catalog_version_key(), None)?.newest, ranges.len(), versions);
-        if self.settled == Some(fingerprint) {
+        let (fingerprint, newest) = ((ranges.len(), versions), store.system_key(&catalog_version_key(), None)?.newest);
+        let settled = self.settled.filter(|settled| settled.ranges == fingerprint);
+        if settled.is_some_and(|settled| settled.last_catalog_change == newest) {
             return Ok(());
         }
         let Some(owners) = Owners::new(ranges.iter().map(|range| &range.descriptor)) else { return Ok(()) };
         let layout = self.layouts.current().await?;
-        let moves = misplaced::plan(&layout, &owners, &|id| self.postponed.contains_key(id));
-        self.settled = moves.is_empty().then_some(fingerprint);
+        let moves = misplaced::plan(&layout, settled.map(|it| it.layout_version), &owners, &|id| {
+            self.postponed.contains_key(id)
+        });
+        self.settled = moves.is_empty().then_some(Settled {
+            ranges: fingerprint,
+            last_catalog_change: newest,
+            layout_version: layout.version(),
+        });
         let ranges = ranges.into_iter().map(|range| (range.descriptor.id, range)).collect();
         let survey = Survey { layout: &layout, ranges };
         for planned in moves {

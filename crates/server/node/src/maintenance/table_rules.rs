@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use catalog::Catalog;
+use catalog::{Catalog, Mark};
 use env::Env;
 use keyspace::{PlacementRules, Span, SpanSet, Timestamp, catalog_version_key};
 use placement::Placement;
@@ -97,14 +97,9 @@ impl TableRules {
 /// The tables that have placement rules, in key order.
 fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
     let mut rules = Vec::new();
-    for database in catalog.databases() {
-        for table in catalog.relations(database.oid) {
-            let of_table = table.placement_rules();
-            if of_table != PlacementRules::default() {
-                let storages = table.storage().into_iter().chain(table.next_storage());
-                rules.extend(storages.map(|storage| (storage_span(storage), of_table.clone())));
-            }
-        }
+    for table in catalog.marked_relations(Mark::PlacementRules) {
+        let storages = table.storage().into_iter().chain(table.next_storage());
+        rules.extend(storages.map(|storage| (storage_span(storage), table.placement_rules())));
     }
     rules.sort_by(|(one, _), (other, _)| one.start.cmp(&other.start));
     rules

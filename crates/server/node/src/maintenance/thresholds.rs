@@ -21,8 +21,8 @@ impl Thresholds {
     }
 
     pub fn new(retention: &Retention, catalog: &Catalog) -> Thresholds {
-        let tables = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-        let tables = tables.filter_map(|it| Some((it.storage()?, retention.table_threshold(it.database.0, it.oid.0))));
+        let tables = catalog.relations_by_storage(TableId(0));
+        let tables = tables.map(|(storage, it)| (storage, retention.table_threshold(it.database.0, it.oid.0)));
         Thresholds::of_storage(retention.common_threshold(), tables.collect())
     }
 

@@ -154,7 +154,6 @@ impl Node {
             not_ready: self.ready().err(),
             node: self.id(),
             version: self.0.contact.version(),
-            tables: &self.0.sql.table_names(),
         })
     }
 

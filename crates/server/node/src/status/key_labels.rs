@@ -22,6 +22,10 @@ impl<'c> KeyLabels<'c> {
         self.name(key).to_string()
     }
 
+    pub fn table_name(&self, key: &Key) -> Option<&'c str> {
+        self.names.table(key).map(|table| table.name.as_str())
+    }
+
     /// `index` is null for the primary index, and `values` for a key that has none or must not show them.
     pub fn json(&self, key: &Key) -> Value {
         let name = self.name(key);

@@ -30,7 +30,7 @@ pub async fn warn(cx: &StatementContext, before: &Catalog, after: &Catalog) {
 /// Table name, storage parameter and its value.
 fn newly_set<'a>(before: &Catalog, after: &'a Catalog) -> Vec<(&'a str, &'static str, Constraints)> {
     let mut set = Vec::new();
-    for table in after.changed_relations() {
+    for table in after.relations_changed_since(before).into_iter().filter(|table| !table.is_temporary()) {
         let old = before.table(table.oid).map(|old| old.placement_rules()).unwrap_or_default();
         let new = table.placement_rules();
         for (option, old, new) in [

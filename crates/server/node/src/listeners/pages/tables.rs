@@ -1,9 +1,9 @@
 //! The console's lists of tables and of ranges as JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, Table};
-use keyspace::{Span, SpanSet, table_span};
+use keyspace::{Span, SpanSet, TableId, encoding, table_span};
 use rpc::cluster::RangeSummary;
 use serde_json::{Value, json};
 use types::Oid;
@@ -20,12 +20,13 @@ const NAMED_TABLES_MAX: usize = 3;
 /// The tables of the databases to which the role may connect.
 pub async fn list(node: &Node, viewer: &Viewer) -> Value {
     let (cluster_state, catalog) = (node.best_cluster_state().await, &viewer.catalog);
-    let (stored, databases) = (StoredTables::of(catalog), viewer.databases().collect::<Vec<_>>());
+    let databases: BTreeMap<Oid, &str> = viewer.databases().map(|it| (it.oid, it.name.as_str())).collect();
     let by_span = RangesBySpan::of(&cluster_state.ranges);
-    let row = |(span, table): &(Span, &Table)| {
-        let database = databases.iter().find(|database| database.oid == table.database)?;
-        let ranges = by_span.overlapping(span);
-        let own = ranges.iter().filter(|range| stored.within(&range.descriptor.spans).len() == 1);
+    let row = |(span, table): (Span, &Table)| {
+        let database = databases.get(&table.database)?;
+        let ranges = by_span.overlapping(&span);
+        let own =
+            ranges.iter().filter(|range| tables_in(catalog, &range.descriptor.spans).all(|it| it.oid == table.oid));
         let own_bytes: u64 = own.map(|range| range.size_bytes).sum();
         let all_bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
         // A range does not know how its bytes divide among its tables.
@@ -36,7 +37,7 @@ pub async fn list(node: &Node, viewer: &Viewer) -> Value {
         leaders.dedup();
         Some(json!({
             "id": table.oid.0,
-            "database": database.name,
+            "database": database,
             "schema": catalog.schema_name(table.schema),
             "name": table.name,
             "indexes": table.named_indexes().count(),
@@ -48,7 +49,7 @@ pub async fn list(node: &Node, viewer: &Viewer) -> Value {
             "leaders": leaders,
         }))
     };
-    json!({ "rows": stored.0.iter().filter_map(row).collect::<Vec<_>>() })
+    json!({ "rows": stored_tables(catalog, TableId(0)).filter_map(row).collect::<Vec<_>>() })
 }
 
 /// The ranges from `offset` on, of all, of one table, or with one id.
@@ -60,9 +61,10 @@ pub async fn ranges(node: &Node, viewer: &Viewer, table: Option<u32>, id: Option
     };
     let ranges = span.map_or_else(Vec::new, |span| RangesBySpan::of(&cluster_state.ranges).overlapping(&span));
     let ranges = ranges.iter().copied().filter(|range| id.is_none_or(|id| range.descriptor.id.0 == id));
-    let (stored, labels) = (StoredTables::of(catalog), KeyLabels::new(catalog, Some(viewer.role)));
+    let labels = KeyLabels::new(catalog, Some(viewer.role));
     let row = |range: &RangeSummary| {
-        let tables = stored.within(&range.descriptor.spans);
+        let mut tables: Vec<&Table> = tables_in(catalog, &range.descriptor.spans).collect();
+        tables.dedup_by_key(|table| table.oid);
         let named = tables.iter().take(NAMED_TABLES_MAX).map(|it| json!({ "id": it.oid.0, "name": it.name }));
         let mut row = placement(range);
         row["start"] = labels.json(range.descriptor.spans.start());
@@ -91,34 +93,23 @@ impl<'r> RangesBySpan<'r> {
 
     /// The ranges that have keys in `span`, each once, in the order of those keys.
     pub fn overlapping(&self, span: &Span) -> Vec<&'r RangeSummary> {
-        let (ranges, mut seen) = (overlap(&self.0, |(span, _)| span, span).iter(), BTreeSet::new());
+        let rest = &self.0[self.0.partition_point(|(own, _)| own.end <= span.start)..];
+        let (ranges, mut seen) = (rest.iter().take_while(|(own, _)| own.start < span.end), BTreeSet::new());
         ranges.map(|(_, range)| *range).filter(|range| seen.insert(range.descriptor.id)).collect()
     }
 }
 
-/// The tables that have rows, in key order.
-struct StoredTables<'c>(Vec<(Span, &'c Table)>);
-
-impl<'c> StoredTables<'c> {
-    fn of(catalog: &'c Catalog) -> StoredTables<'c> {
-        let relations = catalog.databases().into_iter().flat_map(|database| catalog.relations(database.oid));
-        let stored = relations.filter(|table| table.stores_rows());
-        let mut tables: Vec<_> = stored.filter_map(|table| Some((table_span(table.storage()?), table))).collect();
-        tables.sort_by(|(a, _), (b, _)| a.cmp(b));
-        StoredTables(tables)
-    }
-
-    /// The tables that overlap `spans`, each once.
-    fn within(&self, spans: &SpanSet) -> Vec<&'c Table> {
-        let overlapping = spans.iter().flat_map(|span| overlap(&self.0, |(span, _)| span, span));
-        let mut tables: Vec<&'c Table> = overlapping.map(|(_, table)| *table).collect();
-        tables.dedup_by_key(|table| table.oid);
-        tables
-    }
+/// The tables that have rows, in key order from the storage id `first` on.
+fn stored_tables(catalog: &Catalog, first: TableId) -> impl Iterator<Item = (Span, &Table)> {
+    let tables = catalog.relations_by_storage(first).filter(|(_, table)| table.stores_rows());
+    tables.map(|(storage, table)| (table_span(storage), table))
 }
 
-/// The items that overlap `span`, of items whose spans are in key order.
-fn overlap<'i, T>(items: &'i [T], span_of: fn(&T) -> &Span, span: &Span) -> &'i [T] {
-    let rest = &items[items.partition_point(|item| span_of(item).end <= span.start)..];
-    &rest[..rest.partition_point(|item| span_of(item).start < span.end)]
+/// The tables that overlap `spans`, in key order. Each is repeated for each of its spans.
+fn tables_in<'c>(catalog: &'c Catalog, spans: &'c SpanSet) -> impl Iterator<Item = &'c Table> {
+    spans.iter().flat_map(move |span| {
+        let first = TableId(encoding::take_uint(&mut &span.start[..]).unwrap_or(0));
+        let rest = stored_tables(catalog, first).skip_while(move |(own, _)| own.end <= span.start);
+        rest.take_while(move |(own, _)| own.start < span.end).map(|(_, table)| table)
+    })
 }
