@@ -4,6 +4,9 @@
 //! searches and merges every level. The [span cache](spans) serves scans and lookups from sorted leaves. When that is full, most
 //! lookups that miss it go to the [row cache](rows), which keeps hot rows without their cold neighbours. Older versions are read
 //! from the engine.
+//!
+//! A lookup that misses both asks the engine first, whose Bloom filters rule out a new key without reading rows. Only a key that
+//! exists loads the rows around it.
 
 mod eviction;
 mod latest;
@@ -36,6 +39,8 @@ use crate::{
 
 /// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf.
 const MISSES_PER_LEAF: u32 = 16;
+/// While absent keys fall between stored ones, one in this many loads the gap after it, which no Bloom filter speeds up.
+const MISSES_PER_GAP: u32 = 64;
 
 type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
 
@@ -63,15 +68,30 @@ pub struct CachedEngine {
     engine: Arc<dyn Engine>,
     spans: SpanCache,
     rows: Option<RowCache>,
-    /// The count of coming misses that load a single row.
-    row_misses: AtomicU32,
+    leaf_pause: Pause,
+    gap_pause: Pause,
+}
+
+/// The count of coming misses that load nothing into the span cache.
+#[derive(Default)]
+struct Pause(AtomicU32);
+
+impl Pause {
+    fn begin(&self, misses_per_load: u32) {
+        self.0.store(misses_per_load - 1, Ordering::Relaxed);
+    }
+
+    /// Counts a miss. Returns true if it may load.
+    fn is_over(&self) -> bool {
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_err()
+    }
 }
 
 impl CachedEngine {
     /// All writes to `engine` have to go through the result.
     pub fn new(engine: Arc<dyn Engine>, span_bytes: usize, row_bytes: usize) -> CachedEngine {
         let (spans, rows) = (SpanCache::new(span_bytes), Some(RowCache::new(row_bytes)));
-        CachedEngine { engine, spans, rows, row_misses: AtomicU32::new(0) }
+        CachedEngine { engine, spans, rows, leaf_pause: Pause::default(), gap_pause: Pause::default() }
     }
 
     /// Sets whether the caches check their invariants, and compare some of their hits with the engine.
@@ -123,12 +143,19 @@ impl CachedEngine {
 
     /// Caches a key that neither cache has.
     fn load(&self, key: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Lookup> {
-        let is_row = self.row_misses.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
-        if let Some(leaf) = index_prefix(key).filter(|_| is_row.is_err()).and_then(|index| self.load_leaf(key, index)) {
-            return Ok(Lookup::in_leaf(&leaf, key, suffix));
+        let newest = match &self.rows {
+            Some(rows) => rows.fill(&*self.engine, key)?,
+            None => self.engine.seek_suffix(key, [0; SUFFIX_LEN])?,
+        };
+        let pause = if newest.is_some() { &self.leaf_pause } else { &self.gap_pause };
+        if let Some(index) = index_prefix(key).filter(|_| pause.is_over()) {
+            let (latest, span) = (self.latest(), Span::new(index.into(), Key::from(index).prefix_end()));
+            match latest.leaves(&span) {
+                Some(reader) if newest.is_some() => self.load_leaves(reader, key),
+                Some(reader) => self.load_gap(reader, key),
+                None => {}
+            }
         }
-        let Some(rows) = &self.rows else { return Ok(Lookup::Miss) };
-        let newest = rows.fill(&*self.engine, key)?;
         Ok(if newest.as_ref().is_some_and(|(newest, _)| *newest < suffix) {
             Lookup::TooNew
         } else {
@@ -136,17 +163,24 @@ impl CachedEngine {
         })
     }
 
-    /// Loads a key with those that follow it in its index. An error may be in another row, and is left to a reader of that row.
-    fn load_leaf(&self, key: &[u8], index: &[u8]) -> Option<Arc<Leaf>> {
-        let (latest, span) = (self.latest(), Span::new(index.into(), Key::from(index).prefix_end()));
-        let mut reader = latest.leaves(&span)?;
-        let leaf = reader.at(key).ok();
-        let has_free_space = self.spans.eviction.has_free_space();
-        match &leaf {
-            Some(leaf) if has_free_space && !reader.was_refused => drop(reader.read_around(leaf)),
-            _ => self.row_misses.store(MISSES_PER_LEAF - 1, Ordering::Relaxed),
+    /// Loads a key with those that follow it in its index. An error is in another row, and is left to a reader of that row.
+    fn load_leaves(&self, mut reader: LeafReader<'_>, key: &[u8]) {
+        match reader.at(key) {
+            Ok(leaf) if self.may_load_more(&reader) => drop(reader.read_around(&leaf)),
+            _ => self.leaf_pause.begin(MISSES_PER_LEAF),
         }
-        leaf
+    }
+
+    /// Loads the gap after an absent key. If keys are inserted in ascending order, the next ones are then checked in the cache.
+    fn load_gap(&self, mut reader: LeafReader<'_>, key: &[u8]) {
+        let is_empty = reader.load_gap(key).is_ok_and(|leaf| leaf.data_bytes() == 0);
+        if !is_empty || !self.may_load_more(&reader) {
+            self.gap_pause.begin(MISSES_PER_GAP);
+        }
+    }
+
+    fn may_load_more(&self, reader: &LeafReader<'_>) -> bool {
+        self.spans.eviction.has_free_space() && !reader.was_refused
     }
 
     fn watch<T>(&self, result: Result<T>) -> Result<T> {

@@ -67,6 +67,12 @@ impl<'l> LeafReader<'l> {
         Ok(leaf)
     }
 
+    /// Loads the span from `key` on that has at most one row.
+    pub(super) fn load_gap(&mut self, key: &[u8]) -> Result<Arc<Leaf>> {
+        let end = self.cache.shards.read(key, |leaves| self.end_of_gap(leaves, key));
+        self.load(key, &end, 0, Load::OnDemand)
+    }
+
     fn loads_neighbours(&self) -> bool {
         let SpanCache { switches, eviction, .. } = self.cache;
         self.fills && !self.was_refused && switches.has(Caching::NeighbourLeaves) && eviction.has_free_space()

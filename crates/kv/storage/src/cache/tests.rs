@@ -183,6 +183,29 @@ fn a_load_does_not_fill_the_cache() {
 }
 
 #[test]
+fn lookups_of_scattered_new_keys_load_no_rows_around_them() {
+    let cache = cached(&MemoryDisk::new(), SIZES[0]);
+    write(&cache, &put((1..6400).step_by(2), u64::MAX, 200));
+    (0..6400).step_by(10).for_each(|row| assert_eq!(seek(&cache, row, 0), None));
+    let rows = (1..6400).step_by(2).filter(|row| cache.has_cached(&key(*row))).count();
+    assert_eq!(rows, 640 / MISSES_PER_GAP as usize, "each gap ends with one row");
+}
+
+#[test]
+fn ascending_new_keys_are_checked_in_the_cache() {
+    let disk = MemoryDisk::new();
+    let cache = cached(&disk, SIZES[0]);
+    write(&cache, &put(0..10, u64::MAX, 5));
+    assert_eq!(seek(&cache, 10, 0), None);
+    let reads = disk.reads();
+    for row in 10..100 {
+        assert_eq!(seek(&cache, row, 0), None);
+        write(&cache, &put([row], u64::MAX, 5));
+    }
+    assert_eq!(disk.reads(), reads);
+}
+
+#[test]
 fn a_long_scan_leaves_the_hot_rows_cached() {
     let cache = cached(&MemoryDisk::new(), (100 << 10, 0));
     write(&cache, &put(0..5000, u64::MAX, 200));
