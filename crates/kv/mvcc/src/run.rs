@@ -2,33 +2,67 @@
 
 use bytes::Bytes;
 use keyspace::{Block, PackedWrite, Timestamp, TxnId};
-use storage::{Batch, Family, SUFFIX_LEN, Snapshot, SortedBatch, after_entries};
+use storage::{Batch, Family, Iter, SUFFIX_LEN, Snapshot, SortedBatch, after_entries};
 
-use crate::version::{HEADER_LEN, append_version, decode_head, split_data_key, suffix};
+use crate::version::{HEADER_LEN, append_version, decode_head, split_data_key, suffix, suffix_timestamp};
 use crate::{Intent, Result, put_intent};
 
 /// After this many entries that are below the next key of a run, a seek is cheaper than further steps.
 const STEPS_MAX: u32 = 8;
 
+/// A merge that checks fewer keys was not worth its seek.
+const MERGED_KEYS_MIN: usize = 4;
+
+/// The most keys that are looked up between two merges.
+const LOOKUPS_MAX: usize = 255;
+
 /// True if no key of the run has a version above `since`, and none that must be absent has a row.
+///
+/// The run is merged with the stored keys while it is about as dense as they are. Scattered keys are looked up instead, because
+/// a lookup of a new key ends at the Bloom filters, and a seek of the iterator reads a block of every level.
 pub fn admits_run(snapshot: &dyn Snapshot, run: &Block, since: Timestamp) -> Result<bool> {
-    let first = run.first_key();
-    let mut iter = snapshot.iter(Family::Data, &first, &after_entries(&run.last_key()));
-    iter.seek(&first)?;
-    for (key, write) in run.entries().iter() {
-        let mut steps = 0;
-        while iter.valid() && iter.key() < key {
-            steps += 1;
-            if steps > STEPS_MAX { iter.seek(key)? } else { iter.next()? }
+    let conflicts = |write: &[u8], at: Timestamp, stored: &[u8]| -> Result<bool> {
+        Ok(at > since || PackedWrite::decode(write).must_be_absent && !decode_head(at, stored)?.deleted)
+    };
+    let mut iter = snapshot.iter(Family::Data, &run.first_key(), &after_entries(&run.last_key()));
+    let (mut left, mut lookups) = (run.entries().iter().peekable(), 0);
+    while let Some(&(first, _)) = left.peek() {
+        iter.seek(first)?;
+        let mut merged = 0;
+        while let Some(&(key, write)) = left.peek()
+            && step_to(&mut *iter, key)?
+        {
+            if !iter.valid() {
+                return Ok(true);
+            }
+            let (found, at) = split_data_key(iter.key())?;
+            if found == key && conflicts(write, at, iter.value())? {
+                return Ok(false);
+            }
+            left.next();
+            merged += 1;
         }
-        if !iter.valid() {
-            break;
+        lookups = if merged < MERGED_KEYS_MIN { LOOKUPS_MAX.min(2 * lookups + 1) } else { lookups / 2 };
+        for (key, write) in left.by_ref().take(lookups) {
+            if let Some((newest, stored)) = snapshot.seek_suffix(key, suffix(Timestamp::MAX))?
+                && conflicts(write, suffix_timestamp(newest), &stored)?
+            {
+                return Ok(false);
+            }
         }
-        let (found, at) = split_data_key(iter.key())?;
-        let is_taken = || decode_head(at, iter.value()).map(|newest| !newest.deleted);
-        if found == key && (at > since || PackedWrite::decode(write).must_be_absent && is_taken()?) {
+    }
+    Ok(true)
+}
+
+/// Advances to the first entry at or above `key`, or to the end. Returns false if that is too far away.
+fn step_to(iter: &mut dyn Iter, key: &[u8]) -> Result<bool> {
+    let mut steps = 0;
+    while iter.valid() && iter.key() < key {
+        if steps == STEPS_MAX {
             return Ok(false);
         }
+        steps += 1;
+        iter.next()?;
     }
     Ok(true)
 }

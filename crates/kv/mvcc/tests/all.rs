@@ -2,4 +2,5 @@
 //! The architecture test checks that no file is missing here.
 
 mod properties;
+mod runs;
 mod scripts;
