@@ -31,6 +31,21 @@ fn filled(path: &Path) -> RocksEngine {
 }
 
 #[test]
+fn small_memtables_are_not_merged_into_a_large_level() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut directory = StoreDirectory::open(folder.path()).unwrap();
+    directory.set_identity(Identity { token: 1, member: None }).unwrap();
+    let options = RocksOptions { memtable_bytes: 512 << 10, ..RocksOptions::default() };
+    let engine = RocksEngine::open(directory, &options).unwrap();
+    let scatter = |number: u64| number.wrapping_pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+    let value = |number: u64| (0..12).flat_map(|part| scatter(number * 12 + part)).collect::<Vec<u8>>();
+    write_all(&engine, |batch, number| batch.put(Family::Data, key(number), value(number)));
+    engine.compact(b"t", b"u");
+    let (base_level, last_level) = (engine.property(Family::Data, "rocksdb.base-level").unwrap(), 6);
+    assert!(base_level < last_level, "the rows take twice as much as four memtables");
+}
+
+#[test]
 fn a_deleted_span_is_reclaimed_after_a_flush() {
     let folder = tempfile::tempdir().unwrap();
     let engine = filled(folder.path());

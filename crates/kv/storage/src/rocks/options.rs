@@ -52,6 +52,9 @@ pub const BEHIND: Backlog = Backlog { memtables: 2, level0_files: 12, compaction
 /// thread that sends heartbeats.
 pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compaction_bytes: 256 << 30 };
 
+/// The files at which RocksDB compacts level 0 by default.
+const LEVEL0_FILES: u64 = 4;
+
 /// Intents of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
@@ -157,6 +160,8 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
         cf = cf.get_options_from_string(DELAY_BOTTOMMOST_REWRITES).expect("RocksDB knows the option");
     }
     cf.set_level_compaction_dynamic_level_bytes(true);
+    // Each compaction of level 0 rewrites the whole base level, so the two should be about equally large.
+    cf.set_max_bytes_for_level_base(LEVEL0_FILES * options.memtable_bytes as u64);
     cf.set_compression_type(DBCompressionType::Lz4);
     let filtered = (FILTERED_BYTES_MAX as f64 / options.memtable_bytes as f64).min(1.0);
     match family {
