@@ -108,6 +108,7 @@ impl Server {
         let resources = Box::new(move |group: &str, bytes: usize| groups.resources(Some(group), &memory, bytes));
         Arc::new(Server {
             resource_groups,
+            statements: StatementCache::new(config.memory.limit_bytes()),
             statistics: Arc::default(),
             statement_statistics: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs.clone())),
@@ -131,8 +132,6 @@ impl Server {
             views: OnceLock::new(),
             catch_up_view: OnceLock::new(),
             directories: OnceLock::new(),
-            statements: StatementCache::default(),
-
             refusing_until: Mutex::default(),
         })
     }

@@ -16,7 +16,8 @@ use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use crate::literals::Lifting;
-use crate::{Literals, Prepared};
+use crate::plan_table::{PLAN_BYTES_MAX, PlanBudget};
+use crate::{Literals, Planned, Prepared};
 
 const SHARDS: usize = 16;
 const ENTRIES_PER_SHARD: usize = 128;
@@ -24,11 +25,15 @@ const ENTRIES_PER_SHARD: usize = 128;
 const TEXT_BYTES_MAX: usize = 16 << 10;
 /// Slots for the hashes of keys that were seen once.
 const CANDIDATE_SLOTS: usize = 4096;
+/// Plans may take this fraction of the memory for statements, in addition to it.
+const PLANS_DIVISOR: usize = 4;
 
 pub struct StatementCache {
     hasher: FixedState,
     shards: Box<[ReadMostly<Shard>]>,
     seen: Box<[AtomicU64]>,
+    /// For the plans of all statements, including those that only a session holds.
+    plans: Arc<PlanBudget>,
 }
 
 /// What the text of a Query message turned out to be.
@@ -60,17 +65,21 @@ struct Entry {
     was_used: AtomicBool,
 }
 
-impl Default for StatementCache {
-    fn default() -> StatementCache {
+impl StatementCache {
+    pub fn new(sql_memory_bytes: usize) -> StatementCache {
         StatementCache {
             hasher: FixedState::default(),
             shards: (0..SHARDS).map(|_| ReadMostly::default()).collect(),
             seen: (0..CANDIDATE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            plans: Arc::new(PlanBudget::new(PLAN_BYTES_MAX.max(sql_memory_bytes / PLANS_DIVISOR))),
         }
     }
-}
 
-impl StatementCache {
+    /// Keeps a plan of `prepared` in place of the one for the same settings, unless it is huge. It may be evicted at any time.
+    pub fn keep_plan(&self, prepared: &Prepared, planned: &Arc<Planned>) {
+        planned.keep_in(&prepared.plans, planned.settings().clone(), &self.plans);
+    }
+
     /// Finds or parses the text of a Query message.
     pub fn lookup<'a>(&self, text: &'a str, paths: &FastPaths) -> SqlResult<Lookup<'a>> {
         let key = Key { text, declared: &[], is_template: false };
@@ -207,7 +216,10 @@ impl Shard {
 
 #[cfg(test)]
 mod tests {
+    use catalog::Catalog;
+
     use super::*;
+    use crate::{PlanSettings, PlanStatistics};
 
     fn is_cached(cache: &StatementCache, text: &str, declared: &[Oid]) -> bool {
         cache.find(Key { text, declared, is_template: false }, &FastPaths::ALWAYS_ON).is_some()
@@ -215,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_text_is_cached_from_its_second_use_under_its_declared_types() {
-        let cache = StatementCache::default();
+        let cache = StatementCache::new(0);
         cache.prepare("select $1", &[Oid(20)], &FastPaths::ALWAYS_ON).unwrap();
         assert!(!is_cached(&cache, "select $1", &[Oid(20)]));
         cache.prepare("select $1", &[Oid(20)], &FastPaths::ALWAYS_ON).unwrap();
@@ -226,7 +238,7 @@ mod tests {
 
     #[test]
     fn texts_that_differ_in_literals_share_a_template() {
-        let cache = StatementCache::default();
+        let cache = StatementCache::new(0);
         let template = |text| match cache.lookup(text, &FastPaths::ALWAYS_ON).unwrap() {
             Lookup::Template(template, _) => Some(template),
             _ => None,
@@ -237,9 +249,52 @@ mod tests {
         assert!(template("select a from t where b = '3'").is_none());
     }
 
+    const DATABASE: Oid = Oid(16_384);
+
+    fn settings_of(tenant: u32) -> Arc<PlanSettings> {
+        Arc::new(PlanSettings {
+            database: DATABASE,
+            user: Oid(tenant % 10),
+            row_security: true,
+            restricts_views: false,
+            search_path: vec![format!("tenant{}", tenant / 10)],
+            eval: types::Settings::default(),
+            array_nulls: true,
+            optimizer: true,
+            avoids_seq_scans: false,
+            avoids_vector_indexes: false,
+            random_costs: 0,
+            own_statistics: 0,
+        })
+    }
+
+    fn plan(prepared: &Prepared, catalog: &Catalog, tenant: u32, bytes: usize) -> Arc<Planned> {
+        let path = catalog.search_path(DATABASE, "root", &["public"]);
+        let statement = prepared.statement.as_ref().unwrap();
+        let bound = planner::bind::bind(statement, prepared.environment(catalog, &path)).unwrap();
+        let mut planned = Planned::new(prepared, bound, catalog, settings_of(tenant), PlanStatistics::default(), None);
+        planned.bytes = bytes;
+        Arc::new(planned)
+    }
+
+    #[test]
+    fn each_tenant_keeps_its_plan_while_the_budget_lasts() {
+        let catalog = catalog::testing::catalog(DATABASE, &[(Oid(2200), "public")], Vec::new());
+        for (bytes, expected) in [(16 << 10, 1000), (1 << 20, 32)] {
+            let cache = StatementCache::new(0);
+            let prepared = cache.prepare("select 1", &[], &FastPaths::ALWAYS_ON).unwrap();
+            (0..1000).for_each(|tenant| cache.keep_plan(&prepared, &plan(&prepared, &catalog, tenant, bytes)));
+            let kept = (0..1000).filter(|tenant| {
+                let settings = settings_of(*tenant);
+                prepared.plan_for(&catalog, &settings).is_some_and(|planned| planned.is_valid(&catalog, &settings))
+            });
+            assert_eq!(kept.count(), expected);
+        }
+    }
+
     #[test]
     fn used_entries_outlive_unused_ones() {
-        let cache = StatementCache::default();
+        let cache = StatementCache::new(0);
         let use_twice = |text: &str| (0..2).for_each(|_| drop(cache.prepare(text, &[], &FastPaths::ALWAYS_ON)));
         use_twice("begin");
         for number in 0..SHARDS * ENTRIES_PER_SHARD * 4 {

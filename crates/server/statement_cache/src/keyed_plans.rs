@@ -1,26 +1,27 @@
-//! Plans of one statement, each of which is correct only for the executions with its key.
+//! The variants of a plan, each of which serves only the executions with its key.
 
-use std::sync::Arc;
+use std::hash::Hash;
+use std::sync::{Arc, OnceLock};
 
 use catalog::Catalog;
-use env::sync::RwLock;
 use sqlstate::SqlResult;
 
-use crate::{PLAN_BYTES_MAX, PlanSettings, Planned};
+use crate::plan_table::{PlanBudget, SharedTable};
+use crate::{PlanSettings, Planned};
 
-/// The oldest plan makes room for a new one.
-const PLANS_MAX: usize = 128;
-
-/// The newest is last.
-pub struct KeyedPlans<K>(RwLock<Vec<(K, Arc<Planned>)>>);
+pub struct KeyedPlans<K> {
+    /// Set when the plan that they belong to is kept. Otherwise no later execution would find them.
+    budget: OnceLock<Arc<PlanBudget>>,
+    table: OnceLock<SharedTable<K, Planned>>,
+}
 
 impl<K> Default for KeyedPlans<K> {
     fn default() -> Self {
-        KeyedPlans(RwLock::default())
+        KeyedPlans { budget: OnceLock::new(), table: OnceLock::new() }
     }
 }
 
-impl<K: PartialEq> KeyedPlans<K> {
+impl<K: Clone + Hash + Eq + Send + Sync + 'static> KeyedPlans<K> {
     /// `make` plans the statement if there is no valid plan for the key.
     pub fn plan_for(
         &self,
@@ -29,18 +30,27 @@ impl<K: PartialEq> KeyedPlans<K> {
         settings: &Arc<PlanSettings>,
         make: impl FnOnce() -> SqlResult<Arc<Planned>>,
     ) -> SqlResult<Arc<Planned>> {
-        let known = self.0.read().iter().rfind(|(known, _)| *known == key).map(|(_, planned)| planned.clone());
-        if let Some(planned) = known.filter(|planned| planned.is_valid(catalog, settings)) {
-            return Ok(planned);
+        match self.get(&key).filter(|planned| planned.is_valid(catalog, settings)) {
+            Some(planned) => Ok(planned),
+            None => make().inspect(|planned| self.keep(key, planned)),
         }
-        let planned = make()?;
-        let mut plans = self.0.write();
-        plans.retain(|(known, _)| *known != key);
-        plans.push((key, planned.clone()));
-        while plans.len() > PLANS_MAX || plans.iter().map(|(_, planned)| planned.bytes).sum::<usize>() > PLAN_BYTES_MAX
-        {
-            plans.remove(0);
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<Arc<Planned>> {
+        self.table.get()?.read().get(key).cloned()
+    }
+
+    pub(crate) fn keep(&self, key: K, planned: &Arc<Planned>) {
+        if let Some(budget) = self.budget() {
+            planned.keep_in(self.table.get_or_init(Arc::default), key, budget);
         }
-        Ok(planned)
+    }
+
+    pub(crate) fn budget(&self) -> Option<&Arc<PlanBudget>> {
+        self.budget.get()
+    }
+
+    pub(crate) fn set_budget(&self, budget: &Arc<PlanBudget>) {
+        self.budget.get_or_init(|| budget.clone());
     }
 }

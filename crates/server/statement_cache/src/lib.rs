@@ -5,6 +5,7 @@ mod keyed_plans;
 mod literals;
 mod partition_plans;
 mod plan_statistics;
+mod plan_table;
 mod planned;
 
 use std::ops::Range;
@@ -22,13 +23,8 @@ pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
 use self::literals::TemplateLiteral;
 pub use self::plan_statistics::{Optimiser, PlanStatistics};
+use self::plan_table::SharedTable;
 pub use self::planned::{PlanSettings, Planned};
-
-/// Plans kept for one statement. Sessions share statements, and each role, database and search path needs its own plan.
-const PLANS_MAX: usize = 8;
-
-/// A larger plan mostly consists of a folded constant, which no budget would cover in the cache.
-const PLAN_BYTES_MAX: usize = 32 << 20;
 
 /// One parsed statement.
 pub struct Prepared {
@@ -61,8 +57,8 @@ pub struct Prepared {
     analysis: Option<RwLock<Option<Arc<Planned>>>>,
     /// For CREATE TABLE AS EXECUTE: the [`Prepared::literal_settings`] of the statement that it executes.
     pub query_literal_settings: Option<Arc<PlanSettings>>,
-    /// The newest is last.
-    plans: RwLock<Vec<Arc<Planned>>>,
+    /// Sessions share statements, and each role, database and search path needs its own plan.
+    plans: SharedTable<Arc<PlanSettings>, Planned>,
 }
 
 impl Prepared {
@@ -96,7 +92,7 @@ impl Prepared {
             variables: None,
             relations: Vec::new(),
             literals: None,
-            plans: RwLock::default(),
+            plans: Arc::default(),
         }
     }
 
@@ -151,7 +147,9 @@ impl Prepared {
         let (range, parameter) = (self.range.clone(), self.parameter);
         let analysis = Some(RwLock::new(Some(planned.clone())));
         let copy = Prepared { range, parameter, analysis, ..self.part(statement.clone()) };
-        copy.keep_plan(planned.clone());
+        if let Some(budget) = planned.statistics.budget() {
+            planned.keep_in(&copy.plans, planned.settings().clone(), budget);
+        }
         Arc::new(copy)
     }
 
@@ -215,25 +213,13 @@ impl Prepared {
         if self.literals.is_some() { environment.lift_literals() } else { environment }
     }
 
+    /// The plan that [`StatementCache::keep_plan`] has kept for these settings, if it is still valid.
     pub fn plan_for(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> Option<Arc<Planned>> {
-        self.plans.read().iter().rev().find(|planned| planned.is_valid(catalog, settings)).cloned()
-    }
-
-    /// Keeps a plan in place of the one for the same settings, unless it is huge.
-    pub fn keep_plan(&self, planned: Arc<Planned>) {
-        if planned.bytes > PLAN_BYTES_MAX {
-            return;
-        }
-        let mut plans = self.plans.write();
-        plans.retain(|kept| !kept.is_superseded_by(&planned));
-        if plans.len() == PLANS_MAX {
-            plans.remove(0);
-        }
-        plans.push(planned);
+        self.plans.read().get(settings).filter(|planned| planned.is_current(catalog)).cloned()
     }
 
     pub fn forget_plans(&self) {
-        self.plans.write().clear();
+        *self.plans.write() = Default::default();
         *self.redeclared.write() = None;
         if let Some(analysis) = &self.analysis {
             *analysis.write() = None;
@@ -242,7 +228,7 @@ impl Prepared {
 
     /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.
     pub fn is_point_read(&self) -> bool {
-        self.plans.read().last().is_some_and(|planned| planned.point().is_some())
+        self.plans.read().newest().is_some_and(|planned| planned.point().is_some())
     }
 
     /// True for a statement in the body of a routine or of a DO block.

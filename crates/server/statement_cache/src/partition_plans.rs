@@ -17,7 +17,7 @@ use crate::{PlanSettings, Planned};
 #[derive(Default)]
 pub struct PartitionPlans {
     scans: DependentScans,
-    plans: KeyedPlans<PartitionChoice>,
+    pub(crate) plans: KeyedPlans<PartitionChoice>,
 }
 
 impl PartitionPlans {

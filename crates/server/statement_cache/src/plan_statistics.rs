@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use catalog::{Catalog, Table};
-use env::sync::RwLock;
 use env::{FastPath, FastPaths};
 use executor::statistics::{Baseline, StatisticsCache, StatisticsEntry};
 use planner::bind::Bound;
@@ -20,9 +19,7 @@ use types::EvalContext;
 use crate::Planned;
 use crate::keyed_plans::KeyedPlans;
 use crate::partition_plans::PartitionPlans;
-
-/// The most variants of one plan. The oldest makes room for a new one.
-const VARIANTS_MAX: usize = 16;
+use crate::plan_table::PlanBudget;
 
 #[derive(Default)]
 pub struct PlanStatistics {
@@ -36,7 +33,7 @@ pub struct PlanStatistics {
     sensitivity: Sensitivity,
     /// The class of the values for which the plan was made; `None` for a generic plan.
     class: Option<ParameterClass>,
-    variants: RwLock<Vec<(ParameterClass, Arc<Planned>)>>,
+    variants: KeyedPlans<ParameterClass>,
 }
 
 /// How long a plan suits one of its tables.
@@ -111,7 +108,7 @@ impl Optimiser<'_> {
             partition_plans: PartitionPlans::new(dependent),
             class: self.has_values.then(|| sensitivity.classify(&self.hints.eval)),
             sensitivity,
-            variants: RwLock::default(),
+            variants: KeyedPlans::default(),
         })
     }
 }
@@ -155,16 +152,21 @@ impl PlanStatistics {
         if self.class.as_ref() == Some(&class) {
             return Ok(None);
         }
-        if let Some((_, planned)) = self.variants.read().iter().find(|(known, _)| *known == class) {
-            return Ok(Some(planned.clone()));
+        match self.variants.get(&class) {
+            None => make().inspect(|planned| self.variants.keep(class, planned)).map(Some),
+            known => Ok(known),
         }
-        let planned = make()?;
-        let mut variants = self.variants.write();
-        if variants.len() >= VARIANTS_MAX {
-            variants.remove(0);
-        }
-        variants.push((class, planned.clone()));
-        Ok(Some(planned))
+    }
+
+    /// The budget of its variants, once the plan has been offered to one.
+    pub(crate) fn budget(&self) -> Option<&Arc<PlanBudget>> {
+        self.variants.budget()
+    }
+
+    pub(crate) fn set_budget(&self, budget: &Arc<PlanBudget>) {
+        self.plans_by_outcomes.set_budget(budget);
+        self.partition_plans.plans.set_budget(budget);
+        self.variants.set_budget(budget);
     }
 }
 

@@ -1,5 +1,6 @@
 //! A plan, what the runner needs to know about it, and the conditions under which it can be reused.
 
+use std::hash::{Hash, Hasher};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
@@ -13,6 +14,7 @@ use syntax::ast::Statement;
 use types::{Oid, SqlType};
 
 use crate::literals::Lifting;
+use crate::plan_table::{PlanBudget, SharedTable};
 use crate::{PlanStatistics, Prepared};
 
 pub struct Planned {
@@ -85,6 +87,13 @@ pub struct PlanSettings {
     pub own_statistics: u64,
 }
 
+/// Only the settings that take many values on one node are hashed.
+impl Hash for PlanSettings {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.database, self.user, self.own_statistics, &self.search_path).hash(state);
+    }
+}
+
 impl Planned {
     /// `catalog` has recorded the lookups of the binder and the optimiser.
     pub fn new(
@@ -145,7 +154,12 @@ impl Planned {
     }
 
     pub fn is_valid(&self, catalog: &Catalog, settings: &Arc<PlanSettings>) -> bool {
-        self.has_settings(settings) && self.reads.is_valid(catalog) && self.statistics.is_current()
+        (Arc::ptr_eq(&self.settings, settings) || self.settings == *settings) && self.is_current(catalog)
+    }
+
+    /// [`Planned::is_valid`] under its own settings.
+    pub(crate) fn is_current(&self, catalog: &Catalog) -> bool {
+        self.reads.is_valid(catalog) && self.statistics.is_current()
     }
 
     /// False after the changes for which PostgreSQL analyses a statement again: of its objects, or of the search path.
@@ -158,13 +172,17 @@ impl Planned {
         (self.settings.eval != *eval || self.settings.array_nulls != array_nulls).then_some(&self.settings)
     }
 
-    /// True if `newer` replaces this plan.
-    pub(crate) fn is_superseded_by(&self, newer: &Planned) -> bool {
-        self.has_settings(&newer.settings)
+    pub(crate) fn settings(&self) -> &Arc<PlanSettings> {
+        &self.settings
     }
 
-    fn has_settings(&self, settings: &Arc<PlanSettings>) -> bool {
-        Arc::ptr_eq(&self.settings, settings) || self.settings == *settings
+    /// Keeps the plan in `table`. Its variants will be charged to the same budget.
+    pub(crate) fn keep_in<K>(self: &Arc<Self>, table: &SharedTable<K, Planned>, key: K, budget: &Arc<PlanBudget>)
+    where
+        K: Clone + Hash + Eq + Send + Sync + 'static,
+    {
+        self.statistics.set_budget(budget);
+        budget.keep(table, key, self.clone(), self.bytes);
     }
 
     /// The fast path of a plan that only reads one row by its primary key.

@@ -38,7 +38,7 @@ const ALTERNATIVES_MAX: usize = 8;
 pub struct ParameterTests(Vec<Test>);
 
 /// Executions with equal outcomes can share a plan.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TestOutcomes(SmallVec<[Outcome; 16]>);
 
 enum Test {
@@ -50,7 +50,7 @@ enum Test {
     Key { written: Expr, key: Expr },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Outcome {
     /// The plan stays as it is.
     Undecided,

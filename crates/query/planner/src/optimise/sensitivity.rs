@@ -32,7 +32,7 @@ pub struct Sensitivity {
 }
 
 /// For each filter, count and list, the order of magnitude of the rows that it selects.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ParameterClass(SmallVec<[u8; 8]>);
 
 impl Sensitivity {

@@ -224,7 +224,7 @@ fn kept_plan(
     let planned = match prepared.plan_for(catalog, &settings) {
         Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
         _ if !cx.fast_paths().are_enabled() => make(settings)?,
-        _ => make(settings).inspect(|planned| prepared.keep_plan(planned.clone()))?,
+        _ => make(settings).inspect(|planned| cx.server().statements.keep_plan(prepared, planned))?,
     };
     prepared.note_analysis(&planned);
     note_use(cx, &planned);

@@ -18,7 +18,7 @@ pub type FindPartitions<'a> = &'a dyn Fn(&Table, &[KeyRange]) -> Option<Vec<usiz
 pub struct DependentScans(pub(super) Vec<PartitionedScan>);
 
 /// The partitions of each dependent scan. Executions with equal choices can share a plan.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionChoice(Vec<Vec<Oid>>);
 
 pub(super) struct PartitionedScan {
