@@ -58,6 +58,7 @@ fast_paths! {
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;
+    SampleSkip: "sample skip", 1;
     // Own deletions that a scan has passed.
     EmptiedSpan: "emptied span", 16;
     CatalogKeyHint: "catalog key hint", 1;

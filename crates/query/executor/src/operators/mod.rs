@@ -123,7 +123,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
                 scope.meter(plan),
             ))
         }
-        Node::Sample { .. } => Box::new(sample::Sample::new(whole()?, plan)),
+        Node::Sample { .. } => Box::new(sample::Sample::new(plan, scope, open_for)),
         Node::Append(_) => Box::new(append::Append::new(plan, scope, open_for, demand)),
         Node::SetOperation { kind, all, .. } => set_operation::open(plan, *kind, *all, scope, open_for, demand)?,
         Node::Recursive { id, distinct, .. } => {
