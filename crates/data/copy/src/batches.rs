@@ -133,7 +133,9 @@ impl Parser {
     fn parse_piece(&mut self) -> SqlResult<State> {
         if !self.received.is_empty() {
             self.bytes += self.received.len();
-            self.reader.feed(&take(&mut self.received))?;
+            self.reader.feed(&self.received)?;
+            self.received.clear();
+            self.received.shrink_to(2 * PIECE_BYTES);
         }
         if matches!((&self.state, &self.end), (State::NeedsData, Some(Ok(())))) {
             self.reader.finish()?;

@@ -80,9 +80,10 @@ impl Lines {
             return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "a line of COPY data is too long"));
         }
         interrupt::reserve_encoded(self.buffer.len() + data.len())?;
-        self.undecoded.extend_from_slice(data);
-        match self.converter.decode(&self.undecoded, self.is_complete, &mut self.buffer) {
-            Ok(consumed) => drop(self.undecoded.drain(..consumed)),
+        let joined = (!self.undecoded.is_empty()).then(|| [&self.undecoded[..], data].concat());
+        let data = joined.as_deref().unwrap_or(data);
+        match self.converter.decode(data, self.is_complete, &mut self.buffer) {
+            Ok(consumed) => data[consumed..].clone_into(&mut self.undecoded),
             Err(error) => self.conversion_error = Some(error),
         }
         Ok(())
