@@ -96,12 +96,14 @@ impl Interval {
 
     /// The keys that begin with `prefix` and go on with a value in the interval.
     pub fn span(&self, prefix: Vec<u8>, column: &KeyColumn) -> SqlResult<Span> {
-        let key = |value: &Datum| -> SqlResult<Key> {
-            let mut key = prefix.clone();
-            keys::put(&mut key, value, column)?;
-            Ok(Key::from(key))
+        let (all, mut buffer) = (Key::from(&prefix[..]), prefix);
+        let prefix_len = buffer.len();
+        let mut key = |value: &Datum| -> SqlResult<Key> {
+            buffer.truncate(prefix_len);
+            keys::put(&mut buffer, value, column)?;
+            Ok(Key::from(&buffer[..]))
         };
-        let (all, nulls) = (Key::from(prefix.clone()), key(&Datum::Null)?);
+        let nulls = key(&Datum::Null)?;
         let (mut start, mut end) =
             if column.nulls_first { (nulls.prefix_end(), all.prefix_end()) } else { (all, nulls) };
         // In a descending column the larger values come first.
