@@ -156,11 +156,12 @@ pub(super) fn added_methods(cx: &VirtualContext<'_>, selection: &Selection<'_>) 
 
 pub(super) fn classes(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |class: &OperatorClass| {
+        let schema = cx.catalog.builtin_schema(cx.database(), class.extension)?;
         Some(row! { selection;
             oid: class.oid,
             opcmethod: class.method.oid(),
             opcname: class.name,
-            opcnamespace: cx.catalog.builtin_schema(cx.database(), class.extension)?,
+            opcnamespace: schema,
             opcowner: ROOT,
             opcfamily: class.family,
             opcintype: class.input,

@@ -92,7 +92,8 @@ pub(super) fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize
 }
 
 /// A row of a virtual relation: the named columns, NULL in all others. The first argument is the relation, or a [`Selection`]
-/// of it. The expressions of the columns that a selection does not use are not evaluated.
+/// of it. The expressions of the columns that a selection does not use are not evaluated, so they must not decide whether the
+/// row exists.
 #[macro_export]
 macro_rules! virtual_row {
     ($shape:expr; $($name:ident: $value:expr),* $(,)?) => {{
