@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use keyspace::{NodeId, RangeId};
+use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::load::HOP;
 
 use super::{Cluster, MIB, settle_quietly};
@@ -59,6 +59,14 @@ impl Cluster {
     fn excess(&self) -> f64 {
         let loads = node_loads(&self.situation());
         loads.nodes.values().copied().max().unwrap() as f64 / loads.mean as f64
+    }
+
+    /// Like [`Cluster::excess`], for the oracle's node and for the busiest other one.
+    fn excess_of_oracle_and_others(&self) -> (f64, f64) {
+        let mut loads = node_loads(&self.situation());
+        let oracle = loads.nodes.remove(&NodeId(self.leader(SYSTEM_RANGE))).unwrap();
+        let other = loads.nodes.into_values().max().unwrap();
+        (oracle as f64 / loads.mean as f64, other as f64 / loads.mean as f64)
     }
 
     /// Plans under loads that vary by a tenth. Returns the count of decisions and of replica moves.
@@ -243,19 +251,21 @@ fn the_halves_of_a_busy_range_wait_for_their_measurements_unless_disks_fill_up()
 
 #[test]
 fn a_skewed_load_is_evened_out_and_then_stays() {
-    even_out(20, 2_000, 60);
+    assert!(even_out(20, 2_000, 60) <= 1.3);
 }
 
 #[test]
 #[ignore = "it takes minutes without optimisation"]
 fn a_skewed_load_on_200_nodes_is_evened_out_and_then_stays() {
     // An hour has 360 independent measurements of each range.
-    even_out(200, 100_000, 360);
+    let oracle = even_out(200, 100_000, 360);
+    // The timestamps for 200 nodes are three times the work of an average node, and no move takes them off the oracle.
+    assert!(oracle <= 3.5);
 }
 
 /// The loads follow Zipf's law, up to the size at which a leader would split a range. The busiest ranges begin on a tenth of the
-/// nodes.
-fn even_out(nodes: u64, ranges: u64, steady_rounds: u64) {
+/// nodes. Returns the load of the oracle's node as a multiple of the mean.
+fn even_out(nodes: u64, ranges: u64, steady_rounds: u64) -> f64 {
     let (mut cluster, mut roll) = (Cluster::empty(nodes), dice(5));
     cluster.add_range(&[1, 2, 3, 4, 5], MIB);
     for rank in 1..ranges {
@@ -268,17 +278,15 @@ fn even_out(nodes: u64, ranges: u64, steady_rounds: u64) {
         let gateways = (0..10).map(|step| 1 + (gateways + step * nodes / 10) % nodes);
         cluster.rates.insert(RangeId(rank + 1), updates(400.0 * (nodes as f64 / rank as f64).min(1.0), gateways));
     }
-    let before = cluster.excess();
+    let (_, before) = cluster.excess_of_oracle_and_others();
     let (rounds, moved) = settle_quietly(&mut cluster);
-    let after = cluster.excess();
+    let (oracle, after) = cluster.excess_of_oracle_and_others();
+    println!("after {rounds} plans and {moved} moves the oracle's node has {oracle:.2} times the mean");
+    println!("the busiest other node had {before:.2} times the mean, and now has {after:.2}");
     let (decided, moved_later) = cluster.fluctuate(steady_rounds);
     let percent = 100.0 * moved_later as f64 / (3 * ranges) as f64;
-    println!(
-        "the busiest of {nodes} nodes: {before:.2} times the mean, and {after:.2} after {rounds} plans and {moved} moves"
-    );
-    println!(
-        "{steady_rounds} steady plans: {decided} decisions, {percent:.3} % of the replicas moved, {:.2} at the end",
-        cluster.excess()
-    );
-    assert!(before > 1.5 && after <= 1.3 && cluster.excess() <= 1.3 && percent < 1.0);
+    let (oracle_later, later) = cluster.excess_of_oracle_and_others();
+    println!("{steady_rounds} steady plans: {decided} decisions, {percent:.3} % of the replicas moved");
+    assert!(before > 1.5 && after <= 1.3 && later <= 1.3 && percent < 1.0, "{later}");
+    oracle.max(oracle_later)
 }
