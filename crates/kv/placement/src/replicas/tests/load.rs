@@ -259,8 +259,8 @@ fn a_skewed_load_is_evened_out_and_then_stays() {
 fn a_skewed_load_on_200_nodes_is_evened_out_and_then_stays() {
     // An hour has 360 independent measurements of each range.
     let oracle = even_out(200, 100_000, 360);
-    // The timestamps for 200 nodes are three times the work of an average node, and no move takes them off the oracle.
-    assert!(oracle <= 3.5);
+    // This fails: the timestamps for 200 nodes are three times the work of an average node, and no move takes them off the oracle.
+    assert!(oracle <= 1.3);
 }
 
 /// The loads follow Zipf's law, up to the size at which a leader would split a range. The busiest ranges begin on a tenth of the
