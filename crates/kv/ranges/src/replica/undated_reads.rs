@@ -22,7 +22,7 @@ use rpc::fetch_log::{Fetch, FetchLog};
 
 use super::timestamp_cache::{Read, TimestampCache};
 
-/// A read fetches a timestamp if its node has got none for this long. That dates the earlier reads, and so limits their number.
+/// A read fetches a timestamp if its node has fetched none for this long. Earlier reads then get a timestamp and leave the list.
 const FETCH_INTERVAL: Duration = Duration::from_millis(10);
 const PAUSE_AFTER_PUSH: Duration = Duration::from_millis(100);
 
