@@ -100,7 +100,7 @@ impl Evaluator {
             return Ok(());
         }
         let mut bytes = 0;
-        for mut chunk in chunks(rows) {
+        for chunk in chunks(rows) {
             if chunk.start > 0 {
                 if let Some(bytes_max) = bytes_max {
                     bytes += computed_bytes(exprs, output, chunk.start - ROWS_PER_CHECK..chunk.start);
@@ -111,9 +111,7 @@ impl Evaluator {
                 ctx.yield_if_due().await?;
             }
             if self == Evaluator::Synchronous {
-                let eval = ctx.eval();
-                let values = |row| exprs.iter().map(move |expr| expr.as_expr().eval(input.row(row), &eval));
-                chunk.try_for_each(|row| output.try_push(values(row)))?;
+                extend_pure(ctx, exprs, input, chunk, output)?;
                 continue;
             }
             for row in chunk {
@@ -122,6 +120,18 @@ impl Evaluator {
         }
         Ok(())
     }
+}
+
+fn extend_pure<E: AsExpr>(
+    ctx: &Context,
+    exprs: &[E],
+    input: &Batch,
+    mut rows: Range<usize>,
+    output: &mut Batch,
+) -> SqlResult<()> {
+    let eval = ctx.eval();
+    let values = |row| exprs.iter().map(move |expr| expr.as_expr().eval(input.row(row), &eval));
+    rows.try_for_each(|row| output.try_push(values(row)))
 }
 
 fn computed_bytes<E: AsExpr>(exprs: &[E], output: &Batch, rows: Range<usize>) -> usize {
@@ -216,6 +226,23 @@ impl Projection {
         &self.exprs
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        self.exprs.reset();
+    }
+
+    /// Whether so many rows can be evaluated without a wait and without a check for cancellation.
+    pub fn is_immediate(&self, rows: usize) -> bool {
+        self.evaluator == Evaluator::Synchronous && rows <= ROWS_PER_CHECK
+    }
+
+    /// [`Projection::apply`] for an input that [is immediate](Projection::is_immediate).
+    pub fn apply_now(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
+        self.exprs.prepare(ctx, input.len());
+        *output = Batch::with_capacity(input.len(), self.exprs.len());
+        extend_pure(ctx, &self.exprs[..], input, 0..input.len(), output)
+    }
+
     /// Fills the empty `output` with the result for each input row, up to the first row that fails. If the results are
     /// large, it leaves the last rows out.
     pub async fn apply(&mut self, ctx: &Context, input: &Batch, output: &mut Batch) -> SqlResult<()> {
@@ -235,32 +262,61 @@ impl Projection {
 }
 
 /// A condition that is evaluated for many rows, always with the same parameters.
-pub struct Predicate(Projection);
+pub struct Predicate {
+    tested: Projection,
+    /// The whole condition, while `tested` lacks its terms without columns.
+    whole: Option<Box<Projection>>,
+}
 
 impl Predicate {
     pub fn new(condition: PlanRef<Expr>) -> Predicate {
-        Predicate(Projection::new(condition.map(std::slice::from_ref)))
+        Predicate { tested: Projection::new(condition.map(std::slice::from_ref)), whole: None }
+    }
+
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        if let Some(whole) = self.whole.take() {
+            self.tested = *whole;
+        }
+        self.tested.reset();
+    }
+
+    /// See [`Projection::is_immediate`].
+    pub fn is_immediate(&self, rows: usize) -> bool {
+        self.tested.is_immediate(rows)
+    }
+
+    /// [`Predicate::retain`] for a batch that [is immediate](Predicate::is_immediate).
+    pub fn retain_now(&mut self, ctx: &Context, batch: &mut Batch) -> SqlResult<()> {
+        self.tested.exprs.prepare(ctx, batch.len());
+        let (condition, eval, mut results) = (&self.tested.exprs[0], ctx.eval(), [false; ROWS_PER_CHECK]);
+        let test = |(row, result): (&[Datum], &mut bool)| condition.holds(row, &eval).map(|holds| *result = holds);
+        let outcome = batch.iter().zip(&mut results).try_for_each(test);
+        batch.retain(&results[..batch.len()]);
+        outcome
     }
 
     /// Whether a term without columns could get another value between two rows.
     pub fn has_changing_one_time_terms(&self) -> bool {
-        self.0.exprs[0].filter_terms().iter().any(|term| is_one_time(term) && reads_settings(term))
+        self.tested.exprs[0].filter_terms().iter().any(|term| is_one_time(term) && reads_settings(term))
     }
 
     /// Stops testing the terms that [`Context::passes_one_time_conditions`] has found true.
     pub fn drop_one_time_terms(&mut self) {
-        let others = self.0.exprs[0].filter_terms().iter().filter(|term| !is_one_time(term));
-        *self = Predicate::new(PlanRef::new(Expr::And(others.cloned().collect())));
+        let others = self.tested.exprs[0].filter_terms().iter().filter(|term| !is_one_time(term));
+        let rest = Predicate::new(PlanRef::new(Expr::And(others.cloned().collect()))).tested;
+        let replaced = std::mem::replace(&mut self.tested, rest);
+        self.whole.get_or_insert_with(|| Box::new(replaced));
     }
 
     pub async fn holds(&mut self, ctx: &Context, row: &[Datum]) -> SqlResult<bool> {
-        self.0.exprs.prepare(ctx, 1);
-        self.0.evaluator.holds(ctx, &self.0.exprs[0], row).await
+        self.tested.exprs.prepare(ctx, 1);
+        self.tested.evaluator.holds(ctx, &self.tested.exprs[0], row).await
     }
 
     /// Keeps the rows that satisfy the condition. After an error, those of them before the failing row are left.
     pub async fn retain(&mut self, ctx: &Context, batch: &mut Batch) -> SqlResult<()> {
-        self.0.exprs.prepare(ctx, batch.len());
+        self.tested.exprs.prepare(ctx, batch.len());
         let mut results = Vec::with_capacity(batch.len());
         let outcome = self.test(ctx, batch, &mut results).await;
         batch.retain(&results);
@@ -268,12 +324,12 @@ impl Predicate {
     }
 
     async fn test(&self, ctx: &Context, batch: &Batch, results: &mut Vec<bool>) -> SqlResult<()> {
-        let condition = &self.0.exprs[0];
+        let condition = &self.tested.exprs[0];
         for chunk in chunks(batch.len()) {
             if chunk.start > 0 {
                 ctx.yield_if_due().await?;
             }
-            if self.0.evaluator == Evaluator::Synchronous {
+            if self.tested.evaluator == Evaluator::Synchronous {
                 let eval = ctx.eval();
                 for row in chunk {
                     results.push(condition.holds(batch.row(row), &eval)?);
@@ -294,13 +350,13 @@ impl Predicate {
         rows: &mut (impl ExactSizeIterator<Item = R> + Send),
         selected: &mut (impl Extend<R> + Send),
     ) -> SqlResult<()> {
-        self.0.exprs.prepare(ctx, rows.len());
-        let condition = &self.0.exprs[0];
+        self.tested.exprs.prepare(ctx, rows.len());
+        let condition = &self.tested.exprs[0];
         for (index, row) in rows.enumerate() {
             if (index + 1).is_multiple_of(ROWS_PER_CHECK) {
                 ctx.yield_if_due().await?;
             }
-            let holds = match self.0.evaluator {
+            let holds = match self.tested.evaluator {
                 Evaluator::Synchronous => condition.holds(row.as_ref(), &ctx.eval())?,
                 Evaluator::Asynchronous => ctx.holds(condition, row.as_ref()).await?,
             };

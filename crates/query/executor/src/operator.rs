@@ -15,11 +15,22 @@ use crate::deferred_error::is_caused_by_row;
 use crate::spill::{Run, Spool};
 
 pub trait Operator: Send {
-    /// Returns at least one row, or `None` at the end and on every later call.
+    /// Returns at least one row, or `None` at the end and on every later call. The call itself may do the work, so its result
+    /// must be awaited.
     ///
     /// This is not an `async_trait` method: the lifetime bounds that the macro adds keep rustc from caching its proofs
     /// that futures are `Send`, which makes checking this crate four times as slow.
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a>;
+
+    /// Ends a run, finished or not, and leaves the operator and its inputs as they were opened. Returns false if that is not
+    /// possible; the tree must then be dropped.
+    ///
+    /// The next run has the same catalog, role and settings, but other parameters and perhaps another transaction. The operator
+    /// keeps what it has derived from the former, and small empty buffers. It releases everything else now.
+    #[must_use]
+    fn reset(&mut self) -> bool {
+        false
+    }
 
     /// Announces that the consumer discards the rows whose value in `column` does not pass `filter`. The operator may
     /// leave any of them out. Only an operator that has no effects, and whose expressions cannot fail, is told.
@@ -50,16 +61,20 @@ pub type KeyFilters = Vec<(usize, KeyFilter)>;
 
 /// The future of [`Operator::next`]. Polling it polls the operators below, so it grows the stack for deep plans.
 #[must_use = "an operator does nothing until this is awaited"]
-pub struct NextBatch<'a>(Option<BoxFuture<'a, SqlResult<Option<Batch>>>>);
+pub enum NextBatch<'a> {
+    /// The operator had little to do and nothing to wait for, so it needs no allocated future.
+    Ready(SqlResult<Option<Batch>>),
+    Pending(BoxFuture<'a, SqlResult<Option<Batch>>>),
+}
 
 impl<'a> NextBatch<'a> {
     pub fn new(work: impl Future<Output = SqlResult<Option<Batch>>> + Send + 'a) -> NextBatch<'a> {
-        NextBatch(Some(Box::pin(work)))
+        NextBatch::Pending(Box::pin(work))
     }
 
-    /// The end of the rows, without an allocation.
+    /// The end of the rows.
     pub fn end() -> NextBatch<'a> {
-        NextBatch(None)
+        NextBatch::Ready(Ok(None))
     }
 }
 
@@ -67,9 +82,9 @@ impl Future for NextBatch<'_> {
     type Output = SqlResult<Option<Batch>>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        match &mut self.0 {
-            Some(work) => planner::plan::deeper(|| work.as_mut().poll(cx)),
-            None => Poll::Ready(Ok(None)),
+        match &mut *self {
+            NextBatch::Ready(result) => Poll::Ready(std::mem::replace(result, Ok(None))),
+            NextBatch::Pending(work) => planner::plan::deeper(|| work.as_mut().poll(cx)),
         }
     }
 }
@@ -99,6 +114,12 @@ impl BufferedInput {
     /// Whether the current batch has been consumed.
     pub fn is_drained(&self) -> bool {
         self.buffered.len() == 0
+    }
+
+    /// See [`Operator::reset`].
+    pub fn reset(&mut self) -> bool {
+        (self.buffered, self.ahead) = Default::default();
+        self.operator.reset()
     }
 
     /// See [`Operator::restrict`].

@@ -17,32 +17,32 @@ const ROWS_MIN: usize = 16;
 
 /// Parts of a plan node that are evaluated for many rows, always with the same parameters.
 pub struct Specialised<T: 'static> {
-    parts: PlanRef<[T]>,
+    planned: PlanRef<[T]>,
+    /// Replaces `planned` once it is made.
+    adapted: Option<Vec<T>>,
     /// The rows so far. `None` once the parts are specialised.
     rows: Option<usize>,
     rows_min: usize,
     /// See [`Specialised::watching_settings`].
     watches_settings: bool,
-    /// Set if `parts` may contain the value of a setting.
-    fallback: Option<Fallback<T>>,
+    /// The settings whose values `adapted` may contain.
+    mark: Option<Box<dyn SettingsMark>>,
+    /// Settings have changed in this run, so they are no longer watched.
+    has_met_change: bool,
     /// The size of the values that have replaced whole expressions.
     folded_bytes: usize,
 }
 
-struct Fallback<T: 'static> {
-    /// The settings under which the parts were specialised.
-    mark: Box<dyn SettingsMark>,
-    planned: PlanRef<[T]>,
-}
-
 impl<T: HasExprs> Specialised<T> {
-    pub fn new(parts: PlanRef<[T]>) -> Specialised<T> {
+    pub fn new(planned: PlanRef<[T]>) -> Specialised<T> {
         Specialised {
-            parts,
+            planned,
+            adapted: None,
             rows: Some(0),
             rows_min: ROWS_MIN,
             watches_settings: false,
-            fallback: None,
+            mark: None,
+            has_met_change: false,
             folded_bytes: 0,
         }
     }
@@ -61,16 +61,23 @@ impl<T: HasExprs> Specialised<T> {
     /// Makes the parts ready for the next `rows` rows.
     #[inline]
     pub fn prepare(&mut self, ctx: &Context, rows: usize) {
-        if let Some(fallback) = self.fallback.take_if(|fallback| !fallback.mark.is_current()) {
-            *self = Specialised::new(fallback.planned);
+        if self.mark.as_ref().is_some_and(|mark| !mark.is_current()) {
+            self.reset();
+            self.has_met_change = true;
         }
         if let Some(count) = &mut self.rows {
             *count = count.saturating_add(rows);
-            if *count >= self.rows_min || ctx.fast_paths().are_eager() {
+            let rows_min = if self.has_met_change { ROWS_MIN } else { self.rows_min };
+            if *count >= rows_min || ctx.fast_paths().are_eager() {
                 self.rows = None;
                 self.specialise(ctx);
             }
         }
+    }
+
+    /// Returns to the planned parts, for a run with other parameters.
+    pub fn reset(&mut self) {
+        (self.adapted, self.rows, self.mark, self.has_met_change, self.folded_bytes) = (None, Some(0), None, false, 0);
     }
 
     pub fn folded_bytes(&self) -> usize {
@@ -78,12 +85,13 @@ impl<T: HasExprs> Specialised<T> {
     }
 
     fn specialise(&mut self, ctx: &Context) {
-        let exprs = || self.parts.iter().flat_map(T::exprs);
+        let exprs = || self.planned.iter().flat_map(T::exprs);
         let has_node = |test: &dyn Fn(&Expr) -> bool| exprs().any(|expr| expr.any(&mut |node| test(node)));
         if !ctx.fast_paths().are_enabled() {
             return;
         }
         let may_read_settings = self.watches_settings
+            && !self.has_met_change
             && has_node(&|node| invariance(node) == Some(Volatility::Stable) || list_reads_settings(node))
             && !exprs().any(may_run_statements);
         if !may_read_settings
@@ -91,7 +99,7 @@ impl<T: HasExprs> Specialised<T> {
         {
             return;
         }
-        let mut parts = self.parts.to_vec();
+        let mut parts = self.planned.to_vec();
         for expr in parts.iter_mut().flat_map(T::exprs_mut) {
             let was_constant = matches!(expr, Expr::Const { .. });
             fold_invariants(expr, may_read_settings, ctx);
@@ -100,9 +108,9 @@ impl<T: HasExprs> Specialised<T> {
             }
             sort_lists(expr, may_read_settings, ctx);
         }
-        let planned = std::mem::replace(&mut self.parts, PlanRef::new(parts).map(Vec::as_slice));
+        self.adapted = Some(parts);
         if may_read_settings {
-            self.fallback = ctx.mark_settings().map(|mark| Fallback { mark, planned });
+            self.mark = ctx.mark_settings();
         }
     }
 }
@@ -111,7 +119,7 @@ impl<T> Deref for Specialised<T> {
     type Target = [T];
 
     fn deref(&self) -> &[T] {
-        &self.parts
+        self.adapted.as_deref().unwrap_or(&self.planned)
     }
 }
 
