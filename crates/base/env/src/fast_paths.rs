@@ -39,11 +39,13 @@ fast_paths! {
     StatementCache: "statement cache", 2;
     LiteralLifting: "literal lifting", 2;
     PlanCache: "plan cache", 1;
+    // Runs of the plan.
+    CompiledStatement: "compiled statement", 2;
     EarlyPruning: "early pruning", 1;
     SimpleExpression: "simple expression", 1;
     InPlaceAssignment: "in-place assignment", 1;
     AnnouncedChange: "announced change", 1;
-    PointRead: "point read", 1;
+    UndatedRead: "undated read", 1;
     FilterPushDown: "filter push-down", 1;
     // Estimated rows. Fewer are cheaper to send one by one than a fragment is to prepare.
     Fragment: "fragment", 500;
@@ -55,6 +57,7 @@ fast_paths! {
     SubqueryMemo: "subquery memo", 20;
     CallMemo: "call memo", 1;
     SubqueryBatch: "subquery batch", 1;
+    ReusedSubquery: "reused subquery", 1;
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;
@@ -62,7 +65,6 @@ fast_paths! {
     // Own deletions that a scan has passed.
     EmptiedSpan: "emptied span", 16;
     CatalogKeyHint: "catalog key hint", 1;
-    PointUpdate: "point update", 1;
     UnreadValue: "unread value", 1;
     ForwardedWrite: "forwarded write", 1;
     BeginWithLock: "begin with lock", 1;

@@ -7,6 +7,7 @@
 //! that reference it and the composite types of its columns are compared too.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -28,8 +29,7 @@ const SHARED_MAX: usize = 32;
 pub struct UsedTables {
     cache: Arc<CatalogCache>,
     isolation: Mutex<Isolation>,
-    /// The uses of each version of a table.
-    used: Mutex<BTreeMap<Oid, SmallVec<[Used; 1]>>>,
+    used: Mutex<Uses>,
     /// More uses: the [shared lists](TableUses::shared) of plans, each with the catalog under which it was first used.
     shared: Mutex<Vec<(Arc<TableUses>, Arc<Catalog>)>>,
     /// The tables whose descriptors the transaction has written, numbered in that order. Their row locks guard them.
@@ -46,6 +46,20 @@ struct Used {
     catalog: Option<Arc<Catalog>>,
     /// The number of tables that the transaction had defined. `catalog` shows those changes.
     defined: usize,
+}
+
+/// The uses of each version of a table, ordered by the table's OID and then by time.
+#[derive(Default)]
+struct Uses(SmallVec<[Used; 4]>);
+
+impl Uses {
+    fn positions_of(&self, table: Oid) -> Range<usize> {
+        self.0.partition_point(|it| it.table.oid < table)..self.0.partition_point(|it| it.table.oid <= table)
+    }
+
+    fn of(&self, table: Oid) -> &[Used] {
+        &self.0[self.positions_of(table)]
+    }
 }
 
 impl Used {
@@ -127,7 +141,7 @@ impl UsedTables {
     pub fn has_use(&self, table: &Table, how: TableUse) -> bool {
         let covers = |known: &Used| known.covers(table, how, how == TableUse::Write);
         !can_change(table)
-            || self.used.lock().get(&table.oid).is_some_and(|uses| uses.iter().any(covers))
+            || self.used.lock().of(table.oid).iter().any(covers)
             || self.is_defined(table.oid)
                 && self.locks.lock().stated.get(&table.oid).is_some_and(|mode| mode.includes(weak_mode(how)))
     }
@@ -139,7 +153,9 @@ impl UsedTables {
         }
         let mut used = self.used.lock();
         for table in recorded.tables {
-            used.entry(table).or_default().pop();
+            if let Some(last) = used.positions_of(table).next_back() {
+                used.0.remove(last);
+            }
         }
     }
 
@@ -153,15 +169,15 @@ impl UsedTables {
         if table.is_temporary() {
             self.has_temporary.store(true, Ordering::Relaxed);
         }
-        if !can_change(table) || self.is_defined(table.oid) {
-            return false;
-        }
-        let defined = self.defined.lock().len();
+        let defined = match &*self.defined.lock() {
+            defined if !can_change(table) || defined.contains_key(&table.oid) => return false,
+            defined => defined.len(),
+        };
         let mut used = self.used.lock();
-        let known = used.entry(table.oid).or_default();
-        let is_new = !known.iter().any(|known| known.covers(table, how, catalog.is_some()));
+        let known = used.positions_of(table.oid);
+        let is_new = !used.0[known.clone()].iter().any(|known| known.covers(table, how, catalog.is_some()));
         if is_new {
-            known.push(Used { table: table.clone(), how, catalog: catalog.cloned(), defined });
+            used.0.insert(known.end, Used { table: table.clone(), how, catalog: catalog.cloned(), defined });
         }
         is_new
     }
@@ -190,7 +206,7 @@ impl UsedTables {
     }
 
     fn all_used(&self) -> Vec<Used> {
-        let mut all: Vec<Used> = self.used.lock().values().flatten().cloned().collect();
+        let mut all: Vec<Used> = self.used.lock().0.to_vec();
         for (list, catalog) in self.shared.lock().iter() {
             for (table, how) in list.iter().filter(|(table, _)| can_change(table)) {
                 let catalog = (*how == TableUse::Write).then(|| catalog.clone());
@@ -245,7 +261,7 @@ impl UsedTables {
     /// One entry of [`UsedTables::weak_modes`], at a cost that does not grow with the transaction.
     pub fn weak_mode_on(&self, table: Oid) -> Option<LockMode> {
         let stated = self.locks.lock().stated.get(&table).copied();
-        let mut uses: Vec<TableUse> = self.used.lock().get(&table).into_iter().flatten().map(|it| it.how).collect();
+        let mut uses: Vec<TableUse> = self.used.lock().of(table).iter().map(|it| it.how).collect();
         for (list, _) in self.shared.lock().iter() {
             uses.extend(list.iter().filter(|(it, _)| it.oid == table && can_change(it)).map(|(_, how)| *how));
         }
@@ -281,12 +297,11 @@ impl UsedTables {
     /// undone too, so their uses remain only as table locks.
     fn undefine_from(&self, kept: usize) {
         self.defined.lock().retain(|_, (number, _)| *number < kept);
-        for uses in self.used.lock().values_mut() {
-            for undone in uses.iter_mut().filter(|it| it.defined > kept) {
-                (undone.catalog, undone.defined) = (None, kept);
-            }
-            uses.dedup_by(|later, earlier| earlier.covers(&later.table, later.how, later.catalog.is_some()));
+        let uses = &mut self.used.lock().0;
+        for undone in uses.iter_mut().filter(|it| it.defined > kept) {
+            (undone.catalog, undone.defined) = (None, kept);
         }
+        uses.dedup_by(|later, earlier| earlier.covers(&later.table, later.how, later.catalog.is_some()));
     }
 
     pub fn cache(&self) -> &Arc<CatalogCache> {

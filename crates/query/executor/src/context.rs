@@ -219,6 +219,12 @@ impl Context {
         if self.shared.pace.count_step() { self.yield_if_due().await } else { Ok(()) }
     }
 
+    /// Counts a step of an operator that cannot yield. False if the operator must call [`Context::step`] instead.
+    #[inline]
+    pub fn may_go_on(&self) -> bool {
+        self.shared.pace.try_step()
+    }
+
     /// The `ctid`s of the rows with these keys in the table's primary index.
     pub(crate) fn ctids_of<'k>(
         &self,

@@ -154,7 +154,7 @@ pub fn chunks(rows: usize) -> impl Iterator<Item = Range<usize>> + Send {
     (0..rows).step_by(ROWS_PER_CHECK).map(move |start| start..rows.min(start + ROWS_PER_CHECK))
 }
 
-fn evaluate_pure<E: AsExpr>(ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlResult<Row> {
+pub fn evaluate_pure<E: AsExpr>(ctx: &Context, exprs: &[E], row: &[Datum]) -> SqlResult<Row> {
     let eval = ctx.eval();
     let mut values = Row::with_capacity(exprs.len());
     for expr in exprs {

@@ -1,6 +1,6 @@
 //! Keeps hash tables from one run of a subquery or of a recursive step to the next.
 //!
-//! Each run opens new operators. One whose node [hashes invariant rows](planner::plan::Plan::hashes_invariant) borrows the table
+//! The operators of such a run are not reused. One whose node [hashes invariant rows](planner::plan::Plan::hashes_invariant) borrows the table
 //! of an earlier run, and returns it when it is dropped.
 
 use std::any::Any;

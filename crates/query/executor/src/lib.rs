@@ -2,7 +2,7 @@
 //!
 //! [`open`] creates one operator for each plan node. The operators share ownership of the plan ([`PlanRef`]), so an
 //! open tree is `'static` and `Send`, and a portal or cursor can simply keep it. The consumer calls [`Operator::next`]
-//! on the root until it returns `None`.
+//! on the root until it returns `None`. After [`Operator::reset`] the tree serves another execution.
 //!
 //! * A [`Batch`] is never empty and has about [`BATCH_ROWS`] rows.
 //! * Operators with side effects produce only as many rows as the consumer requests ([`Demand`]).
@@ -38,7 +38,6 @@ mod partition_bounds;
 mod partition_key;
 mod plan_ref;
 pub mod plpgsql;
-mod point;
 mod profile;
 mod pruning;
 mod representation;
@@ -71,11 +70,10 @@ pub use demand::Demand;
 pub use eval::CallMemo;
 pub use eval::{may_wait, may_wait_without_checks};
 pub use host::{Host, SettingsMark, StoredRows};
-pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect};
+pub use operator::{BoxOperator, BufferedInput, NextBatch, Operator, collect, may_reset};
 pub use operators::{ScanFragment, fragments, open, open_for, shuffle};
 pub use pace::Pace;
 pub use plan_ref::PlanRef;
-pub use point::{PointRead, PointUpdate};
 pub use profile::Profile;
 pub use pruning::wanted_partitions;
 pub use routine_result::{ReturnedRows, RoutineResult};

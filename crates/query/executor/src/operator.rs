@@ -6,6 +6,7 @@ use std::task::{self, Poll};
 
 use columnar::fragment::KeyFilter;
 use env::BoxFuture;
+use planner::plan::{Plan, deeper};
 use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
@@ -25,8 +26,9 @@ pub trait Operator: Send {
     /// Ends a run, finished or not, and leaves the operator and its inputs as they were opened. Returns false if that is not
     /// possible; the tree must then be dropped.
     ///
-    /// The next run has the same catalog, role and settings, but other parameters and perhaps another transaction. The operator
-    /// keeps what it has derived from the former, and small empty buffers. It releases everything else now.
+    /// The next run has the same catalog, the settings of its plan, and the same `session_replication_role` and `cairn.fast_paths`.
+    /// The operator keeps what it has derived from those, and small empty buffers. It releases everything else now, because the
+    /// parameters and the transaction may change. An operator that has failed is not reset.
     #[must_use]
     fn reset(&mut self) -> bool {
         false
@@ -56,6 +58,12 @@ pub trait Operator: Send {
 
 pub type BoxOperator = Box<dyn Operator>;
 
+/// Whether the plan is small enough for [`Operator::reset`], which recurses without growing the stack.
+pub fn may_reset(plan: &Plan) -> bool {
+    const NODES_MAX: usize = 256;
+    plan.nodes().nth(NODES_MAX).is_none()
+}
+
 /// The arguments of calls of [`Operator::restrict`].
 pub type KeyFilters = Vec<(usize, KeyFilter)>;
 
@@ -84,9 +92,14 @@ impl Future for NextBatch<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         match &mut *self {
             NextBatch::Ready(result) => Poll::Ready(std::mem::replace(result, Ok(None))),
-            NextBatch::Pending(work) => planner::plan::deeper(|| work.as_mut().poll(cx)),
+            NextBatch::Pending(work) => deeper(|| work.as_mut().poll(cx)),
         }
     }
+}
+
+/// Calls an input outside a future. A chain of such calls grows the stack as polling does.
+fn next_below<'a>(input: &'a mut BoxOperator, ctx: &'a Context) -> NextBatch<'a> {
+    deeper(move || input.next(ctx))
 }
 
 /// Materialises the remaining rows of an operator and charges them to the statement's memory budget.
@@ -152,18 +165,27 @@ impl BufferedInput {
     }
 
     /// Between one and `rows_max` rows; `None` at the end.
-    pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
-        if self.is_drained() {
-            let batch = match self.ahead.pop_front() {
-                None => self.operator.next(ctx).await?,
-                read => read,
-            };
-            match batch {
-                Some(batch) if batch.len() > rows_max => self.buffered = batch.into_iter(),
-                whole => return Ok(whole),
-            }
+    pub fn next<'a>(&'a mut self, ctx: &'a Context, rows_max: usize) -> NextBatch<'a> {
+        let BufferedInput { operator, buffered, ahead } = self;
+        if buffered.len() > 0 {
+            return NextBatch::Ready(Ok(buffered.next_batch(rows_max)));
         }
-        Ok(self.buffered.next_batch(rows_max))
+        let mut first_rows = move |batch: Option<Batch>| match batch {
+            Some(batch) if batch.len() > rows_max => {
+                *buffered = batch.into_iter();
+                buffered.next_batch(rows_max)
+            }
+            whole => whole,
+        };
+        let whole = match ahead.pop_front() {
+            None => next_below(operator, ctx),
+            read => NextBatch::Ready(Ok(read)),
+        };
+        match whole {
+            NextBatch::Ready(batch) => NextBatch::Ready(batch.map(&mut first_rows)),
+            pending if rows_max == usize::MAX => pending,
+            pending => NextBatch::new(async move { pending.await.map(first_rows) }),
+        }
     }
 
     /// Makes `rows` the next to be read. The current batch must have been consumed.
@@ -222,6 +244,6 @@ impl Operator for Spooled {
 
 impl Operator for Run {
     fn next<'a>(&'a mut self, _ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move { self.read() })
+        NextBatch::Ready(self.read())
     }
 }

@@ -69,6 +69,17 @@ impl Pace {
         self.key_bytes.store(self.key_bytes() + bytes, Relaxed);
     }
 
+    /// Counts a step, unless it is the last of its period.
+    #[inline]
+    pub(crate) fn try_step(&self) -> bool {
+        let count = self.steps.load(Relaxed).wrapping_add(1);
+        let is_free = !count.is_multiple_of(STEPS_PER_CHECK);
+        if is_free {
+            self.steps.store(count, Relaxed);
+        }
+        is_free
+    }
+
     /// Counts a step, and says whether it is time for [`Pace::yield_if_due`].
     #[inline]
     pub(crate) fn count_step(&self) -> bool {

@@ -36,15 +36,6 @@ impl Profile {
         Some(Actual { memory_bytes, disk_bytes, ..actual })
     }
 
-    /// Records a point read or update, which runs all nodes of its plan in one step.
-    pub fn record_point(&self, plan: &Plan, is_found: bool, time: Duration) {
-        let rows = u64::from(is_found && !plan.node.is_write());
-        self.update(address(plan), |actual, _| (actual.loops, actual.rows, actual.time) = (1, rows, time));
-        for input in plan.node.input_list() {
-            self.record_point(input, is_found, time);
-        }
-    }
-
     /// Discards the figures of a failed attempt before the statement is retried.
     pub fn clear(&self) {
         self.0.lock().clear();
@@ -89,8 +80,9 @@ impl Measurement {
 
 impl Recorder {
     /// Records the time and the reads of a call. If others run while it waits, only those of its polls count.
-    async fn measure(&self, ctx: &Context, mut call: NextBatch<'_>) -> SqlResult<Option<Batch>> {
-        let mut waiting = None;
+    async fn measure(&self, ctx: &Context, operator: &mut dyn Operator) -> SqlResult<Option<Batch>> {
+        let mut waiting = Some(Measurement::begin(ctx));
+        let mut call = operator.next(ctx);
         let poll = std::future::poll_fn(|task| {
             let began = waiting.take().unwrap_or_else(|| Measurement::begin(ctx));
             let outcome = Pin::new(&mut call).poll(task);
@@ -136,7 +128,7 @@ impl Operator for Instrumented {
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            let batch = self.recorder.measure(ctx, self.operator.next(ctx)).await?;
+            let batch = self.recorder.measure(ctx, &mut *self.operator).await?;
             self.recorder.record(batch.as_ref().map_or(0, |batch| batch.len() as u64), Duration::ZERO);
             Ok(batch)
         })

@@ -19,7 +19,7 @@ use planner::plan::{Node, Plan, Scan};
 use sqlstate::{Retry, SqlError, SqlResult};
 
 /// What a statement does when a row that it has locked has a newer version than it read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnNewer {
     /// Fail at once, so that the statement is restarted.
     #[default]

@@ -81,7 +81,7 @@ fn many_point_updates_are_numbered_above_every_earlier_commit() {
     }
     source.run("DELETE FROM t WHERE id = 0");
     ask("COMMIT");
-    assert_eq!(ask("SELECT uses FROM cairn.fast_paths WHERE name = 'point update'"), "200");
+    assert_eq!(ask("SELECT uses > 190 FROM cairn.fast_paths WHERE name = 'compiled statement'"), "t");
     let by_lsn = source.run(&format!("SELECT chr(get_byte(data, 0)) FROM {} ORDER BY lsn", peek("everything")));
     assert_eq!(by_lsn.replace(['\n', 'R'], ""), format!("BDCB{}C", "U".repeat(200)));
 }

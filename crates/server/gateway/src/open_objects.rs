@@ -65,6 +65,13 @@ impl OpenObjects {
         self.close_where(&|(_, object)| object.oid == oid);
     }
 
+    #[inline]
+    pub fn close_all(&mut self) {
+        if self.opened > 0 {
+            *self = OpenObjects::default();
+        }
+    }
+
     pub fn mark(&self) -> u64 {
         self.opened
     }

@@ -9,7 +9,7 @@ use env::sync::{CachePadded, Mutex};
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::IndexId;
-use planner::plan::{KeyRanges, Node, Plan, Scan};
+use planner::plan::{KeyRanges, Scan};
 use types::Oid;
 
 use crate::proto::Usage;
@@ -61,13 +61,6 @@ impl TableUsage {
             KeyRanges::Nearest(term) => count(oid_of(term.index)),
             KeyRanges::Inverted(search) => search.terms().iter().for_each(|term| count(oid_of(term.index))),
             _ => count(oid_of(scan.index)),
-        }
-    }
-
-    /// Counts a lookup by primary key that has bypassed the executor.
-    pub fn count_point_read(&self, session: u32, plan: &Plan, is_found: bool) {
-        if let Some(Node::Scan(scan)) = plan.nodes().find(|node| matches!(node, Node::Scan(_))) {
-            self.count_reads(session, scan, 1, u64::from(is_found));
         }
     }
 

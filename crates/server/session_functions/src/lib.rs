@@ -110,25 +110,22 @@ impl Functions {
         }
     }
 
-    pub fn within(
-        self,
+    /// Makes these the functions of a running plan.
+    pub fn enter(
+        &mut self,
         block: BlockStatus,
         trigger_depth: u16,
         planned: Option<Arc<Planned>>,
         ctids: Option<Arc<Ctids>>,
-    ) -> Functions {
-        Functions { block, trigger_depth, planned, ctids, ..self }
+    ) {
+        (self.block, self.trigger_depth, self.planned, self.ctids) = (block, trigger_depth, planned, ctids);
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
-        let functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
-        let own_statistics = self.own_statistics.clone();
-        Functions { calls_as_owner: self.calls_as_owner, own_statistics, ..functions }.within(
-            self.block,
-            self.trigger_depth,
-            self.planned.clone(),
-            self.ctids.clone(),
-        )
+        let mut functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
+        (functions.calls_as_owner, functions.own_statistics) = (self.calls_as_owner, self.own_statistics.clone());
+        functions.enter(self.block, self.trigger_depth, self.planned.clone(), self.ctids.clone());
+        functions
     }
 
     /// Where unqualified names are looked for.

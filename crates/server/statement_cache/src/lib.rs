@@ -226,9 +226,9 @@ impl Prepared {
         }
     }
 
-    /// True if its newest plan is a point read. The plan under the current catalog is then very likely one too.
-    pub fn is_point_read(&self) -> bool {
-        self.plans.read().newest().is_some_and(|planned| planned.point().is_some())
+    /// [`Planned::has_one_row_at_most`] of its newest plan, which the plan under the current catalog very likely shares.
+    pub fn had_one_row_at_most(&self) -> bool {
+        self.plans.read().newest().is_some_and(|planned| planned.has_one_row_at_most)
     }
 
     /// True for a statement in the body of a routine or of a DO block.

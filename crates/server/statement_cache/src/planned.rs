@@ -1,14 +1,15 @@
 //! A plan, what the runner needs to know about it, and the conditions under which it can be reused.
 
 use std::hash::{Hash, Hasher};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, CatalogReads, Securable, TableUses};
-use executor::{Formats, PointRead, PointUpdate, RowWrite, SettingUse};
+use env::FastPath;
+use executor::{Formats, RowWrite, SettingUse};
 use functions::Expr;
 use planner::bind::{Bound, CurrentOf, CursorKey};
-use planner::plan::{Field, Node, Plan};
+use planner::plan::{Field, KeyMatch, KeyRange, KeyRanges, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
 use types::{Oid, SqlType};
@@ -58,8 +59,10 @@ pub struct Planned {
     pub row_write: Option<RowWrite>,
     /// The statement needs the client's own session, so no proxy can run it.
     pub needs_client: AtomicBool,
-    point: OnceLock<Option<PointRead>>,
-    point_update: Option<PointUpdate>,
+    /// It is a query of the present that reads one row by its primary key, and computes its result from that row alone.
+    pub has_one_row_at_most: bool,
+    /// See [`Planned::count_run`].
+    runs: AtomicUsize,
     /// The descriptors and name lookups from which the plan was made.
     reads: CatalogReads,
     settings: Arc<PlanSettings>,
@@ -115,7 +118,6 @@ impl Planned {
         let shows_session = plan.nodes().any(shows_session);
         let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
         let formats = Arc::<Formats>::default();
-        let point_update = PointUpdate::of(&plan, catalog, &formats);
         Planned {
             declarations: bound.declarations,
             has_dependent_literals: bound.has_dependent_literals,
@@ -138,8 +140,8 @@ impl Planned {
             formats,
             write_plans: Arc::default(),
             identity: OnceLock::new(),
-            point: if is_historic { OnceLock::from(None) } else { OnceLock::new() },
-            point_update,
+            has_one_row_at_most: !is_historic && reads_one_row(&plan),
+            runs: AtomicUsize::new(0),
             reads: catalog.reads(),
             settings,
             plan,
@@ -185,14 +187,14 @@ impl Planned {
         budget.keep(table, key, self.clone(), self.bytes);
     }
 
-    /// The fast path of a plan that only reads one row by its primary key.
-    pub fn point(&self) -> Option<&PointRead> {
-        self.point.get_or_init(|| PointRead::of(&self.plan, &self.formats)).as_ref()
-    }
-
-    /// The fast path of a plan that only updates one row by its primary key.
-    pub fn point_update(&self) -> Option<&PointUpdate> {
-        self.point_update.as_ref()
+    /// Returns the number of runs with this one. The count stops where it no longer matters, so that the sessions which share a
+    /// plan do not keep writing to it.
+    pub fn count_run(&self) -> usize {
+        let runs = self.runs.load(Relaxed) + 1;
+        if runs < FastPath::CompiledStatement.threshold() {
+            self.runs.store(runs, Relaxed);
+        }
+        runs
     }
 
     /// The result columns; `None` for a statement that returns no rows.
@@ -231,6 +233,29 @@ fn tag(statement: Option<&Statement>) -> &'static str {
         Some(Statement::Delete(_)) => "DELETE",
         Some(Statement::Merge(_)) => "MERGE",
         _ => "SELECT",
+    }
+}
+
+fn reads_one_row(mut plan: &Plan) -> bool {
+    loop {
+        // A stable function may ask for the transaction's id or snapshot.
+        if plan.node.reads_settings() || plan.node.any_expr(executor::may_wait) {
+            return false;
+        }
+        match &plan.node {
+            Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => plan = input,
+            Node::Scan(scan) => {
+                let KeyRanges::Some(ranges) = &scan.ranges else { return false };
+                let ([KeyRange { equal, .. }], Some(primary)) = (&ranges[..], scan.table.primary()) else {
+                    return false;
+                };
+                return scan.lock.is_none()
+                    && scan.index == primary.id
+                    && equal.len() >= primary.columns.len()
+                    && equal.iter().all(|part| matches!(part, KeyMatch::Value(_)));
+            }
+            _ => return false,
+        }
     }
 }
 

@@ -61,7 +61,7 @@ impl<T: HasExprs> Specialised<T> {
     /// Makes the parts ready for the next `rows` rows.
     #[inline]
     pub fn prepare(&mut self, ctx: &Context, rows: usize) {
-        if self.mark.as_ref().is_some_and(|mark| !mark.is_current()) {
+        if self.mark.as_mut().is_some_and(|mark| !mark.is_current()) {
             self.reset();
             self.has_met_change = true;
         }

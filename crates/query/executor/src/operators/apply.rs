@@ -4,8 +4,8 @@ mod lateral;
 mod membership;
 mod memo;
 mod outer_rows;
+mod run;
 mod spilled_keys;
-mod started;
 mod subquery;
 mod value;
 
@@ -15,7 +15,6 @@ use self::lateral::LateralJoin;
 use self::outer_rows::OuterRows;
 use self::subquery::Subquery;
 use self::value::SubqueryValue;
-use crate::expressions::Evaluator;
 use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::stepping::Step;
@@ -30,7 +29,7 @@ pub fn open(
     step: Step,
 ) -> BoxOperator {
     let node = node_part!(plan, Node::Apply(apply) => apply);
-    let subquery = Subquery::new(node.clone(), Evaluator::for_node(&plan.node), scope, opener);
+    let subquery = Subquery::new(plan, scope, opener);
     let outer = OuterRows::new(outer, demand, step);
     match node.kind {
         ApplyKind::Lateral { left_join, .. } => Box::new(LateralJoin::new(outer, subquery, left_join, demand)),

@@ -12,8 +12,9 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 pub struct Filter {
     input: BufferedInput,
     predicate: Predicate,
-    /// The condition, until its terms without columns are known to hold.
-    untested: Option<PlanRef<Expr>>,
+    condition: PlanRef<Expr>,
+    /// The terms without columns are known to hold.
+    has_started: bool,
     /// The condition may include a policy, all terms of which are tested for each row.
     is_protected: bool,
     demand: Demand,
@@ -28,8 +29,9 @@ impl Filter {
             demand: demand.for_exprs(std::slice::from_ref(&condition)),
             step,
             is_protected: false,
-            untested: Some(condition.clone()),
-            predicate: Predicate::new(condition),
+            predicate: Predicate::new(condition.clone()),
+            condition,
+            has_started: false,
             error: DeferredError::default(),
         }
     }
@@ -40,6 +42,12 @@ impl Filter {
 }
 
 impl Operator for Filter {
+    fn reset(&mut self) -> bool {
+        self.has_started = false;
+        self.predicate.reset();
+        self.error.raise().is_ok() && self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.input.restrict(column, filter);
     }
@@ -47,13 +55,14 @@ impl Operator for Filter {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;
-            if let Some(condition) = &self.untested
-                && !ctx.passes_one_time_conditions(condition).await?
-            {
-                return Ok(None);
-            }
-            if self.untested.take().is_some() && !self.is_protected && self.predicate.has_changing_one_time_terms() {
-                self.predicate.drop_one_time_terms();
+            if !self.has_started {
+                if !ctx.passes_one_time_conditions(&self.condition).await? {
+                    return Ok(None);
+                }
+                self.has_started = true;
+                if !self.is_protected && self.predicate.has_changing_one_time_terms() {
+                    self.predicate.drop_one_time_terms();
+                }
             }
             while let Some(mut batch) = self.input.next(ctx, self.demand.rows().min(self.step.rows())).await? {
                 let outcome = self.predicate.retain(ctx, &mut batch).await;

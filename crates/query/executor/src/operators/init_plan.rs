@@ -61,6 +61,11 @@ fn is_confined_to_subquery(error: &SqlError) -> bool {
 }
 
 impl Operator for InitPlan {
+    fn reset(&mut self) -> bool {
+        self.body_ctx = None;
+        self.failure.is_none() && self.value.reset() && self.body.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             if self.body_ctx.is_none() {

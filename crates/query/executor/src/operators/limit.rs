@@ -103,6 +103,13 @@ async fn count(ctx: &Context, expr: &Option<Expr>, state: &'static str, clause: 
 }
 
 impl Operator for Limit {
+    fn reset(&mut self) -> bool {
+        (self.remaining, self.is_done) = (None, false);
+        self.ties.iter_mut().for_each(|ties| ties.last.clear());
+        self.input_demand.set(usize::MAX);
+        self.input.reset()
+    }
+
     fn detach<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
         if self.is_done || self.ties.is_some() {
             return None;

@@ -17,9 +17,14 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub struct Project {
     input: BufferedInput,
-    projection: Projection,
     demand: Demand,
     step: Step,
+    output: Output,
+}
+
+/// The part of the operator that does not borrow its input.
+struct Output {
+    projection: Projection,
     /// The input rows whose results did not fit into the last batch.
     rest: Option<Batch>,
     error: DeferredError,
@@ -31,15 +36,54 @@ impl Project {
         Project {
             input: BufferedInput::new(input),
             demand: demand.for_exprs(&exprs),
-            projection: Projection::new(exprs),
             step: Step::default(),
-            rest: None,
-            error: DeferredError::default(),
+            output: Output { projection: Projection::new(exprs), rest: None, error: DeferredError::default() },
         }
     }
 
     pub fn with_step(self, step: Step) -> Project {
         Project { step, ..self }
+    }
+}
+
+impl Output {
+    /// The input itself, rearranged if necessary, if the expressions compute nothing. Otherwise it is given back.
+    fn moved(&self, input: Batch) -> Result<Batch, Batch> {
+        let exprs = self.projection.exprs();
+        if exprs.len() == input.width() && (0..exprs.len()).all(|at| input_column(exprs, at) == Some(at)) {
+            return Ok(input);
+        }
+        match (input.len() > exprs.len()).then(|| moved_columns(exprs)).flatten() {
+            Some(sources) => Ok(input.rearrange(&sources)),
+            None => Err(input),
+        }
+    }
+
+    fn compute_now(&mut self, ctx: &Context, input: Batch) -> SqlResult<Option<Batch>> {
+        self.moved(input).map(Some).or_else(|input| {
+            let mut output = Batch::default();
+            let outcome = self.projection.apply_now(ctx, &input, &mut output);
+            self.error.batch(output, outcome)
+        })
+    }
+
+    async fn compute(&mut self, ctx: &Context, input: NextBatch<'_>) -> SqlResult<Option<Batch>> {
+        let Some(input) = input.await? else { return Ok(None) };
+        ctx.step().await?;
+        let input = match self.moved(input) {
+            Ok(moved) => return Ok(Some(moved)),
+            Err(input) => input,
+        };
+        let mut output = Batch::default();
+        let outcome = self.projection.apply(ctx, &input, &mut output).await;
+        self.finish(input, output, outcome)
+    }
+
+    async fn resume(&mut self, ctx: &Context, rest: Batch) -> SqlResult<Option<Batch>> {
+        ctx.yield_if_due().await?;
+        let mut output = Batch::default();
+        let outcome = self.projection.resume(ctx, &rest, &mut output).await;
+        self.finish(rest, output, outcome)
     }
 
     fn finish(&mut self, mut input: Batch, output: Batch, outcome: SqlResult<()>) -> SqlResult<Option<Batch>> {
@@ -67,19 +111,25 @@ fn moved_columns(exprs: &[Expr]) -> Option<Vec<Option<usize>>> {
 }
 
 impl Operator for Project {
+    fn reset(&mut self) -> bool {
+        self.output.rest = None;
+        self.output.projection.reset();
+        self.output.error.raise().is_ok() && self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
-        if let Some(column) = input_column(self.projection.exprs(), column) {
+        if let Some(column) = input_column(self.output.projection.exprs(), column) {
             self.input.restrict(column, filter);
         }
     }
 
     fn skip<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<usize>>> {
-        let is_silent = self.projection.exprs().iter().all(|expr| !can_fail(expr) && !may_wait(expr));
+        let is_silent = self.output.projection.exprs().iter().all(|expr| !can_fail(expr) && !may_wait(expr));
         if is_silent { self.input.skip(ctx, rows) } else { None }
     }
 
     fn detach<'a>(&'a mut self, ctx: &'a Context, rows: usize) -> Option<BoxFuture<'a, SqlResult<()>>> {
-        if self.projection.exprs().iter().any(may_wait) {
+        if self.output.projection.exprs().iter().any(may_wait) {
             return None;
         }
         if !self.step.is_limited() {
@@ -89,29 +139,19 @@ impl Operator for Project {
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move {
-            self.error.raise()?;
-            let mut output = Batch::default();
-            if let Some(rest) = self.rest.take() {
-                ctx.yield_if_due().await?;
-                let outcome = self.projection.resume(ctx, &rest, &mut output).await;
-                return self.finish(rest, output, outcome);
+        let output = &mut self.output;
+        if let Err(error) = output.error.raise() {
+            return NextBatch::Ready(Err(error));
+        }
+        if let Some(rest) = output.rest.take() {
+            return NextBatch::new(output.resume(ctx, rest));
+        }
+        match self.input.next(ctx, self.demand.rows().min(self.step.rows())) {
+            NextBatch::Ready(Ok(Some(input))) if output.projection.is_immediate(input.len()) && ctx.may_go_on() => {
+                NextBatch::Ready(output.compute_now(ctx, input))
             }
-            let Some(input) = self.input.next(ctx, self.demand.rows().min(self.step.rows())).await? else {
-                return Ok(None);
-            };
-            ctx.step().await?;
-            let exprs = self.projection.exprs();
-            if exprs.len() == input.width() && (0..exprs.len()).all(|at| input_column(exprs, at) == Some(at)) {
-                return Ok(input.non_empty());
-            }
-            if input.len() > exprs.len()
-                && let Some(sources) = moved_columns(exprs)
-            {
-                return Ok(Some(input.rearrange(&sources)));
-            }
-            let outcome = self.projection.apply(ctx, &input, &mut output).await;
-            self.finish(input, output, outcome)
-        })
+            end @ NextBatch::Ready(Ok(None) | Err(_)) => end,
+            input => NextBatch::new(output.compute(ctx, input)),
+        }
     }
 }

@@ -59,6 +59,11 @@ impl Rebatch {
 }
 
 impl Operator for Rebatch {
+    fn reset(&mut self) -> bool {
+        let is_postponed = matches!(std::mem::replace(&mut self.state, State::NotStarted), State::Postponed { .. });
+        !is_postponed && self.error.raise().is_ok() && self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.input.restrict(column, filter);
     }

@@ -3,7 +3,7 @@
 use functions::Expr;
 use planner::plan::Node;
 
-use crate::expressions::Evaluator;
+use crate::expressions::{Evaluator, evaluate_pure};
 use crate::plan_ref::node_part;
 use crate::stepping::Step;
 use crate::{BATCH_ROWS, Batch, Context, Demand, NextBatch, Operator, PlanRef};
@@ -26,18 +26,30 @@ impl Values {
 }
 
 impl Operator for Values {
+    fn reset(&mut self) -> bool {
+        self.position = 0;
+        true
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        let end = self.rows.len().min(self.position + self.demand.rows().min(self.step.rows()).min(BATCH_ROWS));
+        let (rows, evaluator) = (&self.rows[self.position..end], self.evaluator);
+        self.position = end;
+        match rows {
+            [] => return NextBatch::end(),
+            [exprs] if evaluator == Evaluator::Synchronous => {
+                return NextBatch::Ready(evaluate_pure(ctx, exprs, &[]).map(|row| Some(Batch::from_values(row, 1))));
+            }
+            _ => {}
+        }
         NextBatch::new(async move {
-            let end = self.rows.len().min(self.position + self.demand.rows().min(self.step.rows()).min(BATCH_ROWS));
-            let rows = &self.rows[self.position..end];
-            self.position += rows.len();
-            if self.evaluator == Evaluator::Asynchronous && rows.len() > 1 {
+            if evaluator == Evaluator::Asynchronous && rows.len() > 1 {
                 ctx.expect_evaluations(&mut rows.iter().flatten(), 1);
             }
             let mut batch = Batch::default();
             for exprs in rows {
                 ctx.step().await?;
-                batch.push(self.evaluator.row(ctx, exprs, &[]).await?);
+                batch.append(Batch::from_values(evaluator.row(ctx, exprs, &[]).await?, 1));
             }
             Ok(batch.non_empty())
         })

@@ -7,12 +7,12 @@
 //! messages up to Sync, and then call [`Session::sync`].
 
 mod admission;
+mod drain;
 mod extended;
 mod forwarded;
 mod function_call;
 mod job;
 mod login;
-mod point;
 mod record;
 mod redact;
 pub mod replication;

@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use session_functions::EvalScope;
 use sqlstate::{SqlError, SqlResult};
 
+use super::Session;
+use super::drain::Drain;
 use super::record::{self, Produced};
-use super::{Session, point};
-use crate::statement::execution::Consumer;
-use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::retry::{Unit, retry};
 use crate::statement::{
-    Execution, Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult, commit, forward,
-    name_location, replication, runner, transaction,
+    Placement, Planned, Prepared, Request, ResultWriter, StatementContext, StoredResult, name_location, replication,
 };
 
 impl Session {
@@ -92,70 +90,4 @@ pub(super) async fn end_statement(
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
     context.state.advisory.end_statement(&context.server.locks, &context.state.cancel, false).await;
     replication::end_statement(context, result.map(drop)).await
-}
-
-/// One attempt at a statement, including the commit of its implicit transaction.
-struct Drain<'a, 'o> {
-    request: Request<'a>,
-    results: &'a mut ResultWriter<'o>,
-    /// The settings under which buffered rows are formatted. Those of the transaction end with its commit.
-    scope: &'a mut Option<EvalScope>,
-    /// The last plan that failed while it was running.
-    failed_plan: &'a mut Option<Arc<Planned>>,
-}
-
-impl Attempt for Drain<'_, '_> {
-    type Output = Execution;
-
-    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
-        let mut execution = match point::read_without_transaction(cx, self.request).await? {
-            Some(execution) => {
-                if let Some(planned) = execution.planned() {
-                    cx.server().usage.count_point_read(cx.state().id, &planned.plan, execution.has_ready_rows());
-                }
-                execution
-            }
-            None => match forward::try_elsewhere(cx, self.request).await? {
-                Some(execution) => execution,
-                None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
-            },
-        };
-        if let Some(planned) = execution.planned() {
-            if planned.locks || planned.calls_volatile_routine {
-                self.results.start_buffering(cx.server().config.txn.scratch());
-            }
-            if !planned.writes {
-                self.results.begin_query(planned);
-            }
-        }
-        *self.scope = execution.fields().map(|_| cx.eval_scope());
-        let drained = cx.guard(self.drain(&mut execution)).await;
-        drained.inspect_err(|_| *self.failed_plan = execution.planned().cloned())?;
-        transaction::queue_notifications(cx.session())?;
-        if cx.placement().commits && cx.session().block_is(|block| !block.explicit) && !self.results.out().awaits_sync()
-        {
-            commit::commit(cx).await?;
-        }
-        Ok(execution)
-    }
-
-    fn rewind(&mut self, _error: &SqlError) -> bool {
-        self.results.rewind()
-    }
-}
-
-impl Drain<'_, '_> {
-    async fn drain(&mut self, execution: &mut Execution) -> SqlResult<()> {
-        while let Some(rows) = execution.next(usize::MAX).await? {
-            if let (Some(fields), Some(scope)) = (execution.fields(), &mut *self.scope) {
-                scope.refresh();
-                self.results.rows(fields, rows, &scope.eval()).await?;
-            }
-        }
-        // The results of a write are formatted under the settings that its AFTER triggers leave.
-        if execution.planned().is_some_and(|planned| planned.writes) {
-            self.scope.iter_mut().for_each(EvalScope::refresh);
-        }
-        Ok(())
-    }
 }

@@ -11,6 +11,7 @@ use catalog_store::{CatalogMark, TableModes, UsedTables};
 use ddl::AfterCommit;
 use env::Reservation;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
+use gateway::Server;
 use gateway::open_objects::OpenObjects;
 use gateway::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
 use keyspace::Timestamp;
@@ -24,6 +25,7 @@ use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 
 use super::audit;
+use super::spare::Spares;
 
 pub struct Block {
     /// BEGIN opened it. An implicit block ends with its statement, its message, or Sync.
@@ -112,6 +114,11 @@ struct SavepointState {
 }
 
 impl Open {
+    pub(super) fn new(server: &Server, txn: Transaction, used: Arc<UsedTables>, spares: &mut Spares) -> Open {
+        let announcer = Announcer::new(server.locks.clone(), txn.id());
+        Open { txn: Arc::new(txn), used, row_ids: spares.row_ids.take(), ctids: spares.ctids.take(), announcer }
+    }
+
     /// If a portal still shares the transaction, it is rolled back when that portal is dropped.
     pub async fn rollback(self) {
         if let Some(txn) = Arc::into_inner(self.txn) {
@@ -120,7 +127,7 @@ impl Open {
     }
 
     /// Takes the transaction out for its commit. `catalog` is the one under which it has written.
-    pub(super) fn for_commit(self, catalog: &Catalog) -> (SqlResult<Transaction>, Arc<Announcer>) {
+    pub(super) fn for_commit(self, catalog: &Catalog, spares: &mut Spares) -> (SqlResult<Transaction>, Arc<Announcer>) {
         // Rows written under a definition that is newer than the snapshot must commit after that definition.
         if catalog.has_newer()
             && self.used.uses().iter().any(|(table, how)| {
@@ -130,6 +137,8 @@ impl Open {
         {
             self.txn.require_later_commit();
         }
+        spares.row_ids.keep(self.row_ids);
+        spares.ctids.keep(self.ctids);
         let in_use =
             || SqlError::new(sqlstate::INVALID_TRANSACTION_TERMINATION, "cannot commit while a query is running");
         (Arc::into_inner(self.txn).ok_or_else(in_use), self.announcer)
@@ -137,7 +146,7 @@ impl Open {
 }
 
 impl Block {
-    pub fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64) -> Block {
+    pub(super) fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64, spares: &mut Spares) -> Block {
         Block {
             explicit,
             failed: false,
@@ -155,13 +164,19 @@ impl Block {
             audit: Vec::new(),
             timer: None,
             notifications: Pending::default(),
-            deferred: Arc::default(),
+            deferred: spares.deferred.take(),
             large_objects: OpenObjects::default(),
-            statistics: Arc::default(),
+            statistics: spares.statistics.take(),
             open: None,
             settings,
             savepoints: Vec::new(),
         }
+    }
+
+    /// Drops a block that has ended.
+    pub(super) fn recycle(self, spares: &mut Spares) {
+        spares.deferred.keep(self.deferred);
+        spares.statistics.keep(self.statistics);
     }
 
     pub fn open(&self) -> Option<&Open> {
@@ -198,7 +213,7 @@ impl Block {
     pub(super) fn take_open(&mut self) -> Option<Open> {
         (self.has_queried, self.has_only_locked) = (false, false);
         self.deferred.forget();
-        self.large_objects = OpenObjects::default();
+        self.large_objects.close_all();
         self.open.take()
     }
 

@@ -26,7 +26,9 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     session.portals.close_before_commit();
     let Some(mut block) = session.transaction().block.take() else { return Ok(()) };
     // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
-    let (txn, _announcer) = block.take_open().map(|open| open.for_commit(&session.catalog.current())).unzip();
+    let catalog = session.catalog.current();
+    let (txn, _announcer) =
+        block.take_open().map(|open| open.for_commit(&catalog, &mut session.transaction().spares)).unzip();
     let committed = match txn.transpose() {
         Ok(txn) => commit_transaction(session, txn, &block).await,
         Err(error) => Err(error),
@@ -45,13 +47,15 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
             Box::pin(session.server.commit_statistics(statistics)).await;
         }
         if !block.after_commit.is_empty() {
-            Box::pin(after_commit::run(cx, block.after_commit)).await;
+            Box::pin(after_commit::run(cx, std::mem::take(&mut block.after_commit))).await;
         }
     } else {
         session.catalog.rollback();
         session.portals.close_in_block();
         session.state.settings(|settings| settings.restore(block.settings().clone()));
     }
+    block.timer = None;
+    block.recycle(&mut session.transaction().spares);
     committed
 }
 

@@ -5,12 +5,13 @@ use std::collections::VecDeque;
 use std::fmt::Write;
 use std::sync::Arc;
 
-use executor::{BoxOperator, Context, Demand, HeldRows, Profile};
+use executor::{Batch, Context, HeldRows, Profile};
 use planner::plan::Field;
 use sqlstate::{Retry, SqlError, SqlResult};
 use types::Row;
 
 use super::Planned;
+use super::compiled::Operators;
 use super::row_styles::RowStyles;
 
 /// How the rows of a statement are going to be consumed.
@@ -31,7 +32,7 @@ pub enum Consumer<'a> {
 /// A started statement. It produces rows on demand, so rows that are never requested are not locked.
 pub struct Execution {
     shape: ResultShape,
-    running: Option<Box<Running>>,
+    running: Option<Running>,
     ready: VecDeque<Row>,
     /// Charges materialized rows to the statement's memory budget.
     charge: Option<Box<HeldRows>>,
@@ -52,11 +53,9 @@ pub enum ResultShape {
 }
 
 struct Running {
-    root: BoxOperator,
+    operators: Operators,
     ctx: Context,
-    demand: Option<Demand>,
-    /// The number of rows that the consumer takes before it may change settings, and the most that it ever does.
-    unchanged_for: Demand,
+    /// The most rows that the consumer takes before it may change settings.
     unchanged_max: usize,
     /// See [`Execution::detach`].
     is_detached: bool,
@@ -65,13 +64,11 @@ struct Running {
 impl Running {
     /// Prepares the operators to compute `wanted` rows under the session's present settings.
     fn request(&self, wanted: usize) -> SqlResult<()> {
-        if let Some(demand) = &self.demand {
-            demand.set(wanted);
-        }
-        if self.unchanged_for.is_always_all() {
+        self.operators.demand.set(wanted);
+        if self.operators.unchanged_for.is_always_all() {
             return Ok(());
         }
-        self.unchanged_for.set(wanted.min(self.unchanged_max));
+        self.operators.unchanged_for.set(wanted.min(self.unchanged_max));
         self.ctx.session()?.adopt_settings()
     }
 }
@@ -130,32 +127,16 @@ impl Execution {
         Execution { ready: rows.into(), ..Execution::new(shape) }
     }
 
-    /// A plan whose operators are open. `demand` limits the rows that they produce ahead of the consumer.
-    pub(super) fn of_plan(
-        planned: Arc<Planned>,
-        root: BoxOperator,
-        ctx: Context,
-        demand: Option<Demand>,
-        unchanged_for: Demand,
-    ) -> Execution {
-        let running =
-            Some(Box::new(Running { root, ctx, demand, unchanged_for, unchanged_max: usize::MAX, is_detached: false }));
+    pub(super) fn of_plan(planned: Arc<Planned>, operators: Operators, ctx: Context) -> Execution {
+        let running = Some(Running { operators, ctx, unchanged_max: usize::MAX, is_detached: false });
         let is_buffered_query = !planned.writes && (planned.locks || planned.calls_volatile_routine);
         let styles = (is_buffered_query && planned.setting_use.may_change_output()).then(Box::default);
         Execution { running, styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
-    pub(super) fn of_point_update(planned: Arc<Planned>, is_found: bool) -> Execution {
-        Execution { count: is_found.into(), ..Execution::new(ResultShape::Planned(planned)) }
-    }
-
     /// A write of `count` rows that has run on another node, with the rows of its RETURNING list.
     pub(super) fn of_forwarded(planned: Arc<Planned>, count: usize, rows: Vec<Row>) -> Execution {
         Execution { count: count as u64, ready: rows.into(), ..Execution::new(ResultShape::Planned(planned)) }
-    }
-
-    pub fn of_point_read(planned: Arc<Planned>, row: Option<Row>) -> Execution {
-        Execution { ready: row.into_iter().collect(), ..Execution::new(ResultShape::Planned(planned)) }
     }
 
     pub fn shape(&self) -> &ResultShape {
@@ -164,11 +145,6 @@ impl Execution {
 
     pub fn into_shape(self) -> ResultShape {
         self.shape
-    }
-
-    /// True if there are rows that have been produced and not yet consumed.
-    pub fn has_ready_rows(&self) -> bool {
-        !self.ready.is_empty()
     }
 
     pub fn planned(&self) -> Option<&Arc<Planned>> {
@@ -222,10 +198,26 @@ impl Execution {
         Ok(rows)
     }
 
+    /// As [`Execution::next`], without an allocation for each row.
+    pub async fn next_batch(&mut self, rows_max: usize) -> SqlResult<Option<Batch>> {
+        let is_cursor = self.planned().is_some_and(|planned| !planned.cursor_keys.is_empty());
+        if is_cursor || self.has_failed || !self.ready.is_empty() {
+            return Ok(Box::pin(self.next(rows_max)).await?.map(Batch::from));
+        }
+        let Some(mut batch) = self.pull(rows_max).await? else { return Ok(None) };
+        if batch.len() > rows_max {
+            self.ready.extend(batch.split_off(rows_max));
+        }
+        if !self.changes_rows() {
+            self.count += batch.len() as u64;
+        }
+        Ok(Some(batch))
+    }
+
     async fn next_with_keys(&mut self, rows_max: usize) -> SqlResult<Option<Vec<Row>>> {
         self.check_not_failed()?;
         if self.ready.is_empty() {
-            self.ready = self.pull(rows_max).await?.unwrap_or_default().into();
+            self.ready = self.pull(rows_max).await?.unwrap_or_default().into_rows().into();
         }
         let rows: Vec<Row> = match self.ready.len() <= rows_max {
             true => std::mem::take(&mut self.ready).into(),
@@ -271,8 +263,9 @@ impl Execution {
         let Some(mut running) = self.running.take_if(|_| may_detach) else { return Ok(false) };
         self.has_failed = true;
         running.request(usize::MAX)?;
-        let Running { root, ctx, is_detached, .. } = &mut *running;
-        if let Some(detaching) = root.detach(ctx, usize::MAX) {
+        let Running { operators, ctx, is_detached, .. } = &mut running;
+        operators.forgo_reuse();
+        if let Some(detaching) = operators.root.detach(ctx, usize::MAX) {
             detaching.await?;
             *is_detached = true;
         }
@@ -297,7 +290,7 @@ impl Execution {
         self.charge.get_or_insert_with(|| Box::new(HeldRows::new(&running.ctx)));
         while self.ready.len() < rows {
             let wanted = if rows == usize::MAX { rows } else { rows - self.ready.len() };
-            let Some(batch) = self.pull(wanted).await? else { break };
+            let Some(batch) = self.pull(wanted).await?.map(Batch::into_rows) else { break };
             let charged = self.charge.as_mut().map_or(Ok(()), |charge| charge.charge(&batch));
             charged.inspect_err(|_| self.has_failed = true)?;
             self.ready.extend(batch);
@@ -314,7 +307,7 @@ impl Execution {
         Ok(())
     }
 
-    async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Vec<Row>>> {
+    async fn pull(&mut self, wanted: usize) -> SqlResult<Option<Batch>> {
         if let Some(error) = self.deferred_error.take() {
             self.has_failed = true;
             return Err(error);
@@ -324,8 +317,8 @@ impl Execution {
         let Some(mut running) = self.running.take() else { return Ok(None) };
         self.has_failed = true;
         running.request(wanted)?;
-        let Running { root, ctx, .. } = &mut *running;
-        let batch = root.next(ctx).await?;
+        let Running { operators, ctx, .. } = &mut running;
+        let batch = operators.next(ctx).await?;
         if let (Some(styles), Some(batch)) = (&mut self.styles, &batch) {
             styles.record(ctx, batch.len())?;
         }
@@ -334,10 +327,10 @@ impl Execution {
             // The root does not count changed rows if it only projects the RETURNING list of a nested write.
             Some(batch) if changes_rows => self.count += batch.len() as u64,
             Some(_) => {}
-            None => self.count = root.changed().unwrap_or(self.count),
+            None => self.count = operators.root.changed().unwrap_or(self.count),
         }
         self.running = Some(running).filter(|_| batch.is_some());
-        Ok(batch.map(|batch| batch.into_rows()))
+        Ok(batch)
     }
 }
 

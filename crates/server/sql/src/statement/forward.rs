@@ -55,7 +55,7 @@ pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlRe
     }
     match cx.session.block(|block| block.explicit && !block.has_begun && !block.has_savepoints()) {
         Some(true) if !is_insert => {
-            let expected = Expected::of(cx, request).filter(|it| it.planned.point_update().is_some());
+            let expected = Expected::of(cx, request).filter(|it| it.write().locks_row_first());
             let row = expected.and_then(|mut it| it.anchor.spans.pop());
             cx.session.transaction().beginning = row.map(|row| Beginning::WithLock(row.start));
         }

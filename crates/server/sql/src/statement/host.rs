@@ -25,6 +25,7 @@ use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
+use super::compiled::Resources;
 use super::context::Caller;
 use super::restricted::Restriction;
 use super::settings_mark::MarkedSettings;
@@ -53,34 +54,43 @@ pub fn executor_context(
     cx: &StatementContext,
     snapshot: &StatementSnapshot,
     planned: Option<&Arc<Planned>>,
+    resources: &mut Resources,
 ) -> Context {
     let StatementSnapshot { open, catalog, reads } = snapshot;
-    let config = &cx.server().config;
-    let mut functions = Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone());
+    let mut host = Arc::new(SessionHost {
+        cx: cx.clone(),
+        functions: Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone()),
+        used: open.used.clone(),
+    });
+    let functions = &mut Arc::get_mut(&mut host).expect("the host is new").functions;
     functions.calls_as_owner = cx.calls_as_owner();
-    functions.own_statistics = Some(cx.session.own_statistics());
+    let (transaction_time, deferred, autocommit) = {
+        let state = cx.session.transaction();
+        let block = state.block.as_ref().expect("a transaction is part of a block");
+        functions.own_statistics = Some(block.statistics.clone());
+        functions.enter(block.status(), cx.trigger_depth, planned.cloned(), Some(open.ctids.clone()));
+        (
+            block.began_at,
+            block.deferred.clone(),
+            cx.placement.is_alone && !block.explicit && state.retries.aborted.1 == 0,
+        )
+    };
     let memory = match &cx.caller {
         Some(caller) => caller.memory.clone(),
-        None => cx.server().statement_budget(functions.settings.at_start()),
+        None => resources.budget(cx.server(), functions.settings.at_start()),
     };
-    let block = cx.session.block(|block| (block.began_at, block.deferred.clone(), block.explicit, block.status()));
-    let (transaction_time, deferred, explicit, status) = block.expect("a transaction is part of a block");
     let shared = executor::Shared {
-        env: config.env.clone(),
+        env: cx.env().clone(),
         txn: open.txn.clone(),
         snapshot: Arc::new(open.txn.register(*reads)),
         catalog: catalog.clone(),
         memory,
         cancel: cx.state().cancel.clone(),
-        host: Arc::new(SessionHost {
-            cx: cx.clone(),
-            functions: functions.within(status, cx.trigger_depth, planned.cloned(), Some(open.ctids.clone())),
-            used: open.used.clone(),
-        }),
+        host,
         statement_time: cx.started_at,
         transaction_time,
         is_schema_change: false,
-        autocommit: cx.placement.is_alone && !explicit && cx.session.transaction().retries.aborted.1 == 0,
+        autocommit,
         discards_errors: cx.state().is_proxy(),
         row_ids: open.row_ids.clone(),
         has_met_large_values: false.into(),
@@ -89,7 +99,7 @@ pub fn executor_context(
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
         ctids: open.ctids.clone(),
         calls: CallMemo::default(),
-        pace: cx.pace.clone().unwrap_or_default(),
+        pace: cx.pace.clone().unwrap_or_else(|| resources.pace()),
     };
     Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 }
 }
@@ -462,6 +472,6 @@ impl Statistics for SessionHost {
 impl StatementSnapshot {
     /// A context for work of the executor that has no cached plan.
     pub fn executor(&self, cx: &StatementContext) -> Context {
-        executor_context(cx, self, None)
+        executor_context(cx, self, None, &mut Resources::default())
     }
 }

@@ -18,6 +18,7 @@ pub mod audit;
 pub mod block;
 mod caches;
 pub mod commit;
+mod compiled;
 mod context;
 pub mod cursor;
 pub mod describe;
@@ -54,13 +55,14 @@ pub mod server_file;
 mod session_context;
 mod settings_guard;
 mod settings_mark;
-mod single_row;
 pub mod snapshot;
+mod spare;
 mod table_functions;
 pub mod table_reads;
 mod text_search;
 pub mod transaction;
 pub mod two_phase;
+pub mod undated;
 
 pub use statement_cache::{Planned, Prepared};
 

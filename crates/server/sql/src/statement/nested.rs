@@ -17,8 +17,8 @@ use super::execution::Consumer;
 use super::guard::EndingTransaction;
 use super::retry::{Attempt, needs_own_retry, retry_alone};
 use super::{
-    Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext, commit, cursor, host,
-    latest_schema, loops, planning, runner, snapshot, transaction,
+    Execution, Placement, Planned, Prepared, Request, SessionContext, StatementContext, commit, cursor, latest_schema,
+    loops, planning, runner, snapshot, transaction,
 };
 
 const DEPTH_MAX: u16 = 1000;
@@ -108,7 +108,7 @@ impl StatementContext {
         self.mark_used();
         let open = self.session.open();
         let open = open.ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a routine has no transaction"))?;
-        Ok(host::executor_context(self, &snapshot::current(self, open), None))
+        Ok(snapshot::current(self, open).executor(self))
     }
 
     pub fn session_cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {

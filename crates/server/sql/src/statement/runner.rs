@@ -1,17 +1,18 @@
 //! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
 
-use executor::{Context, Demand, OnNewer, PlanRef, Scope};
+use executor::{Context, OnNewer};
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
 
+use super::compiled::{Opening, Operators, Resources};
 use super::execution::{Consumer, Execution};
 use super::parameters::ParameterInput;
 use super::planning::Invocation;
 use super::snapshot::{StatementSnapshot, begin_statement, catalog_at};
 use super::{
     Command, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
-    restricted, single_row, transaction,
+    restricted, transaction,
 };
 
 /// Starts any statement. `client` is where COPY exchanges its data.
@@ -40,7 +41,7 @@ pub async fn start(
     if !invocation.checks.is_empty() {
         let checks = std::mem::take(&mut invocation.checks);
         let check = async {
-            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned));
+            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned), &mut Resources::default());
             cx.guard(ctx.run_postponed(checks)).await
         };
         Box::pin(check).await?;
@@ -105,13 +106,10 @@ pub async fn open(
     invocation: Invocation,
     consumer: Consumer<'_>,
 ) -> SqlResult<Execution> {
-    if invocation.planned.writes || invocation.planned.calls_volatile_routine {
+    let Invocation { planned, slots, .. } = invocation;
+    if planned.writes || planned.calls_volatile_routine {
         transaction::materialize_portals(cx).await?;
     }
-    if let Some(execution) = single_row::run(cx, snapshot, &invocation, consumer).await? {
-        return Ok(execution);
-    }
-    let planned = invocation.planned.clone();
     let isolation = snapshot.open.txn.isolation();
     let consumer = match consumer {
         Consumer::IrreversibleRoutine if planned.locks && !planned.writes => Consumer::Portal { first: 1 },
@@ -132,8 +130,7 @@ pub async fn open(
         Consumer::Routine if planned.writes => (false, usize::MAX),
         _ => (false, 0),
     };
-    let restarts = cx.session.transaction().retries.restarts;
-    let on_newer = match OnNewer::after(restarts, isolation) {
+    let on_newer = match OnNewer::after(cx.session.transaction().retries.restarts, isolation) {
         _ if rechecks => OnNewer::Recheck,
         // The function may rule out a restart. Rows must then be rechecked, which a scan that locks them cannot do.
         OnNewer::Restart
@@ -143,29 +140,22 @@ pub async fn open(
         }
         on_newer => on_newer,
     };
-    let scope = match consumer {
-        Consumer::Profiling(profile) => Scope::profiled(profile),
-        _ => Scope::default(),
-    };
-    let scope = cx.add_transition_tables(scope);
-    let demand = matches!(consumer, Consumer::Portal { .. } | Consumer::Routine).then(Demand::adjustable);
-    let plan = PlanRef::within(planned.clone(), |planned| &planned.plan);
-    let scope = scope.with_on_newer(on_newer).running_statements(planned.calls_volatile_routine);
-    let follows_session = demand.is_some() && !planned.writes && planned.setting_use.reads();
-    let unchanged_for = if follows_session { Demand::adjustable() } else { Demand::default() };
-    let scope = scope.using_settings(planned.setting_use, unchanged_for.clone());
-    let root = executor::open_for(&plan, &scope, &demand.clone().unwrap_or_default())?;
-    let mut execution =
-        Execution::of_plan(planned, root, executor_context(cx, snapshot, invocation), demand, unchanged_for);
+    let opening = Opening { on_newer, is_demanded: matches!(consumer, Consumer::Portal { .. } | Consumer::Routine) };
+    let profile = if let Consumer::Profiling(profile) = consumer { Some(profile) } else { None };
+    let mut operators = Operators::open(cx, &snapshot.catalog, &planned, opening, profile)?;
+    let mut ctx = host::executor_context(cx, snapshot, Some(&planned), &mut operators.resources);
+    ctx.params = slots;
+    let mut execution = Execution::of_plan(planned, operators, ctx);
     if prefetch > 0 {
-        cx.guard(execution.prefetch(prefetch)).await?;
+        Box::pin(cx.guard(execution.prefetch(prefetch))).await?;
     }
     Ok(execution)
 }
 
 /// The context in which an admitted plan runs.
 pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, invocation: Invocation) -> Context {
-    Context { params: invocation.slots, ..host::executor_context(cx, snapshot, Some(&invocation.planned)) }
+    let ctx = host::executor_context(cx, snapshot, Some(&invocation.planned), &mut Resources::default());
+    Context { params: invocation.slots, ..ctx }
 }
 
 fn not_volatile(what: &str) -> SqlError {

@@ -20,8 +20,10 @@ use txn::{CatalogTimestamp, Footprint, Waits};
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
+use super::compiled::CompiledStatements;
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
+use super::spare::Spares;
 
 /// Only the session's own task takes these locks, and never across an await. They exist because statements nest.
 pub struct SessionContext {
@@ -46,6 +48,7 @@ pub struct SessionContext {
     transaction: Mutex<TransactionState>,
     caches: Caches,
     pub(super) compiled_routines: CompiledRoutines,
+    pub(super) compiled: CompiledStatements,
 }
 
 /// Whether functions may read tables. See [`table_reads`](super::table_reads).
@@ -61,6 +64,7 @@ pub(super) enum TableReads {
 #[derive(Default)]
 pub struct TransactionState {
     pub block: Option<Block>,
+    pub(super) spares: Spares,
     /// The start of the current statement, if it began outside a block and has not opened one yet.
     pub(super) next_block_time: Option<i64>,
     pub prefetched: Option<Prefetched>,
@@ -148,6 +152,7 @@ impl SessionContext {
             transaction: Mutex::default(),
             caches: Caches::default(),
             compiled_routines: CompiledRoutines::default(),
+            compiled: CompiledStatements::default(),
         }
     }
 
@@ -197,6 +202,7 @@ impl SessionContext {
     pub fn clear_caches(&self) {
         self.caches.clear();
         self.compiled_routines.clear();
+        self.compiled.clear();
     }
 }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use catalog_store::UsedTables;
-use session_locks::tables::Announcer;
 use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 
@@ -32,14 +31,13 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
     {
         return Ok(current(cx, open));
     }
-    let is_restarted = {
+    let (is_restarted, follows_locks) = {
         let state = &mut *session.transaction();
         if let Some(block) = state.block.as_mut().filter(|block| block.may_advance() && !state.retries.is_restarted) {
             block.ends_seen = state.prefetched.map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
         }
-        std::mem::take(&mut state.retries.is_restarted)
+        (std::mem::take(&mut state.retries.is_restarted), state.block.as_ref().is_some_and(|it| it.has_only_locked))
     };
-    let follows_locks = session.block_is(|block| block.has_only_locked);
     let open = open_transaction(cx).await?;
     if !is_outermost {
         let reads = cx.guard(open.txn.nested_snapshot()).await?.get();
@@ -61,14 +59,15 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
         }
     }
     let mut catalog = catalog_of(cx, &open).await?;
-    if !open.txn.is_fresh(open.txn.snapshot()) {
+    let reads = open.txn.snapshot();
+    if !open.txn.is_fresh(reads) {
         latest_schema::take_names(cx, &open).await?;
         let stale = session.transaction().stale;
         let announcements = || cx.server().catalog_changes.announcements(cx.fast_paths());
         cx.guard(session.catalog.take_privileges(&open.txn, cx.state().role().oid, stale, announcements)).await?;
         catalog = cx.catalog();
     }
-    Ok(StatementSnapshot { reads: open.txn.snapshot(), open, catalog })
+    Ok(StatementSnapshot { open, catalog, reads })
 }
 
 /// What the enclosing statement sees.
@@ -79,7 +78,7 @@ pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
 
 /// The block's transaction, which begins now if it has not yet.
 pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
-    let lock_timeout = cx.state().active().lock_timeout;
+    let lock_timeout = cx.state().settings(|settings| settings.active().lock_timeout);
     let (options, is_explicit, mut prefetched, mut beginning, stale) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_mut().expect("a transaction is part of a block");
@@ -116,7 +115,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             (Some(stale), ..) => client.begin_stale(stale, options),
             (_, Some(prefetched), _) => client.begin_at(prefetched.timestamp, options)?,
             (_, _, Some(Beginning::WithLock(key))) => {
-                cx.guard(client.begin_with_lock(key, LockMode::NoKeyUpdate, options)).await?
+                Box::pin(cx.guard(client.begin_with_lock(key, LockMode::NoKeyUpdate, options))).await?
             }
             _ if is_explicit => cx.guard(client.begin_block(options)).await?,
             _ => cx.guard(client.begin(options)).await?,
@@ -129,10 +128,14 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     };
     txn.set_schema_guard(used.clone());
     txn.depend_on_lease(cx.state().advisory.held_since());
-    let announcer = Announcer::new(server.locks.clone(), txn.id());
-    let open = Open { txn: Arc::new(txn), used, row_ids: Arc::default(), ctids: Arc::default(), announcer };
-    cx.session.catalog.note_snapshot(cx.session.block(|block| block.ends_seen));
-    cx.session.block(|block| block.set_open(open.clone()));
+    let (open, ends_seen) = {
+        let state = &mut *cx.session.transaction();
+        let open = Open::new(server, txn, used, &mut state.spares);
+        let block = state.block.as_mut().expect("a transaction is part of a block");
+        block.set_open(open.clone());
+        (open, block.ends_seen)
+    };
+    cx.session.catalog.note_snapshot(Some(ends_seen));
     Ok(open)
 }
 

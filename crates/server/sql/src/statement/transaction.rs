@@ -24,7 +24,8 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     session.catalog.begin();
     let state = &mut *session.transaction();
     let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
-    let block = state.block.insert(Block::new(explicit, modes.unwrap_or(defaults), settings, began_at));
+    let block =
+        state.block.insert(Block::new(explicit, modes.unwrap_or(defaults), settings, began_at, &mut state.spares));
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
 }

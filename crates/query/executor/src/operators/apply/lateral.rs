@@ -7,12 +7,12 @@ use sqlstate::SqlResult;
 use types::Row;
 
 use super::outer_rows::OuterRows;
-use super::started::StartedRun;
+use super::run::Run;
 use super::subquery::Subquery;
 use crate::batch::{COMPUTED_BYTES, copy_batch};
 use crate::deferred_error::DeferredError;
 use crate::operators::join::{JoinCondition, push_left_only};
-use crate::{Batch, BoxOperator, Context, Demand, HeldRows, NextBatch, Operator, Rows};
+use crate::{Batch, Context, Demand, HeldRows, NextBatch, Operator, Rows};
 
 pub struct LateralJoin {
     outer: OuterRows,
@@ -36,7 +36,7 @@ struct Current {
 }
 
 enum Inner {
-    Running(BoxOperator),
+    Running(Run),
     Cached { rows: Arc<HeldRows>, position: usize },
 }
 
@@ -58,9 +58,9 @@ impl LateralJoin {
     }
 
     async fn start(&mut self, ctx: &Context, outer: Row) -> SqlResult<Current> {
-        let is_complete = self.subquery.started.as_ref().is_some_and(StartedRun::is_complete);
+        let is_complete = self.subquery.started.as_ref().is_some_and(Run::is_complete);
         let inner = match self.subquery.is_correlated() {
-            true => Inner::Running(self.subquery.open(ctx, &outer, &Demand::default()).await?),
+            true => Inner::Running(self.subquery.open(ctx, &outer, None).await?),
             false => Inner::Cached { rows: self.subquery.rows(ctx, &outer).await?, position: 0 },
         };
         Ok(Current { outer, inner, untested: Rows::default(), is_complete, has_match: false })
@@ -90,7 +90,9 @@ impl LateralJoin {
             let Some(mut batch) = batch else {
                 let inner_width = self.subquery.node.inner.fields.len();
                 push_left_only(output, self.kind, &current.outer, current.has_match, inner_width);
-                self.current = None;
+                if let Some(Current { inner: Inner::Running(run), .. }) = self.current.take() {
+                    self.subquery.finish(run);
+                }
                 continue;
             };
             if batch.len() > due {
@@ -111,6 +113,12 @@ impl LateralJoin {
 }
 
 impl Operator for LateralJoin {
+    fn reset(&mut self) -> bool {
+        self.current = None;
+        self.condition.reset();
+        self.error.raise().is_ok() && self.subquery.reset() && self.outer.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

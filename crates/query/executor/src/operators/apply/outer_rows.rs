@@ -1,7 +1,7 @@
 //! Reads the outer rows of an `Apply`, and starts the subqueries of many rows at once so that they share requests.
 //!
 //! Each row has its own operators and parameter slots, so the subquery may have any shape. The `Apply` still takes one row
-//! after another, and finds that its subquery has [started](StartedRun).
+//! after another, and finds that its subquery has [started](Run::start).
 //!
 //! Running ahead must not show. So only [pure](is_pure) subqueries do. A run that fails or exceeds a limit is discarded with
 //! the runs after it, and is repeated alone if the consumer reaches its row. Only then is an error raised.
@@ -14,7 +14,7 @@ use sqlstate::{ErrorKind, SqlError, SqlResult};
 use types::{Datum, Row};
 
 use super::memo::Memo;
-use super::started::{Lead, StartedRun};
+use super::run::{Lead, Run};
 use super::subquery::Subquery;
 use crate::expressions::Evaluator;
 use crate::speculation::{WIDTH_MAX, is_pure, run_ahead};
@@ -43,7 +43,7 @@ pub struct OuterRows {
     rows: Batch,
     position: usize,
     /// For the next rows: the run of each, unless it needs none.
-    ahead: VecDeque<Option<StartedRun>>,
+    ahead: VecDeque<Option<Run>>,
     /// The size of the last batch, and the limit on it once that is known.
     width: usize,
     width_max: Option<usize>,
@@ -70,6 +70,13 @@ impl OuterRows {
         }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) -> bool {
+        (self.settings, self.rows, self.position, self.ahead) = Default::default();
+        (self.width, self.width_max, self.failures, self.pause) = Default::default();
+        self.input.reset()
+    }
+
     /// Whether the current batch of the input has been consumed.
     pub fn is_drained(&self) -> bool {
         self.position == self.rows.len()
@@ -80,8 +87,7 @@ impl OuterRows {
         if produced >= self.step.rows() || produced > 0 && self.step.ends_with_batch && self.is_drained() {
             return false;
         }
-        produced < self.demand.rows()
-            || self.ahead.front().is_some_and(|run| run.as_ref().is_none_or(StartedRun::is_complete))
+        produced < self.demand.rows() || self.ahead.front().is_some_and(|run| run.as_ref().is_none_or(Run::is_complete))
     }
 
     /// The next row. If its run has started, `subquery` returns that when it is opened.
@@ -228,7 +234,7 @@ async fn run_all(
     subquery: &mut Subquery,
     contexts: &[Option<Context>],
     demanded: usize,
-) -> SqlResult<Vec<SqlResult<StartedRun>>> {
+) -> SqlResult<Vec<SqlResult<Run>>> {
     let mut frozen = Vec::new();
     for cte in subquery.outer_ctes() {
         frozen.push(cte.lock().await.freeze());
@@ -238,12 +244,9 @@ async fn run_all(
     // Requesting one extra row shows whether a run has ended.
     let limit = needed.or(demanded.checked_add(1).filter(|_| matches!(kind, ApplyKind::Lateral { .. })));
     let lead = Lead { rows: limit.unwrap_or(BATCH_ROWS).min(BATCH_ROWS), is_final: needed.is_some() };
-    let mut scope = subquery.scope.clone();
-    scope.runs = Some(scope.runs.unwrap_or(1) * contexts.len());
     let mut runs = Vec::with_capacity(contexts.len());
     for bound in contexts.iter().flatten() {
-        let demand = limit.map_or_else(Demand::default, Demand::at_most);
-        runs.push(StartedRun::start(bound, subquery.open_in(&scope, &demand)?, demand, lead));
+        runs.push(Run::start(bound, subquery.tree(ctx, contexts.len(), limit)?, lead));
     }
     Ok(run_ahead(ctx, runs).await)
 }

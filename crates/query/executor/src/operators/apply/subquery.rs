@@ -2,14 +2,19 @@
 
 use std::sync::Arc;
 
-use planner::plan::{Apply, Node};
+use env::FastPath;
+use planner::plan::{Apply, Node, Plan};
 use sqlstate::SqlResult;
 use types::Datum;
 
-use super::started::StartedRun;
+use super::run::{Run, Tree};
 use crate::expressions::Evaluator;
+use crate::plan_ref::node_part;
 use crate::scope::{Opener, SharedCte};
-use crate::{BoxOperator, Context, Demand, HeldRows, PlanRef, Scope, collect};
+use crate::{Context, Demand, HeldRows, PlanRef, Scope, collect, may_reset};
+
+/// The trees that a subquery keeps for the next execution of its statement.
+const KEPT_TREES_MAX: usize = 16;
 
 pub struct Subquery {
     pub node: PlanRef<Apply>,
@@ -18,8 +23,12 @@ pub struct Subquery {
     inner: PlanRef,
     pub scope: Scope,
     /// The run for the current outer row, if it has begun in a batch.
-    pub started: Option<StartedRun>,
+    pub started: Option<Run>,
     opener: Opener,
+    /// The trees of finished runs.
+    idle: Vec<Tree>,
+    /// False if the node or its inner plan may borrow a [kept table](crate::kept_tables), which it returns only when it is dropped.
+    is_reusable: bool,
     /// Has the slots of the current outer row.
     ctx: Option<Context>,
     /// The rows of an uncorrelated subquery.
@@ -27,12 +36,15 @@ pub struct Subquery {
 }
 
 impl Subquery {
-    pub fn new(node: PlanRef<Apply>, evaluator: Evaluator, scope: &Scope, opener: Opener) -> Subquery {
+    pub fn new(plan: &PlanRef, scope: &Scope, opener: Opener) -> Subquery {
+        let node = node_part!(plan, Node::Apply(apply) => apply);
         Subquery {
             inner: node.map(|node| &*node.inner),
             scope: if node.bindings.is_empty() { scope.clone() } else { scope.repeating() },
+            is_reusable: may_reset(&node.inner) && !plan.hashes_invariant && !hashes_invariant(&node.inner),
             node,
-            evaluator,
+            evaluator: Evaluator::for_node(&plan.node),
+            idle: Vec::new(),
             opener,
             started: None,
             ctx: None,
@@ -40,14 +52,21 @@ impl Subquery {
         }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) -> bool {
+        (self.started, self.ctx, self.cached) = (None, None, None);
+        self.idle.truncate(KEPT_TREES_MAX);
+        self.is_reusable
+    }
+
     pub fn is_correlated(&self) -> bool {
         !self.node.bindings.is_empty()
     }
 
-    /// Opens the inner plan for an outer row. The operator must run under [`Subquery::context`].
-    pub async fn open(&mut self, ctx: &Context, outer: &[Datum], demand: &Demand) -> SqlResult<BoxOperator> {
+    /// Begins the run for an outer row, whose consumer may need only `demand` rows. It must go on under [`Subquery::context`].
+    pub async fn open(&mut self, ctx: &Context, outer: &[Datum], demand: Option<usize>) -> SqlResult<Run> {
         self.bind(ctx, outer).await?;
-        self.open_bound(demand)
+        self.open_bound(ctx, demand)
     }
 
     /// Fills the slots for an outer row.
@@ -64,15 +83,29 @@ impl Subquery {
     }
 
     /// Like [`Subquery::open`], for the row that has been bound.
-    pub fn open_bound(&mut self, demand: &Demand) -> SqlResult<BoxOperator> {
-        match self.started.take() {
-            Some(run) => Ok(Box::new(run)),
-            None => self.open_in(&self.scope, demand),
-        }
+    pub fn open_bound(&mut self, ctx: &Context, demand: Option<usize>) -> SqlResult<Run> {
+        self.started.take().map_or_else(|| self.tree(ctx, 1, demand).map(Run::new), Ok)
     }
 
-    pub fn open_in(&self, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
-        (self.opener)(&self.inner, scope, demand)
+    /// The operators for one of `width` runs that are open at once. They are opened only if no earlier run has left suitable ones.
+    pub fn tree(&mut self, ctx: &Context, width: usize, demand: Option<usize>) -> SqlResult<Tree> {
+        let runs = self.scope.runs.unwrap_or(1) * width;
+        let suits = |tree: &Tree| tree.runs >= runs && tree.demand.is_always_all() == demand.is_none();
+        if let Some(tree) =
+            self.idle.pop().filter(|tree| suits(tree) && ctx.fast_paths().take(FastPath::ReusedSubquery))
+        {
+            tree.demand.set(demand.unwrap_or(usize::MAX));
+            return Ok(tree);
+        }
+        let (mut scope, demand) = (self.scope.clone(), demand.map_or_else(Demand::default, Demand::at_most));
+        scope.runs = Some(runs);
+        let root = (self.opener)(&self.inner, &scope, &demand)?;
+        Ok(Tree { root, demand, runs, is_reusable: self.is_reusable })
+    }
+
+    /// Ends a run that has not failed.
+    pub fn finish(&mut self, run: Run) {
+        self.idle.extend(run.finish());
     }
 
     /// The CTEs that the inner plan reads and does not define.
@@ -90,9 +123,14 @@ impl Subquery {
         if let Some(rows) = &self.cached {
             return Ok(rows.clone());
         }
-        let mut inner = self.open(ctx, outer, &Demand::default()).await?;
-        let rows = Arc::new(collect(&mut *inner, self.context()).await?);
+        let mut inner = self.open(ctx, outer, None).await?;
+        let rows = Arc::new(collect(&mut inner, self.context()).await?);
+        self.finish(inner);
         self.cached = (!self.is_correlated()).then(|| rows.clone());
         Ok(rows)
     }
+}
+
+fn hashes_invariant(plan: &Plan) -> bool {
+    plan.hashes_invariant || plan.node.input_list().into_iter().any(hashes_invariant)
 }

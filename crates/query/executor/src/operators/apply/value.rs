@@ -9,13 +9,14 @@ use types::{Datum, FunctionId, SqlType};
 use super::membership::Membership;
 use super::memo::Memo;
 use super::outer_rows::OuterRows;
+use super::run::Run;
 use super::subquery::Subquery;
 use crate::deferred_error::DeferredError;
 use crate::eval::{array_of, is_inequality};
 use crate::expressions::Evaluator;
 use crate::kept_tables::Loan;
 use crate::spill::{LastBlock, Meter, Spool};
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
+use crate::{Batch, Context, NextBatch, Operator, collect};
 
 /// ANY and ALL ask for so many rows at first. One of these often decides the result.
 const FIRST_COMPARED_ROWS: usize = 64;
@@ -37,20 +38,17 @@ pub struct SubqueryValue {
 /// The rows of any other ANY or ALL subquery, which is read only as far as the comparisons need.
 struct Compared {
     rows: Spool,
-    /// `None` after the last row.
-    rest: Option<BoxOperator>,
-    demand: Demand,
+    rest: Run,
 }
 
 impl Compared {
     /// Returns false at the end.
     async fn read_more(&mut self, ctx: &Context) -> SqlResult<bool> {
-        let Some(rest) = &mut self.rest else { return Ok(false) };
-        let Some(batch) = rest.next(ctx).await? else {
-            self.rest = None;
+        let Some(batch) = self.rest.next(ctx).await? else {
+            self.rest.complete();
             return Ok(false);
         };
-        self.demand.set(usize::MAX);
+        self.rest.demand_all();
         self.rows.append(ctx, batch)?;
         Ok(true)
     }
@@ -118,27 +116,28 @@ impl SubqueryValue {
             ctx.fast_paths().count(FastPath::SubqueryMemo);
             return Ok(value);
         }
-        let value = self.run().await?;
+        let value = self.run(ctx).await?;
         self.memo.iter_mut().for_each(|memo| memo.insert(&value));
         self.cached = (!self.subquery.is_correlated()).then(|| value.clone());
         Ok(value)
     }
 
     /// The value of a scalar, EXISTS or ARRAY subquery for the row that has been bound.
-    async fn run(&mut self) -> SqlResult<Datum> {
+    async fn run(&mut self, ctx: &Context) -> SqlResult<Datum> {
         let needed = self.subquery.node.kind.rows_needed();
-        let mut inner =
-            self.subquery.open_bound(&needed.map_or_else(Demand::default, |rows| Demand::at_most(rows as usize)))?;
+        let mut inner = self.subquery.open_bound(ctx, needed.map(|rows| rows as usize))?;
         let (node, ctx) = (&self.subquery.node, self.subquery.context());
-        match node.kind {
-            ApplyKind::Scalar => only_value(&mut *inner, ctx).await,
-            ApplyKind::Exists => Ok(Datum::Bool(inner.next(ctx).await?.is_some())),
+        let value = match node.kind {
+            ApplyKind::Scalar => only_value(&mut inner, ctx).await?,
+            ApplyKind::Exists => Datum::Bool(inner.next(ctx).await?.is_some()),
             ApplyKind::Array => {
-                let rows = collect(&mut *inner, ctx).await?;
-                array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())
+                let rows = collect(&mut inner, ctx).await?;
+                array_of(node.inner.fields[0].ty, rows.rows().iter().map(|row| row[0].clone()).collect())?
             }
             ApplyKind::Compare { .. } | ApplyKind::Lateral { .. } => unreachable!("the subquery is not a value"),
-        }
+        };
+        self.subquery.finish(inner);
+        Ok(value)
     }
 
     /// `left op ANY|ALL (subquery)`. The result is unknown if a comparison is and no other one decides.
@@ -152,9 +151,10 @@ impl SubqueryValue {
         all: bool,
     ) -> SqlResult<Option<bool>> {
         if self.members.table.is_none() && !self.subquery.is_correlated() && Membership::serves(operators, all) {
-            let mut inner = self.subquery.open(ctx, outer, &Demand::default()).await?;
+            let mut inner = self.subquery.open(ctx, outer, None).await?;
             let types = self.subquery.node.inner.types();
-            let members = Box::pin(Membership::read(&mut *inner, types, ctx, &self.meter)).await?;
+            let members = Box::pin(Membership::read(&mut inner, types, ctx, &self.meter)).await?;
+            self.subquery.finish(inner);
             self.members.table = Some(Box::new(members));
             if !ctx.fast_paths().are_enabled() {
                 self.members.abandon();
@@ -167,10 +167,11 @@ impl SubqueryValue {
         let (comparison, mut both) =
             (row_comparison(operands, operators, &self.subquery.node.inner.fields), left.to_vec());
         if self.compared.is_none() || self.subquery.is_correlated() {
-            self.compared = None;
-            let demand = Demand::at_most(FIRST_COMPARED_ROWS);
-            let rest = Some(self.subquery.open(ctx, outer, &demand).await?);
-            self.compared = Some(Box::new(Compared { rows: Spool::new(&self.meter), rest, demand }));
+            if let Some(earlier) = self.compared.take() {
+                self.subquery.finish(earlier.rest);
+            }
+            let rest = self.subquery.open(ctx, outer, Some(FIRST_COMPARED_ROWS)).await?;
+            self.compared = Some(Box::new(Compared { rows: Spool::new(&self.meter), rest }));
         }
         let (compared, mut tested) = (self.compared.as_mut().expect("the subquery has been opened"), 0);
         while tested < compared.rows.len() || compared.read_more(self.subquery.context()).await? {
@@ -214,6 +215,14 @@ fn row_comparison(left: &[Expr], operators: &[FunctionId], right: &[Field]) -> E
 }
 
 impl Operator for SubqueryValue {
+    fn reset(&mut self) -> bool {
+        if self.error.raise().is_err() || !self.subquery.reset() {
+            return false;
+        }
+        (self.cached, self.memo, self.is_started, self.members.table, self.compared) = Default::default();
+        self.outer.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

@@ -19,6 +19,11 @@ impl JoinCondition {
         JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
+    pub fn reset(&mut self) {
+        self.predicate.iter_mut().for_each(Predicate::reset);
+        self.joined.clear();
+    }
+
     pub fn is_absent(&self) -> bool {
         self.predicate.is_none()
     }

@@ -6,32 +6,39 @@ use super::Stage;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, Scope};
 
 pub struct Adaptive {
-    /// Until the operator starts.
-    stage: Option<(Stage, Scope)>,
+    stage: Stage,
+    scope: Scope,
+    /// The choice has been made for this run.
+    is_decided: bool,
     operator: BoxOperator,
     demand: Demand,
 }
 
 impl Adaptive {
     pub fn new(stage: Stage, local: BoxOperator, scope: &Scope, demand: &Demand) -> Adaptive {
-        Adaptive { stage: Some((stage, scope.clone())), operator: local, demand: demand.clone() }
+        Adaptive { stage, scope: scope.clone(), is_decided: false, operator: local, demand: demand.clone() }
     }
 }
 
 impl Operator for Adaptive {
+    fn reset(&mut self) -> bool {
+        self.is_decided = false;
+        self.operator.reset()
+    }
+
     /// A key filter usually leaves too few rows for a shuffle.
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
-        self.stage = None;
+        self.is_decided = true;
         self.operator.restrict(column, filter);
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         // A shuffle computes all rows before it returns the first.
-        let Some((stage, scope)) = self.stage.take().filter(|_| self.demand.rows() == usize::MAX) else {
+        if std::mem::replace(&mut self.is_decided, true) || self.demand.rows() < usize::MAX {
             return self.operator.next(ctx);
-        };
+        }
         NextBatch::new(async move {
-            if let Some(gather) = stage.open(ctx, stage.all_rows(), &scope).await? {
+            if let Some(gather) = self.stage.open(ctx, self.stage.all_rows(), &self.scope).await? {
                 self.operator = gather;
             }
             self.operator.next(ctx).await

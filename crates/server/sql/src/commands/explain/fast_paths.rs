@@ -10,9 +10,9 @@ use statement_cache::Planned;
 
 /// The paths for which the plan qualifies. The rows, and the earlier writes of the transaction, may still rule one out.
 pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath>> {
-    let point = planned.point().map(|_| FastPath::PointRead).or(planned.point_update().map(|_| FastPath::PointUpdate));
-    let mut paths: BTreeSet<FastPath> = point.filter(|_| ctx.fast_paths().are_enabled()).into_iter().collect();
-    for node in planned.plan.nodes().filter(|_| point.is_none()) {
+    let mut paths = BTreeSet::new();
+    paths.extend((planned.has_one_row_at_most && ctx.fast_paths().are_enabled()).then_some(FastPath::UndatedRead));
+    for node in planned.plan.nodes() {
         paths.extend(match node {
             Node::Modify(modify) => executor::write::expected_path(ctx, modify)?,
             Node::Scan(scan) if !planned.locks && ctx.is_large(scan) => {

@@ -1,6 +1,6 @@
 //! The client of a history workload. It runs the same [`Statement`]s through the key-value interface or through SQL sessions.
 //!
-//! Only sessions reach forwarded writes, point reads without a transaction, a block's first lock with its timestamp, and
+//! Only sessions reach forwarded writes, point reads without a timestamp, a block's first lock with its timestamp, and
 //! stale reads. Each session is a superuser or an ordinary role, and either prepares its statements or sends simple queries.
 
 mod connection;

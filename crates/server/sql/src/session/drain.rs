@@ -1,0 +1,74 @@
+//! One attempt at a client's statement that runs to its end.
+
+use std::sync::Arc;
+
+use session_functions::EvalScope;
+use sqlstate::{SqlError, SqlResult};
+
+use crate::statement::execution::Consumer;
+use crate::statement::retry::Attempt;
+use crate::statement::{
+    Execution, Planned, Request, ResultWriter, StatementContext, commit, forward, runner, transaction, undated,
+};
+
+/// The attempt includes the commit of an implicit transaction.
+pub(super) struct Drain<'a, 'o> {
+    pub request: Request<'a>,
+    pub results: &'a mut ResultWriter<'o>,
+    /// The settings under which buffered rows are formatted. Those of the transaction end with its commit.
+    pub scope: &'a mut Option<EvalScope>,
+    /// The last plan that failed while it was running.
+    pub failed_plan: &'a mut Option<Arc<Planned>>,
+}
+
+impl Attempt for Drain<'_, '_> {
+    type Output = Execution;
+
+    async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
+        let remote = match undated::applies(cx, self.request) {
+            true => Box::pin(undated::read(cx, self.request)).await?,
+            false => forward::try_elsewhere(cx, self.request).await?,
+        };
+        let mut execution = match remote {
+            Some(execution) => execution,
+            None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
+        };
+        if let Some(planned) = execution.planned() {
+            if planned.locks || planned.calls_volatile_routine {
+                self.results.start_buffering(cx.server().config.txn.scratch());
+            }
+            if !planned.writes {
+                self.results.begin_query(planned);
+            }
+        }
+        *self.scope = execution.fields().map(|_| cx.eval_scope());
+        let drained = cx.guard(self.drain(&mut execution)).await;
+        drained.inspect_err(|_| *self.failed_plan = execution.planned().cloned())?;
+        transaction::queue_notifications(cx.session())?;
+        if cx.placement().commits && cx.session().block_is(|block| !block.explicit) && !self.results.out().awaits_sync()
+        {
+            commit::commit(cx).await?;
+        }
+        Ok(execution)
+    }
+
+    fn rewind(&mut self, _error: &SqlError) -> bool {
+        self.results.rewind()
+    }
+}
+
+impl Drain<'_, '_> {
+    async fn drain(&mut self, execution: &mut Execution) -> SqlResult<()> {
+        while let Some(rows) = execution.next_batch(usize::MAX).await? {
+            if let (Some(fields), Some(scope)) = (execution.fields(), &mut *self.scope) {
+                scope.refresh();
+                self.results.rows(fields, rows, &scope.eval()).await?;
+            }
+        }
+        // The results of a write are formatted under the settings that its AFTER triggers leave.
+        if execution.planned().is_some_and(|planned| planned.writes) {
+            self.scope.iter_mut().for_each(EvalScope::refresh);
+        }
+        Ok(())
+    }
+}
