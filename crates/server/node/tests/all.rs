@@ -2,6 +2,7 @@
 //! The test `architecture` checks that every file is listed here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
+mod allocations;
 mod branches;
 mod catalog_cache;
 mod catalog_changes;

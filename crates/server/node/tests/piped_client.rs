@@ -4,6 +4,7 @@ use env::Knobs;
 use node::Cluster;
 use pgfront::{Front, Gateway, Limits};
 use security::{Security, SecurityConfig};
+use tokio::io::DuplexStream;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 use crate::sql_client::start_cluster;
@@ -12,14 +13,23 @@ pub async fn single_node(knobs: Knobs) -> Cluster {
     start_cluster(1, knobs).await
 }
 
-pub async fn connect(cluster: &Cluster, count: usize) -> Vec<Client> {
+/// Connections on which nothing has been sent yet.
+pub fn pipes(cluster: &Cluster, count: usize) -> Vec<DuplexStream> {
     let (node, env) = (cluster.node(0).clone(), cluster.node(0).env());
     let gateway = move || Some(Gateway { server: node.sql().clone(), cluster: node.cluster() });
     let security = Security::start(env, SecurityConfig::default()).unwrap();
-    let (front, mut clients) = (Front::new(env.clone(), gateway, security, Limits::default()), Vec::new());
-    for _ in 0..count {
+    let front = Front::new(env.clone(), gateway, security, Limits::default());
+    let pipe = |_| {
         let ((near, far), front) = (tokio::io::duplex(64 << 10), front.clone());
         tokio::spawn(async move { front.serve(far, None, None).await });
+        near
+    };
+    (0..count).map(pipe).collect()
+}
+
+pub async fn connect(cluster: &Cluster, count: usize) -> Vec<Client> {
+    let mut clients = Vec::new();
+    for near in pipes(cluster, count) {
         let (client, connection) = Config::new().user("root").dbname("cairn").connect_raw(near, NoTls).await.unwrap();
         tokio::spawn(connection);
         clients.push(client);

@@ -19,9 +19,12 @@ impl JoinCondition {
         JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
     pub fn reset(&mut self) {
-        self.predicate.iter_mut().for_each(Predicate::reset);
         self.joined.clear();
+        if let Some(predicate) = &mut self.predicate {
+            predicate.reset();
+        }
     }
 
     pub fn is_absent(&self) -> bool {
