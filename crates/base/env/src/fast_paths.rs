@@ -55,6 +55,7 @@ fast_paths! {
     SubqueryMemo: "subquery memo", 20;
     CallMemo: "call memo", 1;
     SubqueryBatch: "subquery batch", 1;
+    LocalCall: "local call", 1;
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;

@@ -46,6 +46,11 @@ impl Backoff {
         self.failures
     }
 
+    /// Counts an attempt that has failed outside [`call_leader`].
+    pub fn note_failure(&mut self) {
+        self.failures += 1;
+    }
+
     /// Sleeps before the next attempt. Returns false instead if the deadline has passed.
     pub async fn pause(&mut self, env: &Env) -> bool {
         let now = env.now();

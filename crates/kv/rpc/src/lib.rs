@@ -1,7 +1,7 @@
 //! The messages and the transport between nodes.
 //!
-//! The storage side (`ranges`) and the gateway side (`txn`, `sql`) depend on each other only through the messages of
-//! this crate. The frequent ones are plain Rust types.
+//! The storage side (`ranges`) and the gateway side (`txn`, `sql`) depend on each other only through
+//! this crate. The frequent messages are plain Rust types.
 //!
 //! * [`range`]: requests to one range: reads, locks, the commit protocol, administration.
 //! * [`cluster`]: the oracle, the node registry, the directory.
@@ -13,6 +13,7 @@
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
 //!   copying or a thread hop. [`TcpNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
 //!   process, and the simulator has its own.
+//! * [`local`]: point reads and one-range commits at a replica on this node, without a message.
 //! * [`leader`]: the retry loop that finds the leader of a range.
 //! * [`codec`]: the wire encoding.
 //!
@@ -25,6 +26,7 @@ pub mod fetch_log;
 pub mod forward;
 pub mod leader;
 pub mod load;
+pub mod local;
 pub mod prepared;
 pub mod range;
 pub mod retention;

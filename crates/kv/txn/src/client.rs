@@ -8,6 +8,7 @@ use env::{BoxFuture, Budget, Env, PinnedMemory};
 use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
+use rpc::local::LocalRanges;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
 use rpc::{KvResult, Network};
 
@@ -66,6 +67,12 @@ impl TxnClient {
 
     pub(crate) fn of(shared: Arc<Client>) -> TxnClient {
         TxnClient { shared }
+    }
+
+    /// Lets transactions call the replicas of this node directly.
+    pub fn with_local_ranges(mut self, ranges: Arc<dyn LocalRanges>) -> TxnClient {
+        self.before_use().router.local = Some(ranges);
+        self
     }
 
     /// Sets where write buffers spill when they exceed [`env::Knobs::write_buffer_bytes`]. Without it such a
@@ -152,12 +159,24 @@ impl TxnClient {
         settled: Option<Timestamp>,
         options: TxnOptions,
     ) -> Transaction {
-        let core = Core {
+        Transaction::new(Arc::new(self.core(id, timestamp, settled, options)), Some(self.protect_reads(timestamp.at)))
+    }
+
+    #[inline]
+    pub(crate) fn core(
+        &self,
+        id: TxnId,
+        timestamp: CatalogTimestamp,
+        settled: Option<Timestamp>,
+        options: TxnOptions,
+    ) -> Core {
+        Core {
             client: self.shared.clone(),
             id,
             began_at: id.start().max(timestamp.at),
             modes: Modes::new(options.isolation, options.read_only || options.as_of.is_some()),
             historic: options.as_of.is_some(),
+            is_undated: false,
             settled,
             reads_for: options.reads_for,
             state: Mutex::new(State::new(
@@ -167,8 +186,7 @@ impl TxnClient {
                 self.shared.pinned_memory.charge(),
             )),
             fast_paths: options.fast_paths,
-        };
-        Transaction::new(Arc::new(core), self.protect_reads(timestamp.at))
+        }
     }
 
     /// Keeps the GC threshold below `at`, for a timestamp that is used outside a transaction. A fresh timestamp is safe until
@@ -207,9 +225,7 @@ impl TxnClient {
 
     /// A fresh timestamp, if the oracle is on this node.
     pub fn local_timestamp(&self) -> Option<CatalogTimestamp> {
-        let fresh = self.shared.oracle.try_fresh()?;
-        self.shared.metrics.timestamps.inc();
-        Some(fresh)
+        self.shared.try_fresh()
     }
 
     /// Reads the newest version of one key with one request, to its leader (protocol.md, rules 45 and 63).
@@ -221,10 +237,7 @@ impl TxnClient {
             false => RangeBody::FreshGet { key: key.clone() },
         };
         match self.ask(key, request).await? {
-            RangeReply::LatestValue { value } | RangeReply::FreshValue { value, .. } => {
-                self.shared.metrics.commits_read_only.inc();
-                Ok(value)
-            }
+            RangeReply::LatestValue { value } | RangeReply::FreshValue { value, .. } => Ok(value),
             other => Err(unexpected(&other)),
         }
     }

@@ -22,6 +22,9 @@ pub enum TxnError {
     /// result, and otherwise reports 40001.
     #[error("the schema changed: {what}")]
     SchemaChanged { what: String },
+    /// 40001: an [undated](crate::TxnClient::begin_undated) transaction must be retried with a timestamp.
+    #[error("the transaction needs a timestamp for this read")]
+    NeedsTimestamp,
     /// 40P01: the transaction was chosen as a deadlock victim.
     #[error("deadlock detected")]
     Deadlock { cycle: Vec<TxnId> },

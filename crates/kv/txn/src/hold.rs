@@ -79,7 +79,7 @@ impl Transaction {
     /// that its session has held from `since` on. It then commits only at a timestamp that the lease covers.
     pub fn depend_on_lease(&self, since: Timestamp) {
         let core = self.core();
-        core.state.lock().locker.leased_since = (!core.historic).then(|| since.min(core.id.start()));
+        core.state.lock().locker.leased_since = (!core.is_anonymous()).then(|| since.min(core.id.start()));
     }
 
     /// False if [`Transaction::confirm_lease`] would wait or fail.
@@ -135,9 +135,9 @@ impl LockHandle {
         })
     }
 
-    /// A lower bound of the transaction's future reads. `None` if it has ended.
+    /// A lower bound of the transaction's future reads. `None` if it has ended or is undated.
     pub fn oldest_read(&self) -> Option<Timestamp> {
-        let core = self.0.upgrade()?;
+        let core = self.0.upgrade().filter(|core| !core.is_undated)?;
         let state = core.state.lock();
         (state.phase != Phase::Over).then(|| core.id.start().min(state.timestamps.oldest_read()))
     }
@@ -147,10 +147,10 @@ impl LockHandle {
     }
 
     /// Returns once the transaction holds `key` or has ended. It also returns on a conflict: the transaction then has
-    /// nothing that the lock would protect, and must wait for the lock itself. A historic transaction takes no locks.
+    /// nothing that the lock would protect, and must wait for the lock itself. A historic or undated transaction takes none.
     pub async fn hold(&self, key: &Key, mode: LockMode) -> TxnResult<()> {
         loop {
-            let Some(core) = self.0.upgrade().filter(|core| !core.historic) else { return Ok(()) };
+            let Some(core) = self.0.upgrade().filter(|core| !core.is_anonymous()) else { return Ok(()) };
             let phase = core.state.lock().phase;
             let is_granted = || core.state.lock().locker.holds_unvalidated(key, mode);
             let was_granted = is_granted();
@@ -181,6 +181,7 @@ impl LockHandle {
 
 impl Core {
     async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<ReadReply> {
+        self.require_timestamp()?;
         let may_wait = matches!(wait, LockWait::Block { .. });
         let (at, wait) = {
             let mut state = self.state.lock();

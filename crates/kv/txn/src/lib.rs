@@ -32,6 +32,7 @@
 //! | `buffer/`, `scratch.rs` | the write buffer, in memory and spilled |
 //! | `bulk.rs`, `implicit_locks.rs` | writes in batches, and inserts without explicit locks |
 //! | `read.rs`, `scan.rs`, `read_ahead.rs` | point reads and scans |
+//! | `local_read.rs`, `undated.rs` | point reads without a request, and without a timestamp |
 //! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
 //! | `forward.rs`, `forwarded_ids.rs`, `begin_with_lock.rs` | transactions that run or begin at the leader of a row |
 //! | `slices.rs`, `slice_demand.rs` | where a row goes whose key is free to choose |
@@ -66,6 +67,7 @@ mod recent_snapshot;
 mod slice_demand;
 mod slices;
 mod staleness;
+mod undated;
 
 mod announcer;
 mod load_control;
@@ -80,6 +82,7 @@ mod branches;
 mod changes;
 mod delegate;
 mod export;
+mod local_read;
 mod lock_row;
 mod read;
 mod read_ahead;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
-use keyspace::{Key, Timestamp, TxnId};
+use keyspace::{Key, RangeId, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
 use rpc::range::{
@@ -18,10 +18,13 @@ use crate::error::unexpected;
 use crate::read_group::ReadGroup;
 use crate::route::{Route, Sent};
 use crate::state::Core;
-use crate::{Conflict, Isolation, Snapshot, TxnError, TxnResult};
+use crate::{Conflict, Snapshot, TxnError, TxnResult};
 
 /// How often a constraint check retries when the rows that it locks keep changing.
 pub(crate) const CHECK_TRIES_MAX: u32 = 5;
+
+/// The most keys that are read by local calls. One request for more is cheaper, and packs their locks.
+const LOCAL_KEYS_MAX: usize = 16;
 
 /// Positions in the caller's list of keys.
 type Positions = SmallVec<[usize; 4]>;
@@ -57,6 +60,9 @@ impl Core {
         lock: Option<LockSpec>,
         untracked: bool,
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
+        if self.is_undated {
+            return Box::pin(self.get_undated(keys, lock));
+        }
         Box::pin(async move {
             let lock = self.with_lock_timeout(lock)?;
             let is_check = untracked && !self.modes.is_read_only();
@@ -68,19 +74,25 @@ impl Core {
                 at = self.fresh_timestamp_for_check().await?;
             }
             for tries in 1.. {
-                let found = match (&ask[..], lock) {
+                let (mut found, rest) = self.read_local_positions(keys, &ask, at, lock)?;
+                let requested = match (rest, lock) {
+                    ([], _) => Found::default(),
                     ([position], Some(lock))
-                        if !untracked && self.may_queue_for(lock) && ReadGroup::of(self).is_none() =>
+                        if ask.len() == 1
+                            && !untracked
+                            && self.may_queue_for(lock)
+                            && ReadGroup::of(self).is_none() =>
                     {
-                        let (value, newer) = self.lock_row(&keys[*position], at, lock).await?;
+                        let (value, newer) = Box::pin(self.lock_row(&keys[*position], at, lock)).await?;
                         Found {
                             rows: value.map(|value| (*position, value)).into_iter().collect(),
                             newer,
                             ..Found::default()
                         }
                     }
-                    _ => self.read_positions(keys, ask.clone(), at, lock, None).await?,
+                    _ => Box::pin(self.read_positions(keys, rest.into(), at, lock, None)).await?,
                 };
+                found.add(requested);
                 // A check would continue with the newer version, which its caller may mistake for the one that it has
                 // locked.
                 if is_check && found.unguarded.is_some() {
@@ -104,7 +116,7 @@ impl Core {
                 }
                 break;
             }
-            if self.modes.isolation() == Isolation::Serializable && !untracked && !self.modes.is_read_only() {
+            if !untracked && self.tracks_reads() {
                 let mut state = self.state.lock();
                 let skips = lock.is_some_and(|lock| lock.wait == LockWait::SkipLocked);
                 // `own` is in the order of positions.
@@ -132,7 +144,7 @@ impl Core {
             let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
             let Found { rows, mut results, reduced, .. } =
                 self.read_positions(keys, ask.clone(), at, None, Some(fragment)).await?;
-            if self.modes.isolation() == Isolation::Serializable && !self.modes.is_read_only() {
+            if self.tracks_reads() {
                 let mut state = self.state.lock();
                 ask.into_iter().for_each(|position| state.reads.add_key(&keys[position]));
             }
@@ -154,7 +166,11 @@ impl Core {
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
         Box::pin(async move {
             let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
-            let found = self.read_positions(keys, ask, checked_at.unwrap_or(at), None, None).await?;
+            let at = checked_at.unwrap_or(at);
+            let (mut found, rest) = self.read_local_positions(keys, &ask, at, None)?;
+            if !rest.is_empty() {
+                found.add(Box::pin(self.read_positions(keys, rest.into(), at, None, None)).await?);
+            }
             let mut values = vec![None; keys.len()];
             for (position, value) in found.rows.into_iter().map(|(position, value)| (position, Some(value))).chain(own)
             {
@@ -201,24 +217,52 @@ impl Core {
         locks: bool,
         snapshot: Snapshot,
     ) -> TxnResult<(Timestamp, SmallVec<[(usize, Option<Bytes>); 1]>, Positions)> {
+        self.require_timestamp()?;
         let mut state = self.state.lock();
-        let (at, below) = (self.read_timestamp(&state, snapshot), snapshot.command);
-        if !state.buffer.shows_anything(below) && state.owned.is_empty() {
-            return Ok((at, SmallVec::new(), (0..keys.len()).collect()));
-        }
-        let mut own = SmallVec::new();
-        let mut ask = Positions::new();
+        let (mut own, mut ask) = (SmallVec::new(), Positions::new());
         for (position, key) in keys.iter().enumerate() {
-            state.dependencies.copies.note_read(key);
-            let written = state.buffer.get(key, below)?;
-            if (written.is_none() || locks) && !state.owned.contains(key) {
+            let (written, needs_range) = state.read_own(key, snapshot.command, locks)?;
+            if needs_range {
                 ask.push(position);
             }
             if let Some(value) = written {
                 own.push((position, value));
             }
         }
-        Ok((at, own, ask))
+        Ok((self.read_timestamp(&state, snapshot), own, ask))
+    }
+
+    /// Reads the first keys by local calls, and returns the positions that need a request. Locks are thus taken in order.
+    fn read_local_positions<'p>(
+        &self,
+        keys: &[Key],
+        ask: &'p [usize],
+        at: Timestamp,
+        lock: Option<LockSpec>,
+    ) -> TxnResult<(Found, &'p [usize])> {
+        let mut found = Found::default();
+        if ask.len() > LOCAL_KEYS_MAX || !self.may_read_locally(lock) {
+            return Ok((found, ask));
+        }
+        let (state, mut ranges) = (&mut *self.state.lock(), SmallVec::<[RangeId; 4]>::new());
+        let mut rest = ask;
+        while let Some((position, later)) = rest.split_first()
+            && let Some((range, value)) = self.read_locally(state, &keys[*position], at, lock)?
+        {
+            found.rows.extend(value.map(|value| (*position, value)));
+            if !ranges.contains(&range) {
+                ranges.push(range);
+            }
+            rest = later;
+        }
+        // The calls of one range count as one request, together with the request that may follow them.
+        let is_requested = |range: RangeId| {
+            let mut leaders = rest.iter().filter_map(|position| self.client.router.local_leader(&keys[*position]));
+            leaders.any(|leader| leader.range == range)
+        };
+        ranges.retain(|range| !is_requested(*range));
+        state.counters.reads_sent.requests += ranges.len() as u64;
+        Ok((found, rest))
     }
 
     async fn read_positions(
@@ -427,8 +471,9 @@ impl Core {
         }
     }
 
-    /// Applies the transaction's lock timeout if the statement sets none.
+    /// Checks that the transaction may make a read with `lock`, and applies its lock timeout if the statement sets none.
     pub(crate) fn with_lock_timeout(&self, lock: Option<LockSpec>) -> TxnResult<Option<LockSpec>> {
+        self.require_timestamp()?;
         let Some(mut lock) = lock else { return Ok(None) };
         if self.modes.is_read_only() {
             return Err(TxnError::ReadOnly);

@@ -22,6 +22,11 @@ impl ReadCounts {
         }
     }
 
+    pub(crate) fn add_row(&mut self, key: &[u8], value: &[u8]) {
+        self.entries = self.entries.saturating_add(1);
+        self.bytes += (key.len() + value.len()) as u64;
+    }
+
     pub(crate) fn add_reply(&mut self, reply: &ReadReply, requests: u64) {
         self.requests += requests;
         for result in &reply.results {

@@ -56,6 +56,13 @@ impl Client {
         }
     }
 
+    /// A fresh timestamp, if the oracle is on this node.
+    pub fn try_fresh(&self) -> Option<CatalogTimestamp> {
+        let fresh = self.oracle.try_fresh()?;
+        self.metrics.timestamps.inc();
+        Some(fresh)
+    }
+
     /// See [`TxnClient::classify`](crate::TxnClient::classify).
     pub fn classify(&self, error: TxnError) -> TxnError {
         match error {

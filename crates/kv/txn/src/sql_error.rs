@@ -35,6 +35,9 @@ impl From<TxnError> for SqlError {
                 .with_detail(what)
                 .with_hint(TRY_AGAIN)
                 .retryable(Retry::Transaction),
+            E::NeedsTimestamp => SqlError::new(sqlstate::SERIALIZATION_FAILURE, E::NeedsTimestamp.to_string())
+                .with_hint(TRY_AGAIN)
+                .retryable(Retry::Transaction),
             E::Deadlock { cycle } => SqlError::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
                 .with_detail(cycle.iter().map(ToString::to_string).collect::<Vec<_>>().join(" waits for "))
                 .with_hint("See server log for query details."),

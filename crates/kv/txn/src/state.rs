@@ -13,6 +13,7 @@ mod timestamps;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use env::sync::Mutex;
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId, system_span};
@@ -44,6 +45,8 @@ pub(crate) struct Core {
     pub modes: Modes,
     /// True for reads AS OF SYSTEM TIME, which belong to no transaction at the leaders (rule 17).
     pub historic: bool,
+    /// See [`TxnClient::begin_undated`](crate::TxnClient::begin_undated).
+    pub is_undated: bool,
     /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
     pub settled: Option<Timestamp>,
     /// The transaction on whose behalf these reads are made, if it is another one.
@@ -66,6 +69,8 @@ pub(crate) struct State {
     pub schema: Schema,
     pub counters: Counters,
     pub phase: Phase,
+    /// True once an undated transaction has made its one read.
+    pub has_read_undated: bool,
     /// Set while the transaction counts for load control.
     pub slot: Option<Slot>,
 }
@@ -98,6 +103,7 @@ impl State {
             schema: Schema::default(),
             counters: Counters::default(),
             phase: Phase::Open,
+            has_read_undated: false,
             slot: None,
         }
     }
@@ -113,6 +119,18 @@ impl State {
         if self.timestamps.has_begun_statement() {
             self.locker.reread = None;
         }
+    }
+
+    /// The own write of `key` by a command below `below`, and whether a read must ask the key's range.
+    #[inline]
+    pub fn read_own(&mut self, key: &Key, below: CommandId, locks: bool) -> TxnResult<(Option<Option<Bytes>>, bool)> {
+        if !self.buffer.shows_anything(below) && self.owned.is_empty() {
+            return Ok((None, true));
+        }
+        self.dependencies.copies.note_read(key);
+        let written = self.buffer.get(key, below)?;
+        let needs_range = (written.is_none() || locks) && !self.owned.contains(key);
+        Ok((written, needs_range))
     }
 
     /// Buffers a write of the statement whose snapshot has the command `author`, by default the current one.
@@ -137,10 +155,22 @@ impl Core {
     /// The timestamp at which a read with `snapshot` is sent.
     pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
         match self.modes.isolation() {
+            // Every range rejects this timestamp, in case a read has not called `require_timestamp`.
+            _ if self.is_undated => Timestamp::ZERO,
             // The whole read set is refreshed from one timestamp.
             Isolation::Serializable => state.timestamps.read().at,
             Isolation::ReadCommitted | Isolation::RepeatableRead => snapshot.timestamp,
         }
+    }
+
+    /// True if the transaction's id may repeat, so that it must not own locks.
+    pub fn is_anonymous(&self) -> bool {
+        self.historic || self.is_undated
+    }
+
+    /// True if ordinary reads enter the read set.
+    pub fn tracks_reads(&self) -> bool {
+        self.modes.isolation() == Isolation::Serializable && !self.modes.is_read_only()
     }
 
     pub fn keeps_snapshot(&self) -> bool {

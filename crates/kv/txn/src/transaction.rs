@@ -33,8 +33,8 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    pub(crate) fn new(core: Arc<Core>, protection: ReadProtection) -> Transaction {
-        Transaction { core, protection: Some(protection) }
+    pub(crate) fn new(core: Arc<Core>, protection: Option<ReadProtection>) -> Transaction {
+        Transaction { core, protection }
     }
 
     /// Lets the GC threshold pass this transaction, for one that stays open only to own locks.
@@ -122,7 +122,7 @@ impl Transaction {
     pub fn set_modes(&self, isolation: Isolation, read_only: bool) {
         let state = self.core.state.lock();
         assert!(state.reads.is_empty() && state.buffer.is_empty(), "the modes are set before any read or write");
-        self.core.modes.set(isolation, read_only || self.core.historic);
+        self.core.modes.set(isolation, read_only || self.core.is_anonymous());
         self.core.check_invariants(&state);
     }
 

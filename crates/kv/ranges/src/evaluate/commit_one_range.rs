@@ -2,7 +2,7 @@
 
 use env::{hesitate, probe};
 use keyspace::Timestamp;
-use rpc::range::{CommitRequest, Writes};
+use rpc::range::Writes;
 use rpc::{KvError, KvResult};
 
 use super::writes::versions;
@@ -12,8 +12,7 @@ use crate::replica::leadership::Ticket;
 
 /// Returns the commit timestamp. A retry waits for the in-flight first attempt and then finds its own versions (rule
 /// 7).
-pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult<Timestamp> {
-    let writes = commit.writes;
+pub async fn commit(request: &Evaluation<'_>, writes: &Writes) -> KvResult<Timestamp> {
     let bytes: usize = writes
         .mutations
         .iter()
@@ -25,31 +24,31 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
     let mut own = request.replica.locks.own(writes.txn);
     loop {
         let ticket = request.admit().await?;
-        request.check_mutations_inside(&writes)?;
+        request.check_mutations_inside(writes)?;
         // It has no intents, so it may wait in lock queues as a statement does.
-        let cleared = match request.try_without_locks(&writes) {
+        let cleared = match request.try_without_locks(writes) {
             Some(cleared) => Ok(cleared),
-            None => request.acquire_write_locks(&writes, WaitPolicy::Wait, &mut own).await,
+            None => Box::pin(request.acquire_write_locks(writes, WaitPolicy::Wait, &mut own)).await,
         };
         let cleared = match cleared {
             // The transaction has ended here, perhaps because it committed.
-            Err(KvError::TxnAborted) => return ended(request, &ticket, &writes).await,
+            Err(KvError::TxnAborted) => return Box::pin(ended(request, &ticket, writes)).await,
             Err(KvError::TxnCommitted { at }) => return Ok(at),
             // The lock table was replaced during the wait, so the lock is lost.
             Err(KvError::LockLost { .. }) if !request.replica.leadership.holds(&ticket) => continue,
             outcome => outcome?,
         };
         hesitate!(&request.shared.env, "hesitated_before_registering", 0.004);
-        let in_flight_write = match request.register_write(&writes, cleared).await {
+        let in_flight_write = match request.register_write(writes, cleared).await {
             Ok(Some(in_flight_write)) => in_flight_write,
             Ok(None) => continue,
-            Err(KvError::TxnAborted) => return ended(request, &ticket, &writes).await,
+            Err(KvError::TxnAborted) => return Box::pin(ended(request, &ticket, writes)).await,
             Err(error) => return Err(error),
         };
         if !request.replica.leadership.holds(&ticket) {
             continue;
         }
-        match request.check_writes(&writes, |_| false, &mut own) {
+        match request.check_writes(writes, |_| false, &mut own) {
             Ok(()) => {}
             Err(KvError::TxnCommitted { at }) => {
                 probe!("repeated_one_range_commit");
@@ -57,7 +56,7 @@ pub async fn commit(request: &Evaluation<'_>, commit: CommitRequest) -> KvResult
             }
             Err(error) => return Err(request.refuse(in_flight_write, writes.attempt, error)),
         }
-        let batch = versions(&writes);
+        let batch = versions(writes);
         if batch.is_empty() {
             // Only locks are validated. Those that were held stay until they are released, and those that were
             // reacquired are released at once.

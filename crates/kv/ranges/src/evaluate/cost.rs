@@ -58,7 +58,7 @@ pub fn note_request(request: &Evaluation<'_>, body: &RangeBody) -> Scans {
     Scans::default()
 }
 
-fn note_get(request: &Evaluation<'_>, key: &Key) {
+pub fn note_get(request: &Evaluation<'_>, key: &Key) {
     note_reads(request, 1, |_| Span::point(key.clone()));
 }
 

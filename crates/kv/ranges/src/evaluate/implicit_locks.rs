@@ -60,8 +60,13 @@ pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<ImplicitLock
     }
 }
 
+/// True if a claim of `key` needs an inquiry.
+pub fn may_be_locked(replica: &Arc<Replica>, claimant: TxnId, key: &Key) -> bool {
+    !inquiries_for(replica, replica.locks.intentions(), claimant, std::iter::once(key)).is_empty()
+}
+
 /// A commit claims the keys that it inserts without having locked them.
-fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<ImplicitLockQuery> {
+pub fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<ImplicitLockQuery> {
     let blind = writes.mutations.iter().filter(|it| it.must_be_absent && it.lock_table == LockTableId::NONE);
     let Some(replica) = blind.clone().next().and_then(|_| replica()) else { return Vec::new() };
     let intentions = replica.locks.intentions();

@@ -28,6 +28,7 @@ mod follower;
 pub mod garbage;
 mod implicit_locks;
 mod layer;
+pub mod local;
 mod lock;
 mod locking_read;
 mod merge;
@@ -79,7 +80,9 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
         RangeBody::Read(read) | RangeBody::LockRow(read) => {
             point::at_once(&request, read).map(|reply| reply.map(RangeReply::Read)).transpose()
         }
-        RangeBody::LatestGet { key } => point::undated_get(&request, key).transpose(),
+        RangeBody::LatestGet { key } => {
+            point::undated_get(&request, key).map(|row| row.map(|value| RangeReply::LatestValue { value })).transpose()
+        }
         _ => None,
     };
     let response = match at_once {
@@ -88,12 +91,20 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     };
     scans.note_rows(shared, range, from, &response);
     match response {
-        Err(KvError::Corrupt { what }) if !is_comparison => Err(Box::pin(damage(shared, range, what)).await),
-        Err(KvError::Pushed { key, above }) => {
-            Box::pin(point::date_read(shared, &key)).await;
-            Err(KvError::Pushed { key, above })
-        }
+        Err(error) if !is_comparison => Err(Box::pin(after_error(shared, range, error)).await),
         response => response,
+    }
+}
+
+/// Does what a failed request calls for, and returns the error for its sender.
+async fn after_error(shared: &Arc<Shared>, range: RangeId, error: KvError) -> KvError {
+    match error {
+        KvError::Corrupt { what } => damage(shared, range, what).await,
+        KvError::Pushed { key, above } => {
+            point::date_read(shared, &key).await;
+            KvError::Pushed { key, above }
+        }
+        error => error,
     }
 }
 
@@ -141,7 +152,7 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),
         RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),
         RangeBody::CommitOneRange(commit) => {
-            commit_one_range::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
+            commit_one_range::commit(&request, &commit.writes).await.map(|at| RangeReply::Committed { at })
         }
         RangeBody::CommitColocated(commit) => {
             commit_colocated::commit(&request, commit).await.map(|at| RangeReply::Committed { at })

@@ -7,12 +7,13 @@ use env::{buggify, probe};
 use keyspace::{Key, Timestamp, TxnId};
 use rpc::branch::Layer;
 use rpc::cluster::TimestampReply;
+use rpc::local::{LocalGet, LocalValue};
 use rpc::range::{
-    KeyValue, LockMode, LockSpec, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
+    KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
 };
 use rpc::{KvError, KvResult};
 
-use super::fence::Covered;
+use super::fence::{Covered, Fenced};
 use super::lock::BRIEF_WAIT;
 use super::page::ROW_OVERHEAD;
 use super::{Evaluation, engine_error, layer, read};
@@ -22,25 +23,23 @@ use crate::shared::Shared;
 
 /// Serves uncontended gets at a sole voter or under a lease. `None` means that the general path is needed.
 pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<ReadReply>> {
-    let replica = &request.replica;
-    let Some(ticket) = ticket_at_once(request).filter(|_| needs_no_wait(request, read)) else { return Ok(None) };
-    let keys = || read.reads.iter().filter_map(plain_key);
-    let look = || keys().find(|key| has_writer(request, key, read.at, read.txn)).map_or(Ok(()), Err);
-    let Ok((fenced, ())) = request.fence(Read { at: read.at, reader: read.txn }, keys().map(Covered::Key), look) else {
+    let is_simple = read.reads.iter().all(|op| plain_key(op).is_some())
+        && read.layer.as_deref().is_none_or(layer::is_simple)
+        && (read.lock.is_none() || read.reads.len() == 1);
+    let gets = read.reads.iter().filter_map(plain_key);
+    let get = |key| LocalGet { key, at: read.at, txn: read.txn, lock: read.lock };
+    let Some(ticket) = ticket_at_once(request).filter(|_| is_simple) else { return Ok(None) };
+    let Some(fenced) = fence_at_once(request, Read { at: read.at, reader: read.txn }, read.lock, gets.clone()) else {
         return Ok(None);
     };
     let mut reply = ReadReply { results: Vec::with_capacity(read.reads.len()), ..ReadReply::default() };
     let mut bytes = 0;
-    for key in keys() {
+    for key in gets {
         let version = layer::get(&fenced.latest(), read, key)?;
+        let Some(lock_table) = lock_at_once(request, get(key), version.is_some())? else { return Ok(None) };
         let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
-        if let (Some(lock), Some(txn)) = (read.lock, read.txn) {
-            reply.lock_table = replica.locks.table_ids(txn).at(key);
-            if (row.is_some() || lock.absent_too) && !lock_unchanged(request, read, key, txn, lock.mode)? {
-                return Ok(None);
-            }
-        }
         bytes += row.as_ref().map_or(0, |row| key.len() + row.value.len() + ROW_OVERHEAD);
+        reply.lock_table = lock_table;
         reply.results.push(ReadResult::of_key(row));
         if read.bytes_max > 0 && bytes >= read.bytes_max {
             break;
@@ -49,14 +48,24 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
     Ok(fenced.confirm_at_once(&ticket, read.oldest())?.then_some(reply))
 }
 
-/// Like [`at_once`] for the newest version of a key, without a timestamp.
-pub fn undated_get(request: &Evaluation<'_>, key: &Key) -> KvResult<Option<RangeReply>> {
+/// [`at_once`] for one key, without a request and a response.
+pub fn get_at_once(request: &Evaluation<'_>, get: LocalGet<'_>) -> KvResult<Option<LocalValue>> {
+    let Some(ticket) = ticket_at_once(request) else { return Ok(None) };
+    let read = Read { at: get.at, reader: get.txn };
+    let Some(fenced) = fence_at_once(request, read, get.lock, std::iter::once(get.key)) else { return Ok(None) };
+    let value = mvcc::get(&fenced.latest(), get.key, get.at).map_err(engine_error)?.map(|version| version.value);
+    let Some(lock_table) = lock_at_once(request, get, value.is_some())? else { return Ok(None) };
+    Ok(fenced.confirm_at_once(&ticket, get.at)?.then_some(LocalValue { value, lock_table }))
+}
+
+/// Like [`get_at_once`] for the newest version of a key, without a timestamp.
+pub fn undated_get(request: &Evaluation<'_>, key: &Key) -> KvResult<Option<Option<Bytes>>> {
     let Some(ticket) = ticket_at_once(request).filter(|_| is_ready(request, key)) else { return Ok(None) };
     let at = Timestamp::MAX.before();
     let Some(fenced) = request.fence_undated(key, || has_writer(request, key, at, None)) else { return Ok(None) };
     let value = mvcc::get(&fenced.latest(), key, at).map_err(engine_error)?.map(|version| version.value);
     probe!("read_without_timestamp");
-    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(RangeReply::LatestValue { value }))
+    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(value))
 }
 
 /// Dates a read that has pushed a writer of `key`, which it would otherwise push again.
@@ -90,15 +99,23 @@ fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
     Some((plain_key(op)?, read.txn?, read.lock.filter(|lock| matches!(lock.wait, LockWait::Block { .. }))?))
 }
 
-/// True if the request has only gets within the range, and none has to wait for the disk or for a lock.
-fn needs_no_wait(request: &Evaluation<'_>, read: &ReadRequest) -> bool {
-    let is_lockable = |(key, txn, lock): (&Key, TxnId, LockSpec)| {
-        request.replica.locks.conflicting_holders(txn, key, lock.mode).is_empty()
+/// Fences `keys`, unless one is outside the range, or would have to wait for the disk, a writer or a lock.
+fn fence_at_once<'f, 'k>(
+    request: &'f Evaluation<'_>,
+    read: Read,
+    lock: Option<LockSpec>,
+    keys: impl Iterator<Item = &'k Key> + Clone,
+) -> Option<Fenced<'f>> {
+    let is_lockable = |key: &Key, lock: LockSpec| {
+        matches!(lock.wait, LockWait::Block { .. })
+            && read.reader.is_some_and(|txn| request.replica.locks.conflicting_holders(txn, key, lock.mode).is_empty())
             && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
     };
-    read.reads.iter().all(|op| plain_key(op).is_some_and(|key| is_ready(request, key)))
-        && read.layer.as_deref().is_none_or(layer::is_simple)
-        && (read.lock.is_none() || blocking_lock(read).is_some_and(is_lockable))
+    if !keys.clone().all(|key| is_ready(request, key) && lock.is_none_or(|lock| is_lockable(key, lock))) {
+        return None;
+    }
+    let look = || keys.clone().find(|key| has_writer(request, key, read.at, read.reader)).map_or(Ok(()), Err);
+    request.fence(read, keys.clone().map(Covered::Key), look).ok().map(|(fenced, ())| fenced)
 }
 
 /// True if the key is in the range, and reading it does not wait for the disk.
@@ -113,22 +130,29 @@ fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Option
         || replica.intents.get(key).is_some()
 }
 
-/// Returns true if the key is locked now, is not being written, and has no version above the read timestamp.
-fn lock_unchanged(
-    request: &Evaluation<'_>,
-    read: &ReadRequest,
-    key: &Key,
-    txn: TxnId,
-    mode: LockMode,
-) -> KvResult<bool> {
+/// Takes the lock that `get` asks for, if any, and returns the id of its table. `None` if the key is not available, is being
+/// written, or has a version above the read timestamp.
+fn lock_at_once(request: &Evaluation<'_>, get: LocalGet<'_>, has_row: bool) -> KvResult<Option<LockTableId>> {
+    let LocalGet { key, at, txn: Some(txn), lock: Some(lock) } = get else { return Ok(Some(LockTableId::NONE)) };
     let replica = &request.replica;
-    let is_free = || replica.intents.foreign_lock(key, txn, mode).is_none();
-    Ok(is_free()
-        && replica.locks.acquire_now(txn, request.from, key, mode)?.is_ok()
-        && replica.in_flight.active_of_others(key, txn, false).is_none()
-        && replica.intents.get(key).is_none()
-        && is_free()
-        && mvcc::newest(&request.latest(), key).map_err(engine_error)?.is_none_or(|newest| newest.at <= read.at))
+    let lock_table = replica.locks.table_ids(txn).at(key);
+    let is_free = || replica.intents.foreign_lock(key, txn, lock.mode).is_none();
+    let is_done = !(has_row || lock.absent_too)
+        || is_free()
+            && replica.locks.acquire_now(txn, request.from, key, lock.mode)?.is_ok()
+            && replica.in_flight.active_of_others(key, txn, false).is_none()
+            && replica.intents.get(key).is_none()
+            && is_free()
+            && !has_version_above(request, key, at)?;
+    Ok(is_done.then_some(lock_table))
+}
+
+fn has_version_above(request: &Evaluation<'_>, key: &Key, at: Timestamp) -> KvResult<bool> {
+    let mut is_written = false;
+    if request.replica.recent_writes.visit_above(at, |written, _| is_written |= *written == **key) {
+        return Ok(is_written);
+    }
+    Ok(mvcc::newest(&request.latest(), key).map_err(engine_error)?.is_some_and(|newest| newest.at > at))
 }
 
 async fn serve(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {

@@ -65,7 +65,7 @@ async fn prefetch_refresh(request: &Evaluation<'_>, refresh: &RefreshRequest) {
     }
 }
 
-fn reads_from_disk(request: &Evaluation<'_>) -> bool {
+pub fn reads_from_disk(request: &Evaluation<'_>) -> bool {
     request.shared.reader.needs_prefetch() || buggify!(&request.shared.env, "reads_from_disk", 0.01)
 }
 

@@ -12,17 +12,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use env::Mono;
 use futures::future::join_all;
-use keyspace::{Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
+use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
-use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole};
+use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, Writes};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
-use crate::evaluate::engine_error;
 use crate::evaluate::sequence::write_back_all;
+use crate::evaluate::{engine_error, local};
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::input::{Input, RaftInput};
@@ -450,6 +452,25 @@ impl Store {
         if self.shared.inbox.send(Input::Stop(reply)).is_ok() {
             let _it_ended_by_itself = stopped.await;
         }
+    }
+}
+
+impl LocalRanges for Store {
+    fn get(&self, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue> {
+        local::get(&self.shared, range, epoch, get)
+    }
+
+    fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
+        local::get_undated(&self.shared, range, epoch, key)
+    }
+
+    fn commit<'a>(
+        &'a self,
+        range: RangeId,
+        epoch: Epoch,
+        writes: &'a Writes,
+    ) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
+        local::commit(&self.shared, range, epoch, writes)
     }
 }
 

@@ -4,7 +4,7 @@ use env::BoxFuture;
 use keyspace::{Key, Timestamp};
 use rpc::KvError;
 use rpc::leader::Backoff;
-use rpc::range::{CheckKeysReply, CheckKeysRequest, CommitRequest, Mutation, RangeBody, RangeReply};
+use rpc::range::{CheckKeysReply, CheckKeysRequest, Mutation, RangeBody, RangeReply};
 
 use super::Commit;
 use crate::error::unexpected;
@@ -34,11 +34,10 @@ impl Commit<'_> {
             }
             self.attempt += 1;
             self.core.client.metrics.commit_rounds.inc();
-            let request = || {
-                let writes = self.writes(mutations.clone(), locked.clone());
-                RangeBody::CommitOneRange(CommitRequest { writes })
-            };
-            match router.send(&route, &mut backoff, request).await {
+            let writes = self.writes(std::mem::take(mutations), locked);
+            let sent = router.send_commit(&route, &mut backoff, &writes, &self.core.fast_paths).await;
+            *mutations = writes.mutations;
+            match sent {
                 Ok(Sent::Reply(RangeReply::Committed { at })) => {
                     self.touched.get_mut().add(router, &route);
                     self.applied_in.push(route);
@@ -51,7 +50,7 @@ impl Commit<'_> {
                 Ok(Sent::Rerouted) => {}
                 Err(refused @ (KvError::Pushed { .. } | KvError::WriteTooOld { .. })) => {
                     if !self.may_try_one_round() {
-                        return self.fetch_timestamp(Some(refused)).await.map(|()| None);
+                        return Box::pin(self.fetch_timestamp(Some(refused))).await.map(|()| None);
                     }
                     self.move_on(Some(refused)).await?;
                     *mutations = self.batch(&Key::MIN)?.0;

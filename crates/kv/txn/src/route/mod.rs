@@ -9,7 +9,8 @@
 //! does that for lists of keys or spans. A range may own several spans, and the keys between them belong to other ranges. So a
 //! request may list keys or spans from all of them, but a scan goes span by span.
 //!
-//! A request to a replica on this node goes through the same [`Network`], as a plain function call.
+//! A request to a replica on this node goes through the same [`Network`], as a plain function call. Point reads and one-range
+//! commits first try a shorter way (`local.rs`).
 //!
 //! A request that concerns the inherited rows of a branch goes through `merge.rs`.
 
@@ -18,6 +19,7 @@ mod cache;
 mod forward;
 mod inherit;
 mod links;
+mod local;
 mod merge;
 mod overwritten;
 mod search;
@@ -32,6 +34,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::cluster_version::FLOOR;
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, SpanSet};
 use rpc::leader::{Backoff, call_leader};
+use rpc::local::LocalRanges;
 use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
 use rpc::{KvError, KvResult, Network, Request, Response};
 use smallvec::SmallVec;
@@ -168,6 +171,7 @@ pub(crate) struct Router {
     env: Env,
     node: NodeId,
     network: Arc<dyn Network>,
+    pub local: Option<Arc<dyn LocalRanges>>,
     directory: Arc<dyn Directory>,
     routes: ReadMostly<RangeCache>,
     metrics: Arc<Metrics>,
@@ -188,8 +192,21 @@ impl Router {
         directory: Arc<dyn Directory>,
         metrics: Arc<Metrics>,
     ) -> Router {
-        let (routes, has_peers, links, overwritten, readers, space_holders) = Default::default();
-        Router { env, node, network, directory, routes, metrics, has_peers, links, overwritten, readers, space_holders }
+        let (local, routes, has_peers, links, overwritten, readers, space_holders) = Default::default();
+        Router {
+            env,
+            node,
+            network,
+            local,
+            directory,
+            routes,
+            metrics,
+            has_peers,
+            links,
+            overwritten,
+            readers,
+            space_holders,
+        }
     }
 
     pub fn cluster_version(&self) -> u32 {

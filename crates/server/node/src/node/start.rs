@@ -297,6 +297,7 @@ impl Parts {
         let directory = ClusterDirectory { store: store.clone(), placement: placement.clone() };
         let oracle = Arc::new(ClusterOracle(placement.clone()));
         let txn = TxnClient::new(env.clone(), place.node, network.clone(), oracle, Arc::new(directory))
+            .with_local_ranges(Arc::new(store.clone()))
             .with_scratch(home.scratch())
             .with_pinned_memory(self.pinned_memory.clone())
             .with_budget(memory.child(config.sql_memory_bytes / WRITE_BUFFERS_DIVISOR));

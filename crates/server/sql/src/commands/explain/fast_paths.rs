@@ -32,9 +32,11 @@ impl Uses {
         Uses(FastPath::ALL.iter().map(|&path| (path, paths.uses(path))).collect())
     }
 
-    /// Leaves out the plan cache, in which EXPLAIN ANALYZE always finds the plan that it has just made.
+    /// Leaves out the plan cache, in which EXPLAIN ANALYZE always finds the plan that it has just made, and local calls,
+    /// which depend on where the leaders are.
     pub fn taken_since(self, paths: &FastPaths) -> BTreeSet<FastPath> {
-        let taken = self.0.into_iter().filter(|&(path, uses)| path != FastPath::PlanCache && paths.uses(path) > uses);
+        let is_shown = |path| !matches!(path, FastPath::PlanCache | FastPath::LocalCall);
+        let taken = self.0.into_iter().filter(|&(path, uses)| is_shown(path) && paths.uses(path) > uses);
         taken.map(|(path, _)| path).collect()
     }
 }

@@ -1,0 +1,57 @@
+//! The entry points for this node's own gateway. They share their evaluation with the requests of [`super::handle`].
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use keyspace::{Epoch, Key, RangeId, Timestamp};
+use rpc::local::{LocalGet, LocalValue};
+use rpc::range::Writes;
+use rpc::{BoxFuture, KvResult};
+
+use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, point, prefetch};
+use crate::shared::Shared;
+
+fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
+    Some(Evaluation { shared, replica: shared.replica(range)?, from: shared.node, epoch })
+}
+
+pub fn get(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue> {
+    let request = evaluation(shared, range, epoch)?;
+    if let (Some(lock), Some(txn)) = (get.lock, get.txn) {
+        let needs_inquiry = lock.absent_too && implicit_locks::may_be_locked(&request.replica, txn, get.key);
+        if needs_inquiry || shared.pinned_memory.check().is_err() && request.replica.locks.is_large(txn) {
+            return None;
+        }
+    }
+    let value = point::get_at_once(&request, get).ok()??;
+    cost::note_get(&request, get.key);
+    Some(value)
+}
+
+pub fn get_undated(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
+    let request = evaluation(shared, range, epoch)?;
+    let value = point::undated_get(&request, key).ok()??;
+    cost::note_get(&request, key);
+    Some(value)
+}
+
+pub fn commit<'a>(
+    shared: &'a Arc<Shared>,
+    range: RangeId,
+    epoch: Epoch,
+    writes: &'a Writes,
+) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
+    let request = evaluation(shared, range, epoch)?;
+    if prefetch::reads_from_disk(&request)
+        || !implicit_locks::inquiries_of_commit(writes, || Some(request.replica.clone())).is_empty()
+    {
+        return None;
+    }
+    cost::note_writes(&request, writes, None);
+    Some(Box::pin(async move {
+        match commit_one_range::commit(&request, writes).await {
+            Ok(at) => Ok(at),
+            Err(error) => Err(Box::pin(after_error(shared, range, error)).await),
+        }
+    }))
+}

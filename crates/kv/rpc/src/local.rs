@@ -1,0 +1,41 @@
+//! Calls of the replicas on the caller's own node, which borrow their arguments and build no message.
+
+use bytes::Bytes;
+use keyspace::{Epoch, Key, RangeId, Timestamp, TxnId};
+
+use crate::range::{LockSpec, LockTableId, Writes};
+use crate::{BoxFuture, KvResult};
+
+/// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalGet<'k> {
+    pub key: &'k Key,
+    pub at: Timestamp,
+    pub txn: Option<TxnId>,
+    pub lock: Option<LockSpec>,
+}
+
+/// The result of a [`LocalGet`]. If the key was locked, it has no version above the read timestamp.
+#[derive(Clone, Debug)]
+pub struct LocalValue {
+    pub value: Option<Bytes>,
+    pub lock_table: LockTableId,
+}
+
+/// The replicas of this node. Each method has the effect of the request that it names, and returns `None` if the caller must
+/// send that request instead. A read declines whenever it would wait or fail, and the request then reports the error.
+pub trait LocalRanges: Send + Sync + 'static {
+    /// [`RangeBody::Read`](crate::range::RangeBody::Read). The lock may have been granted even if the result is `None`.
+    fn get(&self, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue>;
+
+    /// [`RangeBody::LatestGet`](crate::range::RangeBody::LatestGet).
+    fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>>;
+
+    /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
+    fn commit<'a>(
+        &'a self,
+        range: RangeId,
+        epoch: Epoch,
+        writes: &'a Writes,
+    ) -> Option<BoxFuture<'a, KvResult<Timestamp>>>;
+}

@@ -1,0 +1,65 @@
+//! Calls of a leader on this node that bypass the network and the retry loop.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use env::{FastPath, FastPaths};
+use keyspace::cluster_version::V9;
+use keyspace::{Epoch, Key, RangeId};
+use rpc::KvResult;
+use rpc::leader::Backoff;
+use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::range::{CommitRequest, RangeBody, RangeReply, Writes};
+
+use super::{Route, Router, Sent};
+
+/// A range that this node leads, according to the range cache.
+#[derive(Clone, Copy)]
+pub(crate) struct LocalLeader<'r> {
+    ranges: &'r dyn LocalRanges,
+    pub range: RangeId,
+    epoch: Epoch,
+}
+
+impl LocalLeader<'_> {
+    pub fn get(self, get: LocalGet<'_>) -> Option<LocalValue> {
+        self.ranges.get(self.range, self.epoch, get)
+    }
+}
+
+impl Router {
+    /// `None` unless this node leads the range of `key`, and the key has no base.
+    pub fn local_leader(&self, key: &Key) -> Option<LocalLeader<'_>> {
+        let ranges = self.local.as_deref().filter(|_| !self.may_inherit(key))?;
+        let routes = self.routes.read();
+        let descriptor = &routes.at(key).filter(|route| self.leads(route))?.descriptor;
+        Some(LocalLeader { ranges, range: descriptor.id, epoch: descriptor.epoch })
+    }
+
+    /// The newest version of `key`, if a leader on this node can read it without a timestamp (protocol.md, rule 63).
+    pub fn get_undated_here(&self, key: &Key) -> Option<Option<Bytes>> {
+        let LocalLeader { ranges, range, epoch } = self.local_leader(key).filter(|_| self.cluster_version() >= V9)?;
+        ranges.get_undated(range, epoch, key)
+    }
+
+    /// [`Router::send`] for a one-range commit. The first attempt at a leader on this node borrows the writes.
+    pub async fn send_commit(
+        &self,
+        route: &Arc<Route>,
+        backoff: &mut Backoff,
+        writes: &Writes,
+        fast_paths: &FastPaths,
+    ) -> KvResult<Sent> {
+        let request = || RangeBody::CommitOneRange(CommitRequest { writes: writes.clone() });
+        let local = self.local.as_deref().filter(|_| self.leads(route) && fast_paths.are_enabled());
+        if let Some(call) = local.and_then(|it| it.commit(route.descriptor.id, route.descriptor.epoch, writes)) {
+            fast_paths.count(FastPath::LocalCall);
+            match call.await {
+                Ok(at) => return Ok(Sent::Reply(RangeReply::Committed { at })),
+                Err(error) if error.is_retryable() => backoff.note_failure(),
+                Err(error) => return Err(self.explain(error, &request)),
+            }
+        }
+        Box::pin(self.send(route, backoff, request)).await
+    }
+}
