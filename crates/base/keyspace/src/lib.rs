@@ -25,6 +25,7 @@ mod lock;
 mod packed_map;
 mod packed_write;
 mod slices;
+mod small_map;
 mod span_set;
 mod timestamp;
 
@@ -36,6 +37,7 @@ pub use lock::{LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
 pub use slices::Slices;
+pub use small_map::{SmallMap, SmallMapRange};
 pub use span_set::SpanSet;
 pub use timestamp::{Timestamp, TxnId};
 

@@ -21,6 +21,12 @@ pub struct PackedMap<V> {
 
 impl<V> Default for PackedMap<V> {
     fn default() -> PackedMap<V> {
+        PackedMap::new()
+    }
+}
+
+impl<V> PackedMap<V> {
+    pub const fn new() -> PackedMap<V> {
         PackedMap { leaves: BTreeMap::new(), len: 0, bytes: 0 }
     }
 }
