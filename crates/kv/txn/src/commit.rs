@@ -87,6 +87,18 @@ const REQUEST_BYTES_MAX: usize = 512 << 10;
 const SMALL_KEYS_MAX: usize = 128;
 const SMALL_BYTES_MAX: usize = 32 << 10;
 
+/// Commits a transaction that has neither writes nor locks, which takes no request. Returns `None` for any other.
+pub(crate) fn without_effects(core: &Core) -> Option<Timestamp> {
+    let mut state = core.state.lock();
+    if !state.buffer.is_empty() || !state.locks.is_empty() || state.schema.is_changed() {
+        return None;
+    }
+    core.check_invariants(&state);
+    state.phase = Phase::Over;
+    core.client.metrics.commits_read_only.inc();
+    Some(state.timestamps.read().at)
+}
+
 pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
     Box::pin(async move {
         let mut commit = Commit::begin(core, false)?;
@@ -184,7 +196,7 @@ impl<'a> Commit<'a> {
     async fn run(&mut self) -> TxnResult<Timestamp> {
         let metrics = &self.core.client.metrics;
         if self.core.state.lock().buffer.is_empty() {
-            self.validate_locks().await?;
+            Box::pin(self.validate_locks()).await?;
             metrics.commits_read_only.inc();
             return Ok(self.timestamp.at);
         }

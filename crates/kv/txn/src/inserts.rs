@@ -5,6 +5,8 @@ use std::ops::Bound;
 
 use keyspace::{Key, Span, index_prefix};
 
+use crate::lazy::Lazy;
+
 #[derive(Debug, Default)]
 pub(crate) struct Inserts {
     /// The count of absent keys that it has locked explicitly.
@@ -14,11 +16,11 @@ pub(crate) struct Inserts {
     /// See [`Transaction::prefer_runs`](crate::Transaction::prefer_runs).
     pub prefers_runs: bool,
     /// The written keys about which a leader has asked.
-    pub made_explicit: BTreeSet<Key>,
+    pub made_explicit: Lazy<BTreeSet<Key>>,
     /// The starts and ends of spans in which it has an intention and no other transaction inserts.
-    free: BTreeMap<Key, Key>,
+    free: Lazy<BTreeMap<Key, Key>>,
     /// The prefixes of the indexes in which another transaction has claimed a key.
-    contended: BTreeSet<Key>,
+    contended: Lazy<BTreeSet<Key>>,
 }
 
 impl Inserts {

@@ -23,7 +23,7 @@
 //! | file | contents |
 //! | --- | --- |
 //! | `client.rs`, `options.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
-//! | `shared.rs`, `state.rs` | the state of the node, and of one transaction |
+//! | `shared.rs`, `state.rs`, `lazy.rs` | the state of the node, and of one transaction |
 //! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, sending requests to leaders, and merging a branch with its bases |
@@ -50,6 +50,7 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod lazy;
 mod options;
 mod readers;
 mod registered_snapshot;

@@ -13,11 +13,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use keyspace::{Block, Key, PackedMap, Span, SpanSet, Timestamp, index_prefix};
+use keyspace::{Block, Key, PackedMap, SmallMap, Span, SpanSet, Timestamp, index_prefix};
 use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
+use crate::lazy::Lazy;
 use crate::vacancies::Vacancies;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,23 +56,23 @@ const UNPACKED_LOCK_BYTES: usize = 2 * size_of::<(Key, Grants)>() + size_of::<(C
 
 #[derive(Debug, Default)]
 pub(crate) struct LockSet {
-    keys: BTreeMap<Key, Grants>,
+    keys: SmallMap<Key, Grants>,
     /// None of these is in `keys`.
-    packed: PackedMap<Grants>,
+    packed: Lazy<PackedMap<Grants>>,
     /// The last command that has added a grant to `packed`.
     last_packing: Option<CommandId>,
     /// The command and key of each grant in `keys`, in order, so that a rollback visits only the locks that it affects.
-    journal: Vec<(CommandId, Key)>,
+    journal: SmallVec<[(CommandId, Key); 4]>,
     /// The spans in which locks were requested. Beyond [`REQUESTED_SPANS_MAX`], adjacent spans are merged.
-    requested_spans: Vec<Span>,
+    requested_spans: SmallVec<[Span; 4]>,
     /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
     unanswered: SmallVec<[Span; 1]>,
     /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
     /// the requests queued.
-    pub awaited: BTreeSet<Key>,
+    pub awaited: Lazy<BTreeSet<Key>>,
     /// The subset of `awaited` with table locks that a rollback to a savepoint must release, since they may have been
     /// granted.
-    pub awaited_tables: BTreeSet<Key>,
+    pub awaited_tables: Lazy<BTreeSet<Key>>,
     /// True while a statement reads the latest data ([`crate::Transaction::read_now`]).
     pub reads_latest: bool,
     /// The spans into which keys can be inserted without a lock and without a request.
@@ -155,6 +156,11 @@ fn table_of(grants: &[Grant]) -> Option<(LockTableId, Timestamp)> {
     (table != LockTableId::NONE).then_some((table, grant.seen))
 }
 
+fn to_validate(key: Key, grants: &[Grant]) -> Option<LockedKey> {
+    let grant = grants.iter().rev().find(|grant| grant.counts)?;
+    Some(LockedKey { key, mode: grant.mode, seen: grant.seen, lock_table: grant.table_to_be_found() })
+}
+
 fn strongest(grants: &[Grant]) -> Option<LockMode> {
     grants.iter().map(|grant| grant.mode).reduce(LockMode::with)
 }
@@ -187,7 +193,7 @@ impl LockSet {
             if joined.len() > REQUESTED_SPANS_MAX * 3 / 4 {
                 joined = self.requested_spans.chunks(2).map(hull).collect();
             }
-            self.requested_spans = joined;
+            self.requested_spans = joined.into();
         }
     }
 
@@ -301,7 +307,7 @@ impl LockSet {
             }
             None if self.packs(since) => SmallVec::from_buf([new]),
             None => {
-                self.keys.insert(key.clone(), SmallVec::from_buf([new]));
+                self.keys.get_or_default(key.clone()).push(new);
                 self.journal.push((since, key.clone()));
                 return true;
             }
@@ -367,7 +373,8 @@ impl LockSet {
             grants.retain(|grant| grant.since < from);
             !grants.is_empty()
         };
-        while let Some((_, key)) = self.journal.pop_if(|(since, _)| *since >= from) {
+        let kept = self.journal.iter().rposition(|(since, _)| *since < from).map_or(0, |last| last + 1);
+        for (_, key) in self.journal.drain(kept..).rev() {
             let Some(grants) = self.keys.get_mut(&key) else { continue };
             undone.add(&key, grants, from);
             if !keep_earlier(grants) {
@@ -385,7 +392,7 @@ impl LockSet {
     /// Adds the table locks whose waits were abandoned to `undone`. Each keeps the modes of its known grants and of
     /// `unvalidated`.
     pub fn undo_awaited(&mut self, undone: &mut Undone, unvalidated: &BTreeMap<Key, LockMode>) {
-        for key in std::mem::take(&mut self.awaited_tables) {
+        for key in self.awaited_tables.if_used().map(std::mem::take).unwrap_or_default() {
             if !undone.changes(&key) {
                 let known = self.grants(&key).and_then(strongest).into_iter().chain(unvalidated.get(&key).copied());
                 undone.0.insert(&key, &known.reduce(LockMode::with));
@@ -394,7 +401,9 @@ impl LockSet {
     }
 
     pub fn forget(&mut self, key: &Key) {
-        self.packed.remove(key);
+        if let Some(packed) = self.packed.if_used() {
+            packed.remove(key);
+        }
         self.keys.remove(key);
         if self.journal.len() > 2 * self.keys.len() {
             let keys = &self.keys;
@@ -404,10 +413,13 @@ impl LockSet {
 
     /// The locks to validate from `start` on, in key order.
     pub fn counting(&self, start: &Key) -> impl Iterator<Item = LockedKey> + use<'_> {
-        self.within(&Span::new(start.clone(), Key::MAX)).filter_map(|(key, grants)| {
-            let grant = grants.iter().rev().find(|grant| grant.counts)?;
-            Some(LockedKey { key, mode: grant.mode, seen: grant.seen, lock_table: grant.table_to_be_found() })
-        })
+        self.within(&Span::new(start.clone(), Key::MAX)).filter_map(|(key, grants)| to_validate(key, grants))
+    }
+
+    /// True if the locks are few enough not to be packed, and all those to validate pass `test`.
+    pub fn are_few_and_all(&self, test: impl FnMut(LockedKey) -> bool) -> bool {
+        self.packed.is_empty()
+            && self.keys.iter().filter_map(|(key, grants)| to_validate(key.clone(), grants)).all(test)
     }
 
     pub fn holds(&self, key: &Key) -> bool {
@@ -441,7 +453,7 @@ impl LockSet {
 
     /// The spans whose ranges may have locks of this transaction, ordered and disjoint.
     pub fn touched(&self) -> Vec<Span> {
-        without_overlaps(self.requested_spans.clone())
+        without_overlaps(self.requested_spans.to_vec())
     }
 }
 

@@ -10,6 +10,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use keyspace::{Key, Span};
 
+use crate::lazy::Lazy;
+
 /// The bookkeeping rows that let cleanup find what a failed commit wrote ahead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AheadRows {
@@ -26,9 +28,9 @@ pub struct AheadRows {
 #[derive(Debug, Default)]
 pub(crate) struct Owned {
     /// By start key: the end key, and the bookkeeping rows if the span can be written ahead.
-    spans: BTreeMap<Key, (Key, Option<AheadRows>)>,
+    spans: Lazy<BTreeMap<Key, (Key, Option<AheadRows>)>>,
     /// The start keys of the spans that are written even if the transaction drops them.
-    pub kept: BTreeSet<Key>,
+    pub kept: Lazy<BTreeSet<Key>>,
 }
 
 impl Owned {

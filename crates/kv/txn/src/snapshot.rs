@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use keyspace::Timestamp;
 use smallvec::SmallVec;
 
+use crate::lazy::Lazy;
+
 /// Orders the writes of a transaction, like PostgreSQL's command id. Each statement, nested statement and savepoint starts
 /// a new command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -57,7 +59,7 @@ pub enum WrittenBy {
 pub(crate) struct Boundaries {
     /// The first command of the statement that can restart, which is usually the top-level one.
     pub statement: CommandId,
-    pub savepoints: BTreeSet<CommandId>,
+    pub savepoints: Lazy<BTreeSet<CommandId>>,
     pub snapshots: SmallVec<[CommandId; 4]>,
 }
 

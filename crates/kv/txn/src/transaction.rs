@@ -591,6 +591,9 @@ impl Transaction {
 
     /// Commits, and returns the commit timestamp. For a transaction without writes that is the last statement's timestamp.
     pub async fn commit(self) -> TxnResult<Timestamp> {
+        if let Some(at) = commit::without_effects(&self.core) {
+            return Ok(at);
+        }
         if self.may_need_announcement() {
             self.announce_changes().await?;
         }

@@ -1,10 +1,9 @@
 //! The runs and the map as one ordered sequence of keys, each with the combination of its versions.
 
-use std::collections::btree_map;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use keyspace::{Key, PackedWrite, Span, compare_keys};
+use keyspace::{Key, PackedWrite, SmallMapRange, Span, compare_keys};
 use smallvec::SmallVec;
 
 use super::run::RunCursor;
@@ -32,7 +31,7 @@ impl Written<'_> {
 /// A part of the buffer, positioned at a key.
 enum Source<'a> {
     Run(RunCursor<'a>),
-    Map { key: &'a Key, versions: &'a Versions, rest: btree_map::Range<'a, Key, Versions> },
+    Map { key: &'a Key, versions: &'a Versions, rest: SmallMapRange<'a, Key, Versions> },
 }
 
 impl Source<'_> {
@@ -92,6 +91,14 @@ impl Buffer {
             return Ok(());
         }
         assert!(!self.needs_backlog(span, below), "the backlog is sorted before it is visited");
+        if !reverse && self.all_runs().next().is_none() {
+            let _done = self.keys.range::<Key, _>(&span.start..&span.end).try_for_each(|(key, versions)| {
+                let mut combined = None;
+                add_mapped(&mut combined, key, versions, below);
+                combined.map_or(ControlFlow::Continue(()), &mut visitor)
+            });
+            return Ok(());
+        }
         let mut merge = Merge::new(self, span, reverse, since)?;
         let is_within = |key: &[u8]| {
             if reverse { compare_keys(key, &span.start).is_ge() } else { compare_keys(key, &span.end).is_lt() }
@@ -192,11 +199,7 @@ impl<'a> Merge<'a> {
                         add(&mut combined, Written { key: cursor.key(), write: version.write, shared: None });
                     }
                 }
-                Source::Map { key, versions, .. } => {
-                    for write in versions.iter().filter(|it| it.command < below).map(|version| &version.write) {
-                        add(&mut combined, Written { key, write: write.packed(), shared: Some((*key, write)) });
-                    }
-                }
+                Source::Map { key, versions, .. } => add_mapped(&mut combined, key, versions, below),
             }
         }
         combined
@@ -221,6 +224,14 @@ fn add<'a>(combined: &mut Option<Written<'a>>, mut later: Written<'a>) {
         later.write = over(later.write, earlier.write);
     }
     *combined = Some(later);
+}
+
+/// Adds the versions of a key in the map that were written below the command `below`.
+#[inline]
+fn add_mapped<'a>(combined: &mut Option<Written<'a>>, key: &'a Key, versions: &'a Versions, below: CommandId) {
+    for write in versions.iter().filter(|it| it.command < below).map(|version| &version.write) {
+        add(combined, Written { key, write: write.packed(), shared: Some((key, write)) });
+    }
 }
 
 /// Combines a write with an earlier one, as [`Write::over`] does.

@@ -15,13 +15,12 @@ mod merge;
 mod run;
 mod tail;
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{Budget, FastPath, FastPaths, Reservation};
-use keyspace::{Key, PackedWrite, Span};
+use keyspace::{Key, PackedWrite, SmallMap, Span};
 use smallvec::SmallVec;
 
 use self::backlog::Backlog;
@@ -92,9 +91,9 @@ const RESERVE_BYTES: usize = 64 << 10;
 const UNCHARGED_BYTES: usize = 1 << 20;
 
 pub(crate) struct Buffer {
-    keys: BTreeMap<Key, Versions>,
+    keys: SmallMap<Key, Versions>,
     /// Every write in `keys` in order, so that a rollback visits only the keys that it affects.
-    journal: Vec<(CommandId, Key)>,
+    journal: SmallVec<[(CommandId, Key); 4]>,
     /// The entries of `journal` whose versions have been discarded.
     stale_entries: usize,
     /// Memory that `keys` and `journal` take.
@@ -136,8 +135,8 @@ pub struct OwnPage {
 impl Buffer {
     pub fn new(limit_bytes: usize, scratch: Option<Arc<dyn Scratch>>, budget: Option<&Budget>) -> Buffer {
         Buffer {
-            keys: BTreeMap::new(),
-            journal: Vec::new(),
+            keys: SmallMap::default(),
+            journal: SmallVec::new(),
             stale_entries: 0,
             bytes: 0,
             spilled_bytes: 0,
@@ -248,7 +247,7 @@ impl Buffer {
 
     /// Without `boundaries`, all older versions are kept.
     fn insert(&mut self, key: Key, Version { command, author, write }: Version, boundaries: Option<&Boundaries>) {
-        let versions = self.keys.entry(key.clone()).or_default();
+        let versions = self.keys.get_or_default(key.clone());
         let write = match versions.last() {
             Some(last) => write.over(&last.write),
             None => write,
@@ -366,7 +365,8 @@ impl Buffer {
     pub fn undo(&mut self, from: CommandId, to: CommandId) {
         self.emptied.undo(from);
         self.backlog.take_if(|backlog| backlog.command >= from);
-        while let Some((_, key)) = self.journal.pop_if(|(command, _)| *command >= from) {
+        let kept = self.journal.iter().rposition(|(command, _)| *command < from).map_or(0, |last| last + 1);
+        for (_, key) in self.journal.drain(kept..).rev() {
             let Some(versions) = self.keys.get_mut(&key) else { continue };
             while versions.last().is_some_and(|version| version.command >= from) {
                 let version = versions.pop().expect("it has a last version");

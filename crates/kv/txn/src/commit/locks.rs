@@ -49,12 +49,20 @@ impl Commit<'_> {
     /// Locks in `kept_mode` are included even if their keys are written.
     fn lock_page_with(&self, start: &Key, kept_mode: Option<LockMode>) -> TxnResult<LockPage> {
         let state = self.core.state.lock();
-        let (mut locks, mut page) = (state.locks.counting(start).peekable(), LockPage::default());
-        let Some(first) = locks.peek() else { return Ok(page) };
         let is_covered_by_write = |lock: &LockedKey| {
             let is_older = self.core.modes.isolation() == Isolation::ReadCommitted && lock.seen < self.snapshot;
             kept_mode != Some(lock.mode) && (lock.lock_table != LockTableId::NONE || !is_older)
         };
+        // Most commits write every key that they have locked.
+        if *start == Key::MIN
+            && state
+                .locks
+                .are_few_and_all(|lock| is_covered_by_write(&lock) && state.buffer.writes(&lock.key) == Ok(true))
+        {
+            return Ok(LockPage::default());
+        }
+        let (mut locks, mut page) = (state.locks.counting(start).peekable(), LockPage::default());
+        let Some(first) = locks.peek() else { return Ok(page) };
         if state.locks.len() >= MERGED_LOCKS_MIN {
             state.buffer.visit(&Span::new(first.key.clone(), Key::MAX), false, CommandId::MAX, |written| {
                 while let Some(lock) = locks.next_if(|lock| page.rest.is_none() && lock.key[..] <= *written.key) {

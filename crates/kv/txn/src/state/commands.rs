@@ -48,7 +48,9 @@ impl Commands {
 
     /// Releases the later savepoints too.
     pub fn release_savepoint(&mut self, savepoint: CommandId) {
-        self.boundaries.savepoints.split_off(&savepoint);
+        if let Some(savepoints) = self.boundaries.savepoints.if_used() {
+            savepoints.split_off(&savepoint);
+        }
     }
 
     /// Releases the later savepoints, and starts a new command. Returns the last command to undo.

@@ -7,6 +7,7 @@ use env::PinnedCharge;
 use keyspace::{Key, Timestamp};
 use rpc::range::{LockMode, LockTableId, ReadReply};
 
+use crate::lazy::Lazy;
 use crate::lock_set::{LockSet, Undone};
 use crate::{CatalogTimestamp, TxnResult};
 
@@ -23,7 +24,7 @@ pub(crate) struct Locker {
     /// See [`LockHandle::reveal_id`](crate::LockHandle::reveal_id).
     pub is_id_revealed: bool,
     /// The locks that were granted with `Keep::ToTheEnd`, and not released since.
-    unvalidated: BTreeMap<Key, LockMode>,
+    unvalidated: Lazy<BTreeMap<Key, LockMode>>,
     /// The memory charged for the lock set, as of the last request or release.
     memory: PinnedCharge,
     /// True if the transaction is in the client's [`Lockers`](crate::lockers::Lockers).
@@ -47,7 +48,7 @@ impl Locker {
             reread: None,
             contended: None,
             is_id_revealed: false,
-            unvalidated: BTreeMap::new(),
+            unvalidated: Lazy::default(),
             memory,
             is_registered: false,
         }
