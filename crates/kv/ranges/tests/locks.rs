@@ -185,11 +185,11 @@ async fn a_failed_transfer_keeps_the_locks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bulk_write_waits_for_a_concurrent_lock() {
+async fn a_write_of_free_keys_waits_for_a_concurrent_lock() {
     let (cluster, client) = replicated(5, 1).await;
     // The locker is older. Otherwise its read would push the write, whose retry would find the lock anyway.
     let (locker, writer) = (client.0.txn(), client.0.txn());
-    cluster.always(1, &["few_keys_are_many", "hesitated_before_registering"]);
+    cluster.always(1, &["hesitated_before_registering"]);
     let write = {
         let client = client.clone();
         tokio::spawn(async move { client.commit(writer, writer.start(), &[("a", Some("1")), ("b", Some("1"))]).await })

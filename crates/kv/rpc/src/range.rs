@@ -422,6 +422,13 @@ pub struct Mutation {
     pub seen: Option<Timestamp>,
 }
 
+impl Mutation {
+    /// The lock that the write needs.
+    pub fn lock_mode(&self) -> LockMode {
+        if self.changes_key || self.value.is_none() { LockMode::Update } else { LockMode::NoKeyUpdate }
+    }
+}
+
 /// A key that was locked and is not written; validated at commit (rule 19).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockedKey {

@@ -2,7 +2,7 @@
 //! commit timestamp.
 //!
 //! ```text
-//!   lock the keys, settle foreign intents    all waits happen here; a bulk write into an unlocked span takes no locks
+//!   lock the keys, settle foreign intents    all waits happen here; a commit in one entry takes no locks on free keys
 //!   register the keys as in flight           from now on, readers above the timestamp wait for us
 //!   validate versions, locks and the timestamp cache
 //!      valid     → propose the command, which keeps the registration until it is applied
@@ -22,7 +22,7 @@ use super::lock::BRIEF_WAIT;
 use super::recovery::Purpose;
 use super::{Evaluation, WaitPolicy, engine_error, recovery};
 use crate::replica::in_flight::{InFlightWrite, Waiting};
-use crate::replica::locks::{OwnLocks, Taken};
+use crate::replica::locks::{Coverage, OwnLocks, Taken};
 use crate::replica::timestamp_cache::Read;
 
 /// How long a rejected writer blocks readers above its bound.
@@ -41,7 +41,7 @@ enum Known {
 /// The state of the lock table when a writer began to lock its keys.
 pub struct Cleared {
     revocations: u64,
-    /// True if the writer took no locks.
+    /// True if the writer does not hold all its keys.
     is_unlocked: bool,
 }
 
@@ -55,21 +55,13 @@ pub enum Registration {
 }
 
 impl Evaluation<'_> {
-    /// The fast path for a write of many keys in one entry: it needs no locks if their span has none and the range has
-    /// no intents. A later locker checks for in-flight writes, and [`Evaluation::register_write`] detects a lock that is
-    /// taken in between.
+    /// The fast path for a write in one entry: it takes no locks if each key is locked by its transaction or is free. A later
+    /// locker checks for in-flight writes, and [`Evaluation::register_write`] detects a lock that is taken in between.
     pub fn try_without_locks(&self, writes: &Writes) -> Option<Cleared> {
-        let relies_on_locks = !writes.locked.is_empty()
-            || writes.mutations.iter().any(|mutation| mutation.lock_table != LockTableId::NONE);
-        if writes.mutations.len() < self.many() || relies_on_locks || !self.replica.intents.is_empty() {
-            return None;
-        }
-        let cleared = Cleared { revocations: self.replica.locks.revocations(), is_unlocked: true };
-        self.is_unlocked(writes).then_some(cleared)
-    }
-
-    fn is_unlocked(&self, writes: &Writes) -> bool {
-        hull(writes).is_none_or(|(first, last)| self.replica.locks.are_none_within(first, last))
+        let revocations = self.replica.locks.revocations();
+        let coverage = self.replica.locks.coverage(writes.txn, &writes.mutations)?;
+        (self.is_clear(writes) && !buggify!(&self.shared.env, "fast_path_declined", 0.3))
+            .then_some(Cleared { revocations, is_unlocked: coverage == Coverage::SomeFree })
     }
 
     /// The count of keys from which one check of their whole span is cheaper, as in a bulk load into an empty span.
@@ -91,7 +83,7 @@ impl Evaluation<'_> {
         let until = last.map_or(Key::MIN, Key::successor);
         for mutation in &writes.mutations {
             self.lock_for_write(writes, mutation, wait_policy, own).await?;
-            self.settle_foreign(&mutation.key, &until, writes.txn, mode_of(mutation), wait_policy).await?;
+            self.settle_foreign(&mutation.key, &until, writes.txn, mutation.lock_mode(), wait_policy).await?;
         }
         for LockedKey { key, mode, .. } in &writes.locked {
             self.settle_foreign(key, &key.successor(), writes.txn, *mode, wait_policy).await?;
@@ -106,7 +98,7 @@ impl Evaluation<'_> {
         wait_policy: WaitPolicy,
         own: &mut OwnLocks<'_>,
     ) -> KvResult<()> {
-        let mode = mode_of(mutation);
+        let mode = mutation.lock_mode();
         let (key, txn) = (&mutation.key, writes.txn);
         let taken = self.replica.locks.acquire_now(txn, self.from, key, mode)?;
         if matches!(taken, Taken::New) {
@@ -237,7 +229,7 @@ impl Evaluation<'_> {
     pub async fn register_write(&self, writes: &Writes, cleared: Cleared) -> KvResult<Option<InFlightWrite>> {
         match self.try_register_write(writes, cleared)? {
             Registration::Done(in_flight_write) => return Ok(Some(in_flight_write)),
-            Registration::Blocked(waiting) => self.await_writer(waiting).await,
+            Registration::Blocked(waiting) => Box::pin(self.await_writer(waiting)).await,
             Registration::Outdated => {}
         }
         Ok(None)
@@ -259,7 +251,10 @@ impl Evaluation<'_> {
         if self.replica.locks.revocations() != cleared.revocations {
             return Ok(Registration::Outdated);
         }
-        if cleared.is_unlocked && !self.is_unlocked(writes) && !env::sabotage("write_what_others_have_locked") {
+        if cleared.is_unlocked
+            && self.replica.locks.coverage(writes.txn, &writes.mutations).is_none()
+            && !env::sabotage("write_what_others_have_locked")
+        {
             probe!("locked_during_bulk_write");
             return Ok(Registration::Outdated);
         }
@@ -279,7 +274,7 @@ impl Evaluation<'_> {
 
     fn is_clear(&self, writes: &Writes) -> bool {
         let is_free = |key: &Key, mode| self.foreign_intent(key, writes.txn, mode).is_none();
-        writes.mutations.iter().all(|mutation| is_free(&mutation.key, mode_of(mutation)))
+        writes.mutations.iter().all(|mutation| is_free(&mutation.key, mutation.lock_mode()))
             && writes.locked.iter().all(|locked| is_free(&locked.key, locked.mode))
     }
 
@@ -433,6 +428,12 @@ impl Evaluation<'_> {
             Taken::Busy { holder } => return Err(lost(holder)),
         }
         self.must_be_held_still(writes, key, *lock_table, taken)?;
+        // While the key was free, a writer may have registered it without taking the lock.
+        if taken == Taken::New
+            && let Some(other) = self.replica.in_flight.active_of_others(key, writes.txn, *mode == LockMode::KeyShare)
+        {
+            return Err(lost(other.writer));
+        }
         let since = match mode {
             LockMode::KeyShare => mvcc::key_changed_since(snapshot, key, *seen),
             _ => mvcc::newest(snapshot, key).map(|head| head.filter(|newest| newest.at > *seen)),
@@ -460,11 +461,6 @@ impl Evaluation<'_> {
         let written = writes.mutations.iter().map(|mutation| &mutation.key);
         self.check_keys_inside(written.chain(writes.locked.iter().map(|locked| &locked.key)))
     }
-}
-
-/// The lock that a write needs.
-fn mode_of(mutation: &Mutation) -> LockMode {
-    if mutation.changes_key || mutation.value.is_none() { LockMode::Update } else { LockMode::NoKeyUpdate }
 }
 
 /// The final versions of a commit without intents.

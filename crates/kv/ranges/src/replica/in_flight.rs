@@ -15,14 +15,13 @@
 //! A write of many ordered keys is registered as one *run*, because map insertions would dominate a bulk load. A run
 //! may also stand for every key of its span.
 
-use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering, fence};
 
 use env::Mono;
 use env::sync::Mutex;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Key, SmallMap, Span, Timestamp, TxnId};
 use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
@@ -35,7 +34,7 @@ pub struct InFlightWrites {
 
 #[derive(Debug, Default)]
 struct State {
-    keys: BTreeMap<Key, SmallVec<[Entry; 1]>>,
+    keys: SmallMap<Key, SmallVec<[Entry; 1]>>,
     /// Runs are always active.
     runs: Vec<Run>,
     /// The time at which the last reservation expires.
@@ -96,35 +95,29 @@ impl InFlightWrites {
         self: &Arc<Self>,
         txn: TxnId,
         lowest: Timestamp,
-        keys: Vec<(Key, bool)>,
+        keys: Keys,
         run_min: usize,
     ) -> Result<InFlightWrite, Waiting> {
         let is_run = keys.len() >= run_min.max(1) && keys.is_sorted_by(|(left, _), (right, _)| left < right);
         let waiters = Waiters::default();
         let mut state = self.in_flight_write.lock();
-        let keys: Keys = if is_run {
-            let run = Run { txn, lowest, keys: keys.into(), is_span: false, waiters: waiters.clone() };
+        if is_run {
+            let run = Run { txn, lowest, keys: keys.clone(), is_span: false, waiters: waiters.clone() };
             if let Some(waiting) = state.active_within(&run) {
                 return Err(waiting);
             }
             state.replace_refused(&run);
-            let keys = run.keys.clone();
             state.runs.push(run);
-            keys
         } else {
             if let Some(waiting) = keys.iter().find_map(|(key, _)| state.active(key, |_, _| true)) {
                 return Err(waiting);
             }
-            for (key, changes_key) in &keys {
-                let entries = match state.keys.get_mut(key) {
-                    Some(entries) => entries,
-                    None => state.keys.entry(key.clone()).or_default(),
-                };
+            for (key, changes_key) in keys.iter() {
+                let entries = state.keys.get_or_default(key.clone());
                 remove_of(txn, entries);
                 entries.push(Entry { txn, changes_key: *changes_key, lowest, until: None, waiters: waiters.clone() });
             }
-            keys.into()
-        };
+        }
         self.count.store(state.len(), Ordering::SeqCst);
         drop(state);
         fence(Ordering::SeqCst);
@@ -283,15 +276,14 @@ impl State {
 
     /// Drops the transaction's reservations on the keys of a new run.
     fn replace_refused(&mut self, new: &Run) {
-        let mut emptied = Vec::new();
-        for (key, entries) in self.keys.range_mut::<Key, _>(new.bounds()).filter(|(key, _)| new.find(key).is_some()) {
+        let near = self.keys.range::<Key, _>(new.bounds()).map(|(key, _)| key);
+        let registered: Vec<Key> = near.filter(|key| new.find(key).is_some()).cloned().collect();
+        for key in registered {
+            let entries = self.keys.get_mut(&key).expect("the key was just listed");
             remove_of(new.txn, entries);
             if entries.is_empty() {
-                emptied.push(key.clone());
+                self.keys.remove(&key);
             }
-        }
-        for key in emptied {
-            self.keys.remove(&key);
         }
     }
 
@@ -403,7 +395,7 @@ impl InFlightWrite {
         if let Some(Run { txn, waiters, .. }) = state.take_run(&self.waiters) {
             for (key, changes_key) in keys.iter() {
                 let entry = Entry { txn, changes_key: *changes_key, lowest, until, waiters: waiters.clone() };
-                state.keys.entry(key.clone()).or_default().push(entry);
+                state.keys.get_or_default(key.clone()).push(entry);
             }
             self.home.count.store(state.len(), Ordering::SeqCst);
             wake(&waiters);
@@ -451,7 +443,7 @@ mod tests {
 
     use super::*;
 
-    fn keys(names: &[&str]) -> Vec<(Key, bool)> {
+    fn keys(names: &[&str]) -> Keys {
         names.iter().map(|name| (Key::from(*name), false)).collect()
     }
 

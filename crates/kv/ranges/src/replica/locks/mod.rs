@@ -24,7 +24,7 @@ use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
 use keyspace::{Block, Key, NodeId, RangeId, Span, SpanSet, Timestamp, TxnId};
 use rpc::KvError;
-use rpc::range::{LockMode, LockTableId, LockWait};
+use rpc::range::{LockMode, LockTableId, LockWait, Mutation};
 
 pub use deadlocks::{Deadlocks, Wait};
 use deadlocks::{Outcome, SessionsOver, Signals};
@@ -54,6 +54,13 @@ impl Taken {
     pub fn is_ok(self) -> bool {
         !matches!(self, Taken::Busy { .. })
     }
+}
+
+/// The state of the locks that a write needs, if none of them would have to be waited for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    AllHeld,
+    SomeFree,
 }
 
 /// The locks that a commit request has taken itself. They are released on drop unless the request succeeds, because the
@@ -225,7 +232,10 @@ impl Locks {
         if state.is_over(txn, node) {
             return Err(KvError::TxnAborted);
         }
-        let was_held = state.table.held(txn, key).is_some();
+        let held = state.table.held(txn, key);
+        if held.is_some_and(|held| held.includes(mode)) {
+            return Ok(Taken::Held);
+        }
         let acquired = state.table.acquire(txn, node, key, mode, None);
         state.charge();
         if acquired == Acquired::GrantedBeforeOthers {
@@ -233,7 +243,7 @@ impl Locks {
             self.publish(&mut state, changes);
         }
         match acquired {
-            Acquired::Granted | Acquired::GrantedBeforeOthers if was_held => Ok(Taken::Held),
+            Acquired::Granted | Acquired::GrantedBeforeOthers if held.is_some() => Ok(Taken::Held),
             Acquired::Granted | Acquired::GrantedBeforeOthers => Ok(Taken::New),
             Acquired::Busy { holder } => Ok(Taken::Busy { holder }),
             Acquired::Waiting { .. } => unreachable!("a request that does not wait is granted or refused"),
@@ -259,6 +269,27 @@ impl Locks {
         let is_same_table =
             table == LockTableId::NONE || table == ids.at(&span.start) && ids.limit_span(span.clone(), false) == span;
         is_same_table && !state.is_over(txn, node) && state.table.may_write_run(txn, writes)
+    }
+
+    /// Checks the locks of a write without taking any. `None` if a lock that `txn` relies on is lost, or if another
+    /// transaction holds a conflicting one.
+    pub fn coverage(&self, txn: TxnId, mutations: &[Mutation]) -> Option<Coverage> {
+        let state = self.state.lock();
+        let (ids, mut coverage) = (state.ids.of(txn), Coverage::AllHeld);
+        for mutation in mutations {
+            let (key, mode) = (&mutation.key, mutation.lock_mode());
+            let held = state.table.held(txn, key);
+            if mutation.lock_table != LockTableId::NONE && (held.is_none() || ids.at(key) != mutation.lock_table) {
+                return None;
+            }
+            if held.is_none_or(|held| !held.includes(mode)) {
+                if state.table.blocker(txn, key, mode).is_some() {
+                    return None;
+                }
+                coverage = Coverage::SomeFree;
+            }
+        }
+        Some(coverage)
     }
 
     /// Records an intention. Returns true if no other transaction holds a key of its index.
@@ -425,11 +456,6 @@ impl Locks {
         for id in waits {
             self.deadlocks.end(id, Outcome::Gone);
         }
-    }
-
-    /// True if no key from `first` to `last` has a lock or a waiter.
-    pub fn are_none_within(&self, first: &Key, last: &Key) -> bool {
-        self.state.lock().table.is_empty_within(first, last)
     }
 
     /// True if a request waits for one of `keys`.

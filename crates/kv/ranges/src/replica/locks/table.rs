@@ -28,11 +28,11 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use keyspace::{Block, Key, NodeId, PackedWrite, Span, SpanSet, Timestamp, TxnId};
+use keyspace::{Block, Key, NodeId, PackedWrite, SmallMap, Span, SpanSet, Timestamp, TxnId};
 use rpc::range::LockMode;
 use smallvec::SmallVec;
 
@@ -91,7 +91,7 @@ pub struct Changes {
 
 #[derive(Debug, Default)]
 pub struct LockTable {
-    keys: BTreeMap<Key, KeyLocks>,
+    keys: SmallMap<Key, KeyLocks>,
     /// None of their keys is in `keys`.
     packed: PackedLocks,
     pub(super) intentions: Intentions,
@@ -126,13 +126,13 @@ struct Owner {
     /// The node of the transaction's session.
     node: NodeId,
     /// The keys that it holds. A key that was released individually may still be listed.
-    keys: Vec<Key>,
+    keys: SmallVec<[Key; 4]>,
     waits: SmallVec<[WaitId; 1]>,
 }
 
 impl Owner {
     fn new(node: NodeId) -> Owner {
-        Owner { node, keys: Vec::new(), waits: SmallVec::new() }
+        Owner { node, keys: SmallVec::new(), waits: SmallVec::new() }
     }
 }
 
@@ -144,7 +144,7 @@ impl LockTable {
         }
         // The table keeps a copy: the key may be a slice of a large network buffer.
         let key = &Key::from(&key[..]);
-        let locks = self.keys.entry(key.clone()).or_default();
+        let locks = self.keys.get_or_default(key.clone());
         let held = locks.mode_of(txn);
         if held.is_some_and(|held| held.includes(mode)) {
             return Acquired::Granted;
@@ -178,7 +178,7 @@ impl LockTable {
                 let key = Key::from(&key[..]);
                 self.packed.remove(&key);
                 self.note_owner(held.txn, held.node, &key);
-                self.keys.entry(key).or_default().hold(held.txn, held.mode);
+                self.keys.get_or_default(key).hold(held.txn, held.mode);
                 return false;
             }
             Some(held) if held.mode.includes(lock.mode) => {}
@@ -240,8 +240,8 @@ impl LockTable {
                 self.packed.release(txn);
                 self.intentions.release(txn);
                 let Some(owner) = self.owners.remove(&txn) else { return changes };
-                for key in owner.keys {
-                    self.release_key(txn, &key, &mut changes);
+                for key in &owner.keys {
+                    self.release_key(txn, key, &mut changes);
                 }
                 for id in owner.waits {
                     self.cancel_into(id, &mut changes);
@@ -385,16 +385,20 @@ impl LockTable {
         let (packed, intentions) = (self.packed.split_off(spans), self.intentions.within(spans));
         let mut right = LockTable { packed, intentions, ..LockTable::default() };
         let mut waits = Vec::new();
-        for (key, locks) in self.keys.extract_if(.., |key, _| spans.contains(key)) {
+        self.keys.retain(|key, locks| {
+            if !spans.contains(key) {
+                return true;
+            }
             waits.extend(locks.queue.iter().map(|waiter| waiter.id));
             for holder in &locks.holders {
                 let node = self.owners.get(&holder.txn).map_or(NodeId(0), |owner| owner.node);
-                right.note_owner(holder.txn, node, &key);
+                right.note_owner(holder.txn, node, key);
             }
             if !locks.holders.is_empty() {
-                right.keys.insert(key, KeyLocks { holders: locks.holders, queue: VecDeque::new() });
+                right.keys.get_or_default(key.clone()).holders = std::mem::take(&mut locks.holders);
             }
-        }
+            false
+        });
         for id in &waits {
             self.waits.remove(id);
         }
@@ -404,11 +408,6 @@ impl LockTable {
             !owner.keys.is_empty() || !owner.waits.is_empty()
         });
         (right, waits)
-    }
-
-    pub fn is_empty_within(&self, first: &Key, last: &Key) -> bool {
-        self.keys.range::<Key, _>(first..=last).next().is_none()
-            && self.packed.by_key().iter_from(first).next().is_none_or(|(key, _)| *key > **last)
     }
 
     /// True if another transaction may hold a key of the index, explicitly or implicitly.
@@ -463,7 +462,9 @@ impl LockTable {
         let Some(locks) = self.keys.get_mut(key) else { return };
         let before = locks.holders.len();
         locks.holders.retain(|holder| holder.txn != txn);
-        if locks.holders.len() != before {
+        if locks.holders.is_empty() && locks.queue.is_empty() {
+            self.keys.remove(key);
+        } else if locks.holders.len() != before {
             self.settle(key, changes);
         }
     }

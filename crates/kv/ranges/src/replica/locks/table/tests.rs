@@ -58,7 +58,7 @@ proptest! {
                 holders.sort_by(|a, b| a.0.cmp(&b.0));
                 let other = key(step as u16);
                 let conflicts = (table.blocker(txn, &other, mode), table.conflicting_holders(txn, &other, mode));
-                (holders, conflicts, table.held(txn, &other), table.len(), table.is_empty_within(&other, &other))
+                (holders, conflicts, table.held(txn, &other), table.len())
             });
             prop_assert_eq!(left, right);
             prop_assert!(single.packed.by_key().is_empty());
