@@ -1,4 +1,4 @@
-//! The cost of one statement on one local range, in messages, timestamps and heap allocations. A change that raises a
+//! The cost of one statement on one range, in messages, timestamps and heap allocations. A change that raises a
 //! limit must justify it.
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -8,12 +8,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use env::BoxFuture;
+use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::cluster::IdKind;
+use rpc::local::{LocalGet, LocalRanges, LocalValue};
 use rpc::range::{
-    KeyValue, RangeBody, RangeDescriptor, RangeReply, ReadReply, ReadResult, ReplicaDescriptor, ReplicaRole,
+    KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeBody, RangeDescriptor, RangeReply, ReadReply, ReadResult,
+    ReplicaDescriptor, ReplicaRole, Writes,
 };
-use rpc::{KvError, Network, NetworkError, RaftEnvelope, Request, Response};
+use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult, fake};
 
 thread_local! {
@@ -65,10 +68,28 @@ impl Network for Instant {
     fn send_raft(&self, _to: NodeId, _envelopes: Vec<RaftEnvelope>) {}
 }
 
+impl LocalRanges for Instant {
+    fn get(&self, _range: RangeId, _epoch: Epoch, _get: LocalGet<'_>) -> Option<LocalValue> {
+        Some(LocalValue { value: Some(Bytes::from_static(b"v")), lock_table: LockTableId(1) })
+    }
+
+    fn get_undated(&self, _range: RangeId, _epoch: Epoch, _key: &Key) -> Option<Option<Bytes>> {
+        Some(Some(Bytes::from_static(b"v")))
+    }
+
+    fn commit<'a>(&'a self, _: RangeId, _: Epoch, writes: &'a Writes) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
+        Some(Box::pin(std::future::ready(Ok(writes.at))))
+    }
+}
+
 impl Oracle for Instant {
     fn fresh(&self) -> BoxFuture<'_, TxnResult<CatalogTimestamp>> {
+        Box::pin(std::future::ready(Ok(self.try_fresh().unwrap())))
+    }
+
+    fn try_fresh(&self) -> Option<CatalogTimestamp> {
         let at = Timestamp(self.numbers.fetch_add(1, Ordering::Relaxed) + 1);
-        Box::pin(std::future::ready(Ok(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: false })))
+        Some(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: false })
     }
 
     fn announce_catalog_change(&self, _txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {
@@ -91,6 +112,10 @@ impl Directory for Instant {
         };
         Box::pin(std::future::ready(Ok((descriptor, Some(NodeId(1))))))
     }
+
+    fn cluster_version(&self) -> u32 {
+        V9
+    }
 }
 
 struct Cost {
@@ -99,11 +124,15 @@ struct Cost {
     numbers: u64,
 }
 
-async fn cost<F: Future<Output = TxnResult<()>>>(run: impl Fn(TxnClient) -> F) -> Cost {
+async fn cost<F: Future<Output = TxnResult<()>>>(is_local: bool, run: impl Fn(TxnClient) -> F) -> Cost {
     let world = Arc::new(Instant::default());
     let client = TxnClient::new(fake::env(), NodeId(1), world.clone(), world.clone(), world.clone());
-    // The first fills the range cache.
-    run(client.clone()).await.unwrap();
+    let client = if is_local { client.with_local_ranges(world.clone()) } else { client };
+    // These fill the range cache, and allocate every shard of the node's list of lock holders.
+    client.read_one(Timestamp(1), &Key::from("k")).await.unwrap();
+    for _ in 0..20 {
+        run(client.clone()).await.unwrap();
+    }
     let before = (ALLOCATIONS.get(), world.messages.load(Ordering::Relaxed), world.numbers.load(Ordering::Relaxed));
     run(client).await.unwrap();
     Cost {
@@ -116,7 +145,7 @@ async fn cost<F: Future<Output = TxnResult<()>>>(run: impl Fn(TxnClient) -> F) -
 #[tokio::test(start_paused = true)]
 async fn a_point_read() {
     let key = Key::from("k");
-    let cost = cost(|client| {
+    let cost = cost(false, |client| {
         let key = key.clone();
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
@@ -128,15 +157,15 @@ async fn a_point_read() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (1, 1));
-    // The stub range allocates two futures, the list of results, the list of rows, the row's key and its clone. The
-    // coordinator allocates the transaction, the list of reads and the list of values.
-    assert!(cost.allocations <= 6 + 3, "{}", cost.allocations);
+    // The stub range allocates a future, the list of results and the list of rows. The coordinator allocates the
+    // transaction, two futures, the list of reads and the list of values.
+    assert!(cost.allocations <= 3 + 5, "{}", cost.allocations);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_point_write() {
     let (key, value) = (Key::from("k"), Bytes::from_static(b"v"));
-    let cost = cost(|client| {
+    let cost = cost(false, |client| {
         let (key, value) = (key.clone(), value.clone());
         async move {
             let txn = client.begin(TxnOptions::default()).await?;
@@ -148,7 +177,49 @@ async fn a_point_write() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (2, 1));
-    // As above, plus one more future in the stub. The coordinator adds two allocations for the buffered write, the list
-    // of mutations and the copy that is sent.
-    assert!(cost.allocations <= 9 + 1 + 4, "{}", cost.allocations);
+    // As above, plus one more future in the stub. The coordinator adds two futures, the list of mutations and the
+    // copy that is sent.
+    assert!(cost.allocations <= 8 + 1 + 4, "{}", cost.allocations);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_local_point_read_allocates_only_its_transaction() {
+    let cost = cost(true, |client| async move {
+        let txn = client.begin(TxnOptions::default()).await?;
+        txn.begin_statement().await?;
+        let snapshot = txn.register(txn.snapshot());
+        assert!(txn.get_now(snapshot.get(), b"k", None).unwrap()?.is_some());
+        txn.commit().await.map(drop)
+    })
+    .await;
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undated_read_fetches_no_timestamp() {
+    let cost = cost(true, |client| async move {
+        let known = CatalogTimestamp { at: Timestamp(1), catalog: Timestamp::ZERO, unsettled: false };
+        let txn = client.begin_undated(known, TxnOptions::default());
+        txn.begin_statement().await?;
+        assert!(txn.get_now(txn.snapshot(), b"k", None).unwrap()?.is_some());
+        txn.commit().await.map(drop)
+    })
+    .await;
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 0, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_local_update_sends_no_request() {
+    let cost = cost(true, |client| async move {
+        let lock = LockSpec { mode: LockMode::NoKeyUpdate, wait: LockWait::Block { timeout: None }, absent_too: false };
+        let txn = client.begin(TxnOptions::default()).await?;
+        txn.begin_statement().await?;
+        let row = txn.get_now(txn.snapshot(), b"k", Some(lock)).unwrap()?;
+        txn.put(Key::from("k"), row, false)?;
+        txn.commit().await.map(drop)
+    })
+    .await;
+    assert_eq!((cost.messages, cost.numbers), (0, 1));
+    // The stub range allocates a future. The coordinator allocates the transaction, a future and the list of mutations.
+    assert!(cost.allocations <= 1 + 3, "{}", cost.allocations);
 }

@@ -24,8 +24,9 @@ mod incremental_views;
 mod index_advice;
 mod large_values;
 mod load;
-mod local_cluster;
 #[cfg(debug_assertions)]
+mod local_calls;
+mod local_cluster;
 mod lock_counts;
 mod lost_locks;
 mod on_disk;

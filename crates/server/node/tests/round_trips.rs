@@ -125,12 +125,14 @@ async fn a_restart_after_a_lock_wait_sends_no_request() {
 #[tokio::test(start_paused = true)]
 async fn a_read_of_the_newest_version_sees_every_acknowledged_commit() {
     let cluster = three_nodes().await;
+    let known = cluster.node(0).txn().timestamp().await.unwrap();
     for (round, value) in ["one", "two", "three"].into_iter().enumerate() {
         let txn = begin(cluster.node(round).txn()).await;
         put(&txn, "a", value);
         txn.commit().await.unwrap();
         for node in cluster.running() {
-            assert_eq!(node.txn().read_latest(&key("a")).await.unwrap(), Some(Bytes::from(value)));
+            let reader = node.txn().begin_undated(known, TxnOptions::default());
+            assert_eq!(reader.get(reader.snapshot(), &[key("a")], None).await.unwrap(), [Some(Bytes::from(value))]);
         }
     }
 }
