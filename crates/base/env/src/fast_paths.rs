@@ -58,6 +58,7 @@ fast_paths! {
     CallMemo: "call memo", 1;
     SubqueryBatch: "subquery batch", 1;
     ReusedSubquery: "reused subquery", 1;
+    LocalCall: "local call", 1;
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;
