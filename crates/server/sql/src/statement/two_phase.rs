@@ -73,7 +73,8 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     };
     session.portals.close_in_block();
     drop(session.block(|block| block.take_open()));
-    let (txn, announcer) = open.for_commit(&session.catalog.current());
+    let catalog = session.catalog.current();
+    let (txn, announcer) = open.for_commit(&catalog, &mut session.transaction().spares);
     let prepared = send(cx, txn?, Preparation { row: row.clone(), locks, count_max }).await;
     if prepared.is_ok()
         && let Err(error) = announcer.keep_until_decided(&row).await
