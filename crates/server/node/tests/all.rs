@@ -24,8 +24,8 @@ mod incremental_views;
 mod index_advice;
 mod large_values;
 mod load;
-#[cfg(debug_assertions)]
 mod local_calls;
+#[cfg(debug_assertions)]
 mod local_cluster;
 mod lock_counts;
 mod lost_locks;

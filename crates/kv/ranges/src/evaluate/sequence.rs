@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use rpc::range::{Allocation, CommitRequest, LockTableId, Mutation, SequenceRequest, SequenceState, Writes};
+use rpc::range::{Allocation, LockTableId, Mutation, SequenceRequest, SequenceState, Writes};
 use rpc::{KvError, KvResult};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
@@ -176,7 +176,7 @@ async fn store(
         attempt += 1;
         let mutations = vec![mutation.clone()];
         let writes = Writes { txn, at, snapshot: expected, mutations, locked: Vec::new(), attempt };
-        match commit_one_range::commit(request, CommitRequest { writes }).await {
+        match commit_one_range::commit(request, &writes).await {
             Ok(version) => return Ok(Some(version)),
             Err(KvError::WriteTooOld { .. }) => return Ok(None),
             Err(KvError::Pushed { .. }) => at = request.fresh_timestamp().await?.first,
