@@ -229,7 +229,7 @@ impl TxnClient {
     }
 
     /// Reads the newest version of one key with one request, to its leader (protocol.md, rules 45 and 63).
-    pub async fn read_latest(&self, key: &Key) -> TxnResult<Option<Bytes>> {
+    pub(crate) async fn read_latest(&self, key: &Key) -> TxnResult<Option<Bytes>> {
         let router = &self.shared.router;
         let _protection = router.readers.protect_future();
         let request = match router.cluster_version() >= V9 && !router.may_inherit(key) {
