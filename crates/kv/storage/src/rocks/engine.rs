@@ -10,6 +10,7 @@ use rocksdb::{
     ColumnFamily, DB, DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, Range, ReadOptions, WriteBatch, WriteOptions,
 };
 
+use super::coalescer::{Coalescer, Memtables, Write, row_of};
 use super::cursors::Cursors;
 use super::deleted_spans::DeletedSpans;
 use super::directory::StoreDirectory;
@@ -36,6 +37,7 @@ pub(super) struct Inner {
     /// Declared first so that it is dropped first, because its cursors borrow from the database.
     cursors: Cursors,
     pub(super) db: DB,
+    coalescer: Coalescer,
     pub(super) log: SegmentedLog,
     pub(super) poison: Poison,
     pub(super) deleted_spans: Mutex<DeletedSpans>,
@@ -67,11 +69,13 @@ impl RocksEngine {
 
 impl Engine for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>> {
+        self.inner.coalescer.drain_for(row_of(family, key), &*self.inner)?;
         self.inner.get_now(family, key)
     }
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
         self.inner.poison.check()?;
+        self.inner.coalescer.drain_for(prefix, &*self.inner)?;
         let mut cursor = self.inner.cursors.take(&self.inner)?;
         let found = self.inner.disk_reads.watch(|| cursor.seek(prefix, suffix));
         let found = found.map_err(|error| self.inner.poison.read_failed(&error))?;
@@ -86,6 +90,7 @@ impl Engine for RocksEngine {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
+        let _fails_the_reads_of_the_snapshot = self.inner.drain();
         Box::new(RocksSnapshot::new(self.inner.clone()))
     }
 
@@ -99,7 +104,11 @@ impl Engine for RocksEngine {
         match durability {
             Durability::Unlogged => {
                 assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
-                inner.write_state(batch, None)
+                if Coalescer::accepts(batch) {
+                    inner.coalescer.add(batch, &**inner)
+                } else {
+                    inner.write_state(batch, None)
+                }
             }
             Durability::Logged => {
                 inner.poison.watch(inner.log.write(batch, |position| inner.write_state(batch, Some(position))))
@@ -109,6 +118,7 @@ impl Engine for RocksEngine {
 
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
         self.inner.poison.check()?;
+        self.inner.drain()?;
         self.inner.ingest(sorted)
     }
 
@@ -144,6 +154,7 @@ impl Engine for RocksEngine {
     }
 
     fn compact(&self, start: &[u8], end: &[u8]) {
+        let _fails_later_calls = self.inner.drain();
         self.inner.compact(start, end);
         self.inner.cursors.clear();
     }
@@ -217,12 +228,34 @@ impl LogStore for Inner {
     }
 }
 
+impl Memtables for Inner {
+    fn write_all<'b>(&self, writes: impl Iterator<Item = Write<'b>>, bytes: usize) -> Result<()> {
+        self.poison.check()?;
+        let mut batch = WriteBatch::with_capacity_bytes(2 * bytes);
+        for (family, key, value) in writes {
+            match value {
+                Some(value) => batch.put_cf(self.family(family), key, value),
+                None => batch.delete_cf(self.family(family), key),
+            }
+        }
+        write_memtables(&self.db, batch).map_err(|error| self.poison.write_failed(&error))
+    }
+}
+
+/// RocksDB flushes its memtables when it is closed.
+impl Drop for Inner {
+    fn drop(&mut self) {
+        let _lost_as_in_a_crash = self.drain();
+    }
+}
+
 impl Inner {
     pub(super) fn new(db: DB, log: SegmentedLog, directory: StoreDirectory) -> Inner {
         let (cursors, poison, deleted_spans, disk_reads, files_written, joining) = Default::default();
         Inner {
             cursors,
             db,
+            coalescer: Coalescer::default(),
             log,
             poison,
             deleted_spans,
@@ -255,8 +288,14 @@ impl Inner {
         }
     }
 
+    /// Passes the coalesced batches on to RocksDB. A failure poisons the engine.
+    fn drain(&self) -> Result<()> {
+        self.coalescer.drain(self)
+    }
+
     /// See [`write_state`].
     pub(super) fn write_state(&self, batch: &Batch, position: Option<Position>) -> Result<()> {
+        self.drain()?;
         write_state(&self.db, batch, position).map_err(|error| self.poison.write_failed(&error))?;
         for operation in batch.operations() {
             if let Operation::DeleteRange { family: Family::Data, start, end } = operation {
@@ -267,6 +306,7 @@ impl Inner {
     }
 
     pub(super) fn flush_families(&self) -> Result<()> {
+        self.drain()?;
         let families: Vec<&ColumnFamily> = self.all_families().collect();
         let mut options = FlushOptions::default();
         options.set_wait(true);
@@ -402,6 +442,32 @@ mod tests {
                 bytes().unwrap() == Some(0)
             });
             assert!(is_freed, "{family:?}");
+        }
+    }
+
+    #[test]
+    fn every_reader_and_writer_finds_the_coalesced_batches() {
+        const KEY: &[u8] = b"row@version";
+        let folder = tempfile::tempdir().unwrap();
+        let mut directory = StoreDirectory::open(folder.path()).unwrap();
+        directory.set_identity(crate::Identity { token: 1, member: None }).unwrap();
+        let engine = RocksEngine::open(directory, &RocksOptions::default()).unwrap();
+        let stored = || engine.inner.get_now(Family::Data, KEY).unwrap();
+        let mut other = Batch::new();
+        other.put(Family::Local, "other", "value");
+        let reads: [&dyn Fn() -> Option<Bytes>; 5] = [
+            &|| engine.get(Family::Data, KEY).unwrap(),
+            &|| engine.seek_suffix(b"row", [0; SUFFIX_LEN]).unwrap().map(|(_, value)| value),
+            &|| engine.snapshot().get(Family::Data, KEY).unwrap(),
+            &|| engine.flush().map(|()| stored()).unwrap(),
+            &|| engine.write(&other, Durability::Logged).map(|()| stored()).unwrap(),
+        ];
+        for (number, read) in reads.into_iter().enumerate() {
+            let (mut batch, value) = (Batch::new(), Bytes::from(number.to_string()));
+            batch.put(Family::Data, KEY, value.clone());
+            engine.write(&batch, Durability::Unlogged).unwrap();
+            assert_ne!(stored(), Some(value.clone()));
+            assert_eq!(read(), Some(value));
         }
     }
 

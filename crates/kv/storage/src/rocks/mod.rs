@@ -19,6 +19,7 @@
 //! key without its suffix is RocksDB's prefix, with prefix Bloom filters in files and memtables, and a snapshot keeps
 //! one prefix iterator for all its lookups. Scans use separate iterators with exact bounds and total order.
 
+mod coalescer;
 mod compaction_threads;
 mod cursors;
 mod deleted_spans;
