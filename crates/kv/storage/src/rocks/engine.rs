@@ -1,7 +1,8 @@
 //! The open store.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,6 +49,8 @@ pub(super) struct Inner {
     /// Held while small files are joined, with `files_written` at the start of that.
     pub(super) joining: Mutex<u64>,
     pub(super) disk_reads: DiskReads,
+    /// While this is positive, too little has been written since the last check for a stall to have begun.
+    bytes_until_stall_check: AtomicI64,
     // Declared last so that it is dropped last, because the directory must stay locked until the database is closed.
     pub(super) directory: Mutex<StoreDirectory>,
 }
@@ -101,6 +104,9 @@ impl Engine for RocksEngine {
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
         let inner = &self.inner;
         inner.poison.check()?;
+        if batch.bytes() > 0 {
+            inner.bytes_until_stall_check.fetch_sub(batch.bytes() as i64, Relaxed);
+        }
         match durability {
             Durability::Unlogged => {
                 assert!(batch.log_changes().is_empty(), "changes of a raft log are logged");
@@ -119,7 +125,9 @@ impl Engine for RocksEngine {
     fn ingest(&self, sorted: &SortedBatch) -> Result<()> {
         self.inner.poison.check()?;
         self.inner.drain()?;
-        self.inner.ingest(sorted)
+        self.inner.ingest(sorted)?;
+        self.inner.bytes_until_stall_check.store(0, Relaxed);
+        Ok(())
     }
 
     fn prepare(&self, sorted: SortedBatch) -> SortedBatch {
@@ -137,6 +145,7 @@ impl Engine for RocksEngine {
         let mut deleted = std::mem::take(&mut inner.deleted_spans.lock().unflushed);
         inner.poison.watch(inner.log.flush(|| inner.flush_families()))?;
         inner.deleted_spans.lock().flushed.append(&mut deleted);
+        inner.bytes_until_stall_check.store(0, Relaxed);
         Ok(())
     }
 
@@ -171,7 +180,15 @@ impl Pressure for RocksEngine {
     }
 
     fn is_stalled(&self) -> bool {
-        self.inner.has_backlog(&STALLED)
+        let bytes_left = &self.inner.bytes_until_stall_check;
+        if bytes_left.load(Relaxed) > 0 {
+            return false;
+        }
+        let is_stalled = self.inner.has_backlog(&STALLED);
+        if !is_stalled {
+            bytes_left.store(STALL_CHECK_BYTES, Relaxed);
+        }
+        is_stalled
     }
 
     fn reads_from_disk(&self) -> bool {
@@ -201,6 +218,10 @@ impl Stats for RocksEngine {
         Ok(sizes[0])
     }
 }
+
+/// Only writes cause a backlog, and a check for one reads fifteen properties under RocksDB's mutex. So it is repeated only after this
+/// many bytes, a flush or an ingestion.
+const STALL_CHECK_BYTES: i64 = 256 << 10;
 
 /// The polling interval while waiting for a flush.
 const FLUSH_POLL: Duration = Duration::from_micros(300);
@@ -260,6 +281,7 @@ impl Inner {
             poison,
             deleted_spans,
             disk_reads,
+            bytes_until_stall_check: AtomicI64::new(0),
             files_written,
             file_options: with_encryption(data_file_options(), directory.keyring()),
             joining,
