@@ -117,9 +117,13 @@ impl Batch {
         self.log_changes.append(&mut other.log_changes);
     }
 
+    /// Empties the batch for reuse. It keeps only the memory that a small batch needs.
     pub fn clear(&mut self) {
+        const CAPACITY_KEPT: usize = 256;
         self.operations.clear();
+        self.operations.shrink_to(CAPACITY_KEPT);
         self.log_changes.clear();
+        self.log_changes.shrink_to(CAPACITY_KEPT);
         self.bytes = 0;
     }
 }

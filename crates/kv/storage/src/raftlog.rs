@@ -105,9 +105,20 @@ impl RaftLog {
         }
         let mut budget = ReadBudget::new(bytes_max);
         entries.retain(|entry| budget.admits(entry.data.len()));
-        let cached = (range.start.max(cache_start)..range.end).map(|index| &self.cache[(index - cache_start) as usize]);
-        entries.extend(cached.take_while(|entry| budget.admits(entry.data.len())).cloned());
+        entries.extend(self.cached_within(range.start.max(cache_start)..range.end, budget).cloned());
         Ok(entries)
+    }
+
+    /// Like [`RaftLog::entries`] without copies. `None` unless the entries are in memory.
+    pub fn cached_entries(&self, range: Range<u64>, bytes_max: u64) -> Option<impl Iterator<Item = &LogEntry>> {
+        assert!(range.end <= self.last + 1, "an entry that does not exist is not asked for");
+        (range.start >= self.first_cached_index()).then(|| self.cached_within(range, ReadBudget::new(bytes_max)))
+    }
+
+    fn cached_within(&self, range: Range<u64>, mut budget: ReadBudget) -> impl Iterator<Item = &LogEntry> {
+        let cache_start = self.first_cached_index();
+        let entries = range.map(move |index| &self.cache[(index - cache_start) as usize]);
+        entries.take_while(move |entry| budget.admits(entry.data.len()))
     }
 
     /// Appends contiguous entries that start at most one past the last index. Existing entries from that index on are

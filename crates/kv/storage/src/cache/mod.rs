@@ -236,7 +236,8 @@ impl Engine for CachedEngine {
     }
 
     fn write(&self, batch: &Batch, durability: Durability) -> Result<()> {
-        let _open = (self.spans.write(batch), self.rows.as_ref().map(|rows| rows.write(batch)));
+        let has_operations = !batch.operations().is_empty();
+        let _open = has_operations.then(|| (self.spans.write(batch), self.rows.as_ref().map(|rows| rows.write(batch))));
         self.engine.write(batch, durability).inspect_err(|_| self.spans.fail())
     }
 

@@ -178,8 +178,9 @@ impl Drop for Open<'_> {
             return;
         }
         let ended = self.cache.writes_ended.fetch_add(1, Ordering::SeqCst) + 1;
-        for at in (0..SHARDS).filter(|at| self.shards & (1 << at) != 0) {
-            let shard = &mut *self.cache.shards[at].lock();
+        while self.shards != 0 {
+            let shard = &mut *self.cache.shards[self.shards.trailing_zeros() as usize].lock();
+            self.shards &= self.shards - 1;
             (shard.writes_open, shard.last_write) = (shard.writes_open - 1, shard.last_write.max(ended));
         }
     }

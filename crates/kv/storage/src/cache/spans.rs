@@ -99,7 +99,7 @@ impl SpanCache {
     /// Applies a batch that is about to be written to the engine.
     pub fn write(&self, batch: &Batch) -> Option<OpenWrite<'_>> {
         let operations = || batch.operations().iter().filter(|operation| operation.family() == Family::Data);
-        let mut keys = WrittenKeys::default();
+        let mut keys = self.writes.spare_keys();
         for operation in operations() {
             if let Operation::DeleteRange { start, end, .. } = operation {
                 // The start may be among the versions of a lower key.

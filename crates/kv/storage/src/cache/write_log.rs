@@ -16,6 +16,8 @@ const ENDED_MAX: usize = 256;
 const EXACT_MAX: usize = 128;
 /// A further interval joins one of this many last ones, if that is of the same index.
 const JOINED_MAX: usize = 32;
+/// A larger buffer is not reused, or all remembered writes would end up with one.
+const SPARE_CAPACITY_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct WriteLog {
@@ -39,6 +41,8 @@ struct Writes {
     ended: VecDeque<(u64, WrittenKeys)>,
     /// The number of the last write that was dropped from `ended`.
     forgotten: u64,
+    /// The empty buffer of that write.
+    spare: WrittenKeys,
 }
 
 /// The start of a key, padded with zeros. If one key is below another, its prefix is not above the other's.
@@ -81,6 +85,11 @@ impl WriteLog {
         self.ended.0.load(SeqCst)
     }
 
+    /// An empty set, in the buffer of a forgotten write if there is one.
+    pub fn spare_keys(&self) -> WrittenKeys {
+        std::mem::take(&mut self.logs.local().writes.write().spare)
+    }
+
     /// `None` if there are no keys.
     pub fn begin(&self, keys: WrittenKeys) -> Option<OpenWrite<'_>> {
         if keys.0.is_empty() {
@@ -111,9 +120,13 @@ impl Drop for OpenWrite<'_> {
         let writes = &mut *self.log.writes.write();
         let position = writes.open.iter().position(|(id, _)| *id == self.id).expect("the write is open");
         if writes.ended.len() == ENDED_MAX
-            && let Some((oldest, _)) = writes.ended.pop_front()
+            && let Some((oldest, mut keys)) = writes.ended.pop_front()
         {
             writes.forgotten = oldest;
+            if keys.0.capacity() <= SPARE_CAPACITY_MAX {
+                keys.0.clear();
+                writes.spare = keys;
+            }
         }
         let number = self.ended.fetch_add(1, SeqCst) + 1;
         writes.ended.push_back((number, writes.open.swap_remove(position).1));

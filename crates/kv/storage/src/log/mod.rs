@@ -122,7 +122,7 @@ impl SegmentedLog {
         let log = SegmentedLog::resume(recovered, options, applied, apply)?;
         let mut state = log.state.lock();
         let first = state.first_segment();
-        state.append(vec![Record::Purged(first)], options);
+        state.append([Record::Purged(first)], options);
         drop(state);
         Ok(log)
     }
@@ -169,7 +169,7 @@ impl SegmentedLog {
     /// Appends a batch. If it writes to the column families, it is synced and then passed to `apply` with its position.
     pub fn write(&self, batch: &Batch, apply: impl FnOnce(Position) -> Result<()>) -> Result<()> {
         let changes = batch.log_changes().iter().map(|(range, change)| Record::Change(*range, change.clone()));
-        let records = changes.chain(batch.operations().iter().cloned().map(Record::State)).collect();
+        let records = changes.chain(batch.operations().iter().cloned().map(Record::State));
         if batch.operations().is_empty() {
             self.state.lock().append(records, self.options);
             return Ok(());
@@ -287,7 +287,7 @@ impl SegmentedLog {
         // An entry may have been truncated or replaced meanwhile.
         let is_live = |old: &LiveEntry| state.index.location(old.range, old.index) == Some(old.location);
         let live = wanted.iter().zip(entries).filter(|(old, _)| is_live(old));
-        let records = live.map(|(old, entry)| Record::Moved(old.range, entry)).collect();
+        let records: Vec<Record> = live.map(|(old, entry)| Record::Moved(old.range, entry)).collect();
         state.append(records, self.options);
         drop(state);
         self.write_out()
@@ -350,11 +350,11 @@ impl LogStore for SegmentedLog {
 
 impl State {
     /// Appends one atomic batch.
-    fn append(&mut self, records: Vec<Record>, options: LogOptions) {
-        if !records.is_empty() && self.end.offset >= options.segment_bytes {
+    fn append(&mut self, records: impl IntoIterator<Item = Record>, options: LogOptions) {
+        let mut records = records.into_iter().peekable();
+        if self.end.offset >= options.segment_bytes && records.peek().is_some() {
             self.roll();
         }
-        let mut records = records.into_iter().peekable();
         while let Some(record) = records.next() {
             let location =
                 record.encode(self.end, records.peek().is_none(), self.keyring.as_deref(), &mut self.buffer.bytes);
