@@ -103,8 +103,9 @@ impl LogStorage {
     }
 
     pub fn append(&mut self, entries: Vec<Entry>, batch: &mut Batch) {
-        let entries: Vec<LogEntry> = entries.into_iter().map(to_log).collect();
-        self.log.append(&entries, batch);
+        for entry in entries {
+            self.log.append(&[to_log(entry)], batch);
+        }
     }
 
     pub fn set_hard_state(&mut self, state: &HardState, batch: &mut Batch) {
@@ -134,6 +135,10 @@ impl Storage for LogStorage {
         if high > self.log.last_index() + 1 {
             return Err(StorageError::Unavailable.into());
         }
+        let bytes_max = max_size.into().unwrap_or(u64::MAX);
+        if let Some(cached) = self.log.cached_entries(low..high, bytes_max) {
+            return cached.map(from_log).collect();
+        }
         let entries = if self.is_backfill_paced && context.can_async() && self.log.must_be_read(low) {
             let Some(fetched) = self.fetched.lock().take() else {
                 self.backfill_wanted.store(true, Ordering::Relaxed);
@@ -145,9 +150,9 @@ impl Storage for LogStorage {
                 StorageError::Compacted
             })?
         } else {
-            self.log.entries(low..high, max_size.into().unwrap_or(u64::MAX)).map_err(other)?
+            self.log.entries(low..high, bytes_max).map_err(other)?
         };
-        entries.into_iter().map(from_log).collect()
+        entries.iter().map(from_log).collect()
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
@@ -211,13 +216,13 @@ fn to_log(entry: Entry) -> LogEntry {
     LogEntry { index, term, kind, data }
 }
 
-fn from_log(entry: LogEntry) -> raft::Result<Entry> {
+fn from_log(entry: &LogEntry) -> raft::Result<Entry> {
     let mut raft = Entry { term: entry.term, index: entry.index, ..Entry::default() };
     match entry.kind {
-        NORMAL => raft.data = entry.data.into(),
+        NORMAL => raft.data = entry.data.to_vec(),
         CONFIGURATION => {
             raft.set_entry_type(EntryType::EntryConfChangeV2);
-            let mut reader = Reader::new("a configuration change", entry.data);
+            let mut reader = Reader::new("a configuration change", entry.data.clone());
             raft.data = reader.bytes().map_err(other)?.into();
             raft.context = reader.rest().into();
         }

@@ -37,6 +37,7 @@ use raft::prelude::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, EntryType, HardState, Message, MessageType,
 };
 use raft::{Config, RawNode, StateRole};
+use smallvec::SmallVec;
 use storage::{Batch, Engine, RaftLog};
 use thiserror::Error;
 
@@ -115,7 +116,7 @@ pub enum Content {
 
 /// A change of raft's configuration, as stored in the log.
 #[derive(Clone, Debug, PartialEq)]
-pub struct MemberChange(ConfChangeV2);
+pub struct MemberChange(Box<ConfChangeV2>);
 
 impl Eq for MemberChange {}
 
@@ -160,7 +161,7 @@ pub struct Output {
     pub standing: Option<Standing>,
     pub messages: Vec<Message>,
     pub after_sync: Vec<Message>,
-    pub committed: Vec<Committed>,
+    pub committed: SmallVec<[Committed; 1]>,
     /// The contexts of read-index requests that a quorum has confirmed. Each also confirms all earlier ones.
     pub reads: Vec<u64>,
     pub snapshot: Option<SnapshotAt>,
@@ -471,15 +472,15 @@ impl Consensus {
     }
 
     /// Appends all of the commands in order, or none if this replica is not the leader. Returns the index of the first.
-    pub fn propose(&mut self, commands: Vec<Vec<u8>>) -> Result<u64, NotProposed> {
-        assert!(!commands.is_empty(), "something is proposed");
+    pub fn propose(&mut self, commands: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, NotProposed> {
         if !self.is_leader() && !env::sabotage("forward_proposals") {
             return Err(NotProposed::NotLeader);
         }
         let first = self.last_index() + 1;
-        let count = commands.len() as u64;
         let entries = commands.into_iter().map(|data| raft::prelude::Entry { data, ..Default::default() });
         let mut message = Message { from: self.raft.raft.id, entries: entries.collect(), ..Message::default() };
+        let count = message.entries.len() as u64;
+        assert!(count > 0, "something is proposed");
         message.set_msg_type(MessageType::MsgPropose);
         self.deferred(|raft| raft.raft.step(message)).and_then(Result::ok).ok_or(NotProposed::Busy)?;
         if !self.is_leader() && env::sabotage("forward_proposals") {
@@ -637,7 +638,9 @@ impl Consensus {
         if self.lacks_state {
             committed.clear();
         }
-        output.committed = committed.into_iter().map(committed_entry).collect::<Result<_, _>>()?;
+        for entry in committed {
+            output.committed.push(committed_entry(entry)?);
+        }
         output.outgoing = self.raft.mut_store().take_outgoing();
         let raft = &mut self.raft;
         guarded(|| raft.advance_append_async(ready))?;
@@ -700,7 +703,7 @@ impl Consensus {
     /// Applies a configuration change. An invalid change, which raft rejects on every replica alike, has no effect.
     pub fn apply_members(&mut self, change: &MemberChange) -> Result<Option<Members>, Defect> {
         let raft = &mut self.raft;
-        let Ok(state) = guarded(|| raft.apply_conf_change(&change.0))? else { return Ok(None) };
+        let Ok(state) = guarded(|| raft.apply_conf_change(&*change.0))? else { return Ok(None) };
         let members = from_conf_state(&state);
         self.raft.mut_store().set_members(members.clone());
         self.known.members_since = self.committed_index();
@@ -938,7 +941,7 @@ fn committed_entry(entry: raft::prelude::Entry) -> Result<Committed, Defect> {
         EntryType::EntryNormal => Content::Command(entry.data.into()),
         EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => {
             let change = messages::decode_change(&entry.data).map_err(|error| Defect::Unreadable(error.to_string()))?;
-            Content::Members { change: MemberChange(change), command: entry.context.into() }
+            Content::Members { change: MemberChange(Box::new(change)), command: entry.context.into() }
         }
     };
     Ok(Committed { index, term, content })

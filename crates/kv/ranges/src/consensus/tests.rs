@@ -195,14 +195,12 @@ impl goldenscript::Runner for Fixture {
                     member.consensus.tick(member.now, &mut draw(id))?;
                 }
             }
-            "propose" => match self
-                .member(known()?)?
-                .consensus
-                .propose(texts.iter().map(|text| text.as_bytes().to_vec()).collect())
-            {
-                Ok(_) => {}
-                Err(error) => writeln!(out, "{error}")?,
-            },
+            "propose" => {
+                match self.member(known()?)?.consensus.propose(texts.iter().map(|text| text.as_bytes().to_vec())) {
+                    Ok(_) => {}
+                    Err(error) => writeln!(out, "{error}")?,
+                }
+            }
             "read" => self.member(known()?)?.consensus.read_index(rest.ok_or("CONTEXT")?.parse()?),
             "forward" => {
                 // What raft 0.7 would send to the leader if it were asked to propose at a follower.

@@ -36,6 +36,10 @@ pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
+pub fn varint_len(value: u64) -> usize {
+    (value | 1).ilog2() as usize / 7 + 1
+}
+
 pub fn put_u64(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
@@ -201,6 +205,7 @@ mod tests {
         for value in [0, 1, 127, 128, 300, u64::MAX >> 1, u64::MAX] {
             let mut out = Vec::new();
             put_varint(&mut out, value);
+            assert_eq!(out.len(), varint_len(value));
             assert_eq!(Reader::new("a number", out.into()).varint(), Ok(value));
         }
         let too_long = Bytes::from(vec![0xff; 10]);

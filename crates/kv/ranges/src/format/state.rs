@@ -21,7 +21,7 @@ use keyspace::{Epoch, NodeId, RangeId, ReplicaId, SpanSet, Timestamp};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Engine, Family, Snapshot};
 
-use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint};
+use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint, varint_len};
 use crate::format::merging::Merging;
 
 const VERSION: u8 = 1;
@@ -137,9 +137,11 @@ impl Identity {
 
 impl Applied {
     fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(32);
+        let numbers = [self.index, self.term, self.sequence, self.sequence_term, self.bytes, self.versions];
+        // A full vector becomes `Bytes` without another allocation.
+        let mut out = Vec::with_capacity(1 + numbers.into_iter().map(varint_len).sum::<usize>());
         out.push(VERSION);
-        for number in [self.index, self.term, self.sequence, self.sequence_term, self.bytes, self.versions] {
+        for number in numbers {
             put_varint(&mut out, number);
         }
         out
@@ -190,7 +192,16 @@ pub fn put_identity(batch: &mut Batch, identity: &Identity) {
 }
 
 pub fn put_applied(batch: &mut Batch, range: RangeId, applied: &Applied) {
-    batch.put(Family::Local, key(range, APPLIED), applied.encode());
+    put_applied_at(batch, applied_key(range), applied);
+}
+
+pub fn applied_key(range: RangeId) -> Bytes {
+    key(range, APPLIED).into()
+}
+
+/// Like [`put_applied`], for a caller that keeps the [`applied_key`].
+pub fn put_applied_at(batch: &mut Batch, key: Bytes, applied: &Applied) {
+    batch.put(Family::Local, key, applied.encode());
 }
 
 pub fn applied(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Applied> {

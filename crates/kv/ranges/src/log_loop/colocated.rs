@@ -26,6 +26,9 @@ impl Colocated {
 
     /// Proposes or rejects each queued group. The caller must poll the replicas before it handles any other event.
     pub fn propose(&mut self, replicas: &mut Replicas) {
+        if self.waiting.is_empty() {
+            return;
+        }
         // The proposals of each range with their bytes, so that they share an entry.
         let mut accepted: BTreeMap<RangeId, (Vec<Proposal>, usize)> = BTreeMap::new();
         for mut group in std::mem::take(&mut self.waiting) {
@@ -50,7 +53,7 @@ impl Colocated {
         for (range, (proposals, _)) in accepted {
             self.proposed.push(range);
             replicas.mark_active(range);
-            replicas.touch(range).expect("the replica was just checked").propose_now(proposals);
+            replicas.touch(range).expect("the replica was just checked").propose_now(proposals.into_iter());
         }
     }
 

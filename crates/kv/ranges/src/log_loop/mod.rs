@@ -46,6 +46,7 @@
 mod apply;
 mod backfill;
 mod catch_up;
+mod changes;
 mod colocated;
 mod early;
 mod election;
@@ -81,6 +82,7 @@ use std::sync::Arc;
 
 use env::BoxFuture;
 use keyspace::RangeId;
+use storage::Batch;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::consensus::Defect;
@@ -278,7 +280,8 @@ impl LogLoop {
     fn run_turn(&mut self) -> storage::Result<()> {
         self.lifecycle.check_health()?;
         self.turn().deliver_synced();
-        let mut log = self.turn().poll_all()?;
+        let mut log = Batch::new();
+        self.turn().poll_all(&mut log)?;
         self.transfers.take_requests(&mut self.replicas);
         let flush = truncate::truncate_logs(&mut self.replicas, &mut log)?;
         self.turn().append(&log)?;

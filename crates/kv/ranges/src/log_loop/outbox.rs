@@ -37,10 +37,10 @@ impl Outbox {
     }
 
     pub fn flush(&mut self, env: &Env, network: &dyn Network) {
-        if !self.queues.is_empty() && buggify!(env, "messages_leave_with_the_next_turn", 0.02) {
+        if self.queues.is_empty() || buggify!(env, "messages_leave_with_the_next_turn", 0.02) {
             return;
         }
-        for (node, envelopes) in std::mem::take(&mut self.queues) {
+        while let Some((node, envelopes)) = self.queues.pop_first() {
             network.send_raft(node, envelopes);
         }
     }

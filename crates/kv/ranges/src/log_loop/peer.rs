@@ -5,10 +5,12 @@ mod invariants;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use env::{Env, Mono, buggify, probe};
 use keyspace::{Key, NodeId, RangeId, ReplicaId};
 use rpc::KvError;
 use rpc::range::{RangeDescriptor, ReplicaRole};
+use smallvec::SmallVec;
 use storage::Batch;
 use tokio::sync::oneshot;
 
@@ -20,7 +22,7 @@ use crate::consensus::{Committed, Consensus, Content, Defect, MemberStep, NotPro
 use crate::disk_space::DiskSpace;
 use crate::format::command::{self, Command};
 use crate::format::merging::Merging;
-use crate::format::state::{Applied, Identity, Installing};
+use crate::format::state::{self, Applied, Identity, Installing};
 use crate::peer_message::PeerMessage;
 use crate::proposal::{Completion, PreparedRun, Proposal};
 use crate::replica::Replica;
@@ -36,6 +38,8 @@ pub struct Peer {
     pub replica: Arc<Replica>,
     pub identity: Identity,
     pub applied: Applied,
+    /// The key under which that is stored.
+    pub applied_key: Bytes,
     /// The last index of the log when the replica was opened. Entries up to it may have been applied before a crash.
     pub opened_at: u64,
     /// The tick of this replica at which it last applied an entry.
@@ -144,6 +148,7 @@ impl Peer {
             opened_at: consensus.last_index(),
             recent_commits: [consensus.committed_index(); CLOSE_TICKS],
             log_size: LogSize::new(applied.index, log_bytes),
+            applied_key: state::applied_key(replica.range),
             replica,
             durable: 0,
             applied_at_tick: 0,
@@ -308,8 +313,10 @@ impl Peer {
 
     pub fn propose_queued(&mut self) {
         if !self.queue.is_empty() {
-            let queue = std::mem::take(&mut self.queue);
-            self.propose_now(queue);
+            let mut queue = std::mem::take(&mut self.queue);
+            self.propose_now(queue.drain(..));
+            queue.shrink_to(PROPOSALS_KEPT);
+            self.queue = queue;
         }
     }
 
@@ -322,11 +329,11 @@ impl Peer {
 
     /// Proposes commands in one step and ahead of the queued ones, except for those whose term or epoch has changed.
     /// Consecutive plain writes share an entry.
-    pub fn propose_now(&mut self, proposals: Vec<Proposal>) {
+    pub fn propose_now(&mut self, proposals: impl ExactSizeIterator<Item = Proposal>) {
         let merges = proposals.len() > 1 && !buggify!(&self.env, "proposals_are_not_merged", 0.5);
         let merged_bytes_max = if merges { self.env.knobs().entry_bytes_max } else { 0 };
-        let mut commands: Vec<Vec<u8>> = Vec::new();
-        let mut proposed = Vec::with_capacity(proposals.len());
+        let mut commands: SmallVec<[Vec<u8>; 2]> = SmallVec::new();
+        let (last_index, earlier) = (self.consensus.last_index(), self.in_flight.len());
         for proposal in proposals {
             let Proposal { term, epoch, mut encoded, completion, .. } = proposal;
             if let Some(error) = self.obstacle(term, epoch) {
@@ -343,37 +350,29 @@ impl Peer {
                 command::set_sequence(&mut encoded, self.next_sequence());
                 commands.push(encoded);
             }
-            proposed.push((commands.len() as u64 - 1, term, completion));
+            self.in_flight.push_back(InFlight { index: last_index + commands.len() as u64, term, completion });
         }
         if commands.is_empty() {
             return;
         }
         match self.consensus.propose(commands) {
-            Ok(first) => {
-                for (position, term, completion) in proposed {
-                    self.await_application(first + position, term, completion);
-                }
+            Ok(_) if env::sabotage("acknowledge_before_quorum") => {
+                self.in_flight.drain(earlier..).for_each(|proposed| proposed.completion.applied());
             }
+            Ok(first) => assert!(first == last_index + 1, "the proposals wait for their own entries"),
             Err(NotProposed::NotLeader | NotProposed::Busy) => {
-                for (.., completion) in proposed {
+                for InFlight { completion, .. } in self.in_flight.drain(earlier..) {
                     completion.failed(self.replica.not_leader());
                 }
             }
         }
     }
 
-    fn await_application(&mut self, index: u64, term: u64, completion: Completion) {
-        if env::sabotage("acknowledge_before_quorum") {
-            return completion.applied();
-        }
-        self.in_flight.push_back(InFlight { index, term, completion });
-    }
-
     /// Proposes a change of the range itself, and serves no request until it is applied.
     pub fn propose_and_pause(&mut self, proposal: Proposal) {
         self.propose_queued();
         let before = self.consensus.last_index();
-        self.propose_now(vec![proposal]);
+        self.propose_now(std::iter::once(proposal));
         let last = self.consensus.last_index();
         if last > before && !env::sabotage("apply_under_another_epoch") {
             self.pause_until(last);
@@ -695,6 +694,9 @@ impl Peer {
         peers.filter(move |(id, peer)| is_close(*id, peer.matched)).map(|(id, _)| id)
     }
 }
+
+/// The capacity that the queue of proposals keeps.
+const PROPOSALS_KEPT: usize = 4;
 
 /// The ticks within which a healthy replica responds at least twice.
 const RECENT_TICKS: u64 = 5;

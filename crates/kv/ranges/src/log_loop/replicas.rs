@@ -10,6 +10,7 @@ use rpc::range::RangeDescriptor;
 use smallvec::SmallVec;
 use storage::{Batch, Durability, RaftLog};
 
+use super::changes::Changes;
 use super::flushes::Flushes;
 use super::node_ranking::NodeRanking;
 use super::outbox::Outbox;
@@ -48,6 +49,8 @@ pub struct Replicas {
     pub syncs: SyncPipeline,
     pub writer: StateWriter<Replicas>,
     pub flushes: Flushes,
+    /// Empty between turns, which reuse its buffers.
+    pub changes: Changes,
     pub snapshot_requests: Vec<SnapshotRequest>,
     /// The followers that need old entries.
     pub backfill_requests: Vec<(NodeId, RangeId, ReplicaId)>,
@@ -58,6 +61,15 @@ pub struct SnapshotRequest {
     pub range: RangeId,
     pub message: RaftMessage,
     pub state: Option<Outgoing>,
+}
+
+/// Empties a set of ranges, and returns them in order. Unlike [`std::mem::take`], it leaves the set its memory.
+pub fn take_ranges(ranges: &mut BTreeSet<RangeId>) -> SmallVec<[RangeId; 8]> {
+    let mut taken = SmallVec::new();
+    while !ranges.is_empty() {
+        taken.extend(ranges.pop_first());
+    }
+    taken
 }
 
 impl Replicas {
@@ -76,6 +88,7 @@ impl Replicas {
             syncs: SyncPipeline::default(),
             writer: StateWriter::default(),
             flushes: Flushes::default(),
+            changes: Changes::default(),
             snapshot_requests: Vec::new(),
             backfill_requests: Vec::new(),
             shared,

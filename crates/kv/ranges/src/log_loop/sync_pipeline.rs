@@ -15,6 +15,7 @@ use std::time::Duration;
 use env::sync::Mutex;
 use env::{Mono, buggify, moment};
 use keyspace::{RangeId, ReplicaId};
+use smallvec::SmallVec;
 use storage::Engine;
 
 use super::job::Job;
@@ -137,7 +138,9 @@ impl SyncPipeline {
             return None;
         }
         let now = shared.env.now();
-        (stages.running, stages.running_since) = (std::mem::take(&mut stages.waiting), Some(now));
+        assert!(stages.running.is_empty(), "the last sync has passed its outputs on");
+        std::mem::swap(&mut stages.running, &mut stages.waiting);
+        stages.running_since = Some(now);
         shared.disk_speed.begin_sync(now);
         stages.is_requested = false;
         let Volume { entries, weight } = std::mem::take(&mut stages.waiting_volume);
@@ -166,7 +169,7 @@ impl SyncPipeline {
             let stages = &mut *self.stages.lock();
             let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
             shared.disk_speed.end_sync(took);
-            stages.synced.extend(std::mem::take(&mut stages.running));
+            stages.synced.extend(std::iter::from_fn(|| stages.running.pop_first()));
             stages.slow_syncs_left =
                 if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
             took
@@ -180,7 +183,7 @@ impl SyncPipeline {
     }
 
     /// Takes the synced outputs of some ranges.
-    pub fn take_synced(&mut self, is_wanted: impl Fn(RangeId) -> bool) -> Vec<(RangeId, Unsynced)> {
+    pub fn take_synced(&mut self, is_wanted: impl Fn(RangeId) -> bool) -> SmallVec<[(RangeId, Unsynced); 1]> {
         self.stages.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
     }
 

@@ -6,7 +6,7 @@ use storage::{Batch, Durability};
 
 use super::colocated::Colocated;
 use super::peer::Peer;
-use super::replicas::{Replicas, SnapshotRequest};
+use super::replicas::{Replicas, SnapshotRequest, take_ranges};
 use super::sync_pipeline::{Unsynced, sync_log};
 use super::{apply, election, messages, snapshot};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
@@ -49,17 +49,15 @@ impl Turn<'_> {
         }
     }
 
-    /// Polls the dirty replicas. Returns the changes of their logs, for [`Turn::append`].
-    pub fn poll_all(&mut self) -> storage::Result<Batch> {
-        let mut log = Batch::new();
+    /// Polls the dirty replicas. Adds the changes of their logs to `log`, for [`Turn::append`].
+    pub fn poll_all(&mut self, log: &mut Batch) -> storage::Result<()> {
         // Read before any message of this turn is sent, because leases start here.
         let now = self.replicas.shared.env.now();
         self.colocated.propose(self.replicas);
-        for range in std::mem::take(&mut self.replicas.dirty) {
-            self.poll(range, now, &mut log);
+        for range in take_ranges(&mut self.replicas.dirty) {
+            self.poll(range, now, log);
         }
-        self.colocated.check_polled(self.replicas)?;
-        Ok(log)
+        self.colocated.check_polled(self.replicas)
     }
 
     /// Writes the log and sends the messages that need no sync. The caller applies next, and then calls [`Turn::sync_inline`].
@@ -169,7 +167,9 @@ impl Turn<'_> {
         if let (Some(term), Some(peer)) = (transfers_in, self.replicas.peers.get_mut(&range)) {
             peer.forfeit_lease(term);
         }
-        self.enqueue_raft(range, messages, outgoing);
+        if !messages.is_empty() {
+            self.enqueue_raft(range, messages, outgoing);
+        }
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         let replica = peer.replica.id;
         for context in reads {

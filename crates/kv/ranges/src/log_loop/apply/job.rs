@@ -81,7 +81,7 @@ fn new_job(shared: &Shared, peer: &mut Peer) -> Result<ApplyJob, Defect> {
     let (mut changes, taken) = (Changes::default(), take_for_one_turn(&mut peer.unapplied));
     let weight = weight(taken.iter());
     shared.metrics.entries_applied.inc_by(taken.len() as u64);
-    apply_entries(&shared.engine, peer, taken, &mut changes)?;
+    apply_entries(&shared.engine, peer, &taken, &mut changes)?;
     peer.consensus.begin_applying();
     let (mut effects, mut completions) = (Vec::new(), Vec::new());
     for effect in changes.effects {

@@ -16,15 +16,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{Mono, buggify, cork, moment, probe};
-use keyspace::{Epoch, Key, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, Timestamp, TxnId};
+use keyspace::{Epoch, Key, RangeId, ReplicaId, SYSTEM_RANGE, SpanSet, TxnId};
 use rpc::KvError;
 use rpc::range::RangeDescriptor;
+use smallvec::SmallVec;
 use storage::{Batch, Durability, Family, Operation, RaftLog, SUFFIX_LEN};
 
+use super::changes::{ApplyResult, Changes, Effect};
 use super::election;
 use super::lifecycle::{self, Lifecycle};
 use super::peer::{IngestedRun, Ingestion, Peer, content_bytes};
-use super::replicas::Replicas;
+use super::replicas::{Replicas, take_ranges};
 use super::state_writer::StateWriter;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
 use crate::format::command::{self, Body, Command, MetadataChange, sets_metadata};
@@ -37,75 +39,6 @@ use crate::replica::intents::IntentHead;
 use crate::shared::Shared;
 pub use job::{ApplyJob, detach, finish_job, is_worth_a_thread, run_jobs};
 
-/// An effect of an entry outside the engine. Effects are processed in log order.
-pub enum Effect {
-    /// An intent was written, or removed if `head` is `None`.
-    Intent {
-        range: RangeId,
-        key: Key,
-        head: Option<IntentHead>,
-    },
-    /// The record of a transaction was written. One that was removed counts as decided.
-    Record {
-        range: RangeId,
-        txn: TxnId,
-        is_decided: bool,
-    },
-    /// The descriptor has changed.
-    Described {
-        range: RangeId,
-        index: u64,
-    },
-    Split {
-        left: RangeId,
-        right: RangeDescriptor,
-        right_replica: ReplicaId,
-    },
-    /// `left` has subsumed `right`.
-    Subsumed {
-        left: RangeId,
-        right: RangeDescriptor,
-        low_water: Timestamp,
-    },
-    /// A consistency check wants the checksum of the current state.
-    Compare {
-        range: RangeId,
-        request: ChecksumRequest,
-    },
-    /// An entry that followers must apply promptly: a split needs their votes, a merge and a comparison their state.
-    BroadcastCommit {
-        range: RangeId,
-    },
-    /// The entry at this index is completely applied.
-    Done {
-        range: RangeId,
-        index: u64,
-        term: u64,
-        response: ApplyResult,
-    },
-}
-
-/// The combined changes of one turn.
-#[derive(Default)]
-struct Changes {
-    batch: Batch,
-    /// The initial log state of ranges that splits create.
-    logs: Batch,
-    effects: Vec<Effect>,
-    /// The replicas of subsumed ranges, each with the descriptor to store for it.
-    subsumed: Vec<(ReplicaId, RangeDescriptor)>,
-    /// The bytes of values that the batch deletes.
-    freed_bytes: u64,
-}
-
-/// The result for the proposers of an entry.
-#[derive(Clone)]
-pub enum ApplyResult {
-    Applied,
-    /// The entry had no effect, and never will.
-    NoOp(KvError),
-}
-
 /// The weight of freed bytes towards the next flush. Disk space is reclaimed only after the deletions are flushed,
 /// which should happen soon even if little else is written.
 const FREED_WEIGHT: u64 = 4;
@@ -116,6 +49,8 @@ const BYTES_PER_TURN: usize = 4 << 20;
 const REPLAY_BYTES_MAX: usize = 2 * BYTES_PER_TURN;
 /// The capacity that the queue of unapplied entries keeps.
 const ENTRIES_KEPT: usize = 16;
+/// The capacity that a thread's list of effects keeps.
+const EFFECTS_KEPT: usize = 256;
 
 #[derive(Default)]
 pub struct Applier {
@@ -241,9 +176,9 @@ fn has_only_plain_writes(peer: &Peer) -> bool {
 fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> storage::Result<Vec<RangeId>> {
     let shared = replicas.shared.clone();
     let Some(_no_ingestion) = shared.ingesting.try_read() else { return Ok(Vec::new()) };
-    let mut changes = Changes::default();
-    let (mut applied, mut defects) = (Vec::new(), Vec::new());
-    for range in std::mem::take(&mut replicas.to_apply) {
+    let mut changes = std::mem::take(&mut replicas.changes);
+    let (mut applied, mut defects) = (SmallVec::<[(RangeId, u64); 4]>::new(), Vec::new());
+    for range in take_ranges(&mut replicas.to_apply) {
         let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
         if peer.consensus.is_applying() {
             // The range is scheduled again when its job ends.
@@ -253,7 +188,7 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
             Some(_) => prepare_next(&shared, &mut replicas.writer, peer),
             None => has_only_plain_writes(peer),
         };
-        let entries = if is_ready { take_for_one_turn(&mut peer.unapplied) } else { Vec::new() };
+        let entries = if is_ready { take_for_one_turn(&mut peer.unapplied) } else { SmallVec::new() };
         if !peer.unapplied.is_empty() {
             replicas.to_apply.insert(range);
         }
@@ -262,7 +197,7 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
         if lifecycle.is_some() {
             shared.metrics.entries_applied_serially.inc_by(entries.len() as u64);
         }
-        match apply_entries(&replicas.shared.engine, peer, entries, &mut changes) {
+        match apply_entries(&replicas.shared.engine, peer, &entries, &mut changes) {
             Ok(()) => applied.push((range, last)),
             Err(defect) => defects.push((range, defect)),
         }
@@ -270,7 +205,7 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
     for (range, defect) in defects {
         replicas.quarantine(range, &defect);
     }
-    let Changes { mut batch, logs, effects, subsumed, freed_bytes } = changes;
+    let Changes { mut batch, logs, mut effects, subsumed, freed_bytes } = changes;
     // Last, so that it also removes what those replicas wrote in this turn.
     subsumed.iter().for_each(|(replica, gone)| state::subsume(&mut batch, *replica, gone));
     if !logs.is_empty() {
@@ -291,16 +226,20 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
         }
     }
     // The cork lets the responses of this turn leave in one write for each connection.
-    cork::with_cork(|| {
+    let created = cork::with_cork(|| {
         let mut created = Vec::new();
-        for effect in effects {
+        for effect in effects.drain(..) {
             if let Effect::Split { right, .. } = &effect {
                 created.push(right.id);
             }
             take_effect(replicas, lifecycle.as_deref_mut(), effect)?;
         }
         Ok(created)
-    })
+    });
+    batch.clear();
+    effects.shrink_to(EFFECTS_KEPT);
+    (replicas.changes.batch, replicas.changes.effects) = (batch, effects);
+    created
 }
 
 fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effect: Effect) -> storage::Result<()> {
@@ -380,7 +319,7 @@ fn needs_preparation(entry: &Committed) -> bool {
 
 /// The oldest entries, up to [`BYTES_PER_TURN`]. Only the first is prepared. A checksum must be taken at exactly its entry, so
 /// that one is the last.
-fn take_for_one_turn(unapplied: &mut VecDeque<Committed>) -> Vec<Committed> {
+fn take_for_one_turn(unapplied: &mut VecDeque<Committed>) -> SmallVec<[Committed; 1]> {
     let mut bytes = 0;
     let last = unapplied.iter().zip(unapplied.iter().skip(1)).position(|(entry, next)| {
         bytes += content_bytes(&entry.content);
@@ -416,7 +355,7 @@ fn txn_of_record(key: &[u8]) -> TxnId {
 fn apply_entries(
     engine: &Arc<dyn storage::Engine>,
     peer: &mut Peer,
-    entries: Vec<Committed>,
+    entries: &[Committed],
     changes: &mut Changes,
 ) -> Result<(), Defect> {
     let range = peer.replica.range;
@@ -426,11 +365,11 @@ fn apply_entries(
         peer.applied.index = entry.index;
         peer.applied.term = entry.term;
         peer.log_size.add(entry.index, content_bytes(&entry.content));
-        let response = apply_entry(engine, peer, &entry, changes)?;
+        let response = apply_entry(engine, peer, entry, changes)?;
         changes.effects.push(Effect::Done { range, index: entry.index, term: entry.term, response });
     }
     peer.applied_at_tick = peer.ticks();
-    state::put_applied(&mut changes.batch, range, &peer.applied);
+    state::put_applied_at(&mut changes.batch, peer.applied_key.clone(), &peer.applied);
     Ok(())
 }
 

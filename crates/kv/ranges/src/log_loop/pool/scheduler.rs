@@ -21,6 +21,8 @@ pub struct Scheduler {
     /// A range is dirty here if it has work of any kind, also while a thread holds it.
     idle: Replicas,
     mailboxes: BTreeMap<RangeId, Mailbox>,
+    /// The buffer of an emptied mailbox, for the next one.
+    spare_inputs: Vec<RaftInput>,
     /// Proposals that need all their ranges in one turn.
     groups: Vec<Vec<Proposal>>,
     jobs: VecDeque<ApplyJob>,
@@ -73,6 +75,7 @@ impl Scheduler {
         Scheduler {
             idle,
             mailboxes: BTreeMap::new(),
+            spare_inputs: Vec::new(),
             groups: Vec::new(),
             jobs: VecDeque::new(),
             claimed: BTreeSet::new(),
@@ -183,7 +186,8 @@ impl Scheduler {
 
     fn mailbox(&mut self, range: RangeId) -> &mut Mailbox {
         self.idle.dirty.insert(range);
-        self.mailboxes.entry(range).or_default()
+        let new = || Mailbox { inputs: std::mem::take(&mut self.spare_inputs), ..Mailbox::default() };
+        self.mailboxes.entry(range).or_insert_with(new)
     }
 
     /// The most entries in one claim. There is no limit if there is only one thread.
@@ -204,9 +208,9 @@ impl Scheduler {
     }
 
     fn claim_ranges(&mut self, held: &mut Replicas, claim: &mut Claim) -> bool {
-        let reserved = self.claim_groups(held, claim);
+        let reserved = if self.groups.is_empty() { BTreeSet::new() } else { self.claim_groups(held, claim) };
         let mut entries = 0;
-        while entries < self.entries_max() {
+        while !self.idle.dirty.is_empty() && entries < self.entries_max() {
             let mut dirty = self.idle.dirty.range(self.next_range..).chain(self.idle.dirty.range(..self.next_range));
             let Some(&range) = dirty.find(|range| !self.claimed.contains(*range) && !reserved.contains(*range)) else {
                 break;
@@ -254,6 +258,7 @@ impl Scheduler {
             let _stopped = self.idle.shared.send(Input::Messages(std::mem::take(&mut mailbox.messages)));
         }
         mailbox.empty_into(range, held, claim);
+        self.spare_inputs = mailbox.inputs;
         entries
     }
 
@@ -285,7 +290,7 @@ impl Scheduler {
         let mut all = Claim::default();
         std::mem::take(&mut self.mailboxes)
             .into_iter()
-            .for_each(|(range, mailbox)| mailbox.empty_into(range, replicas, &mut all));
+            .for_each(|(range, mut mailbox)| mailbox.empty_into(range, replicas, &mut all));
         all.inputs.extend(self.groups.drain(..).map(RaftInput::ProposeTogether));
         all.finished_jobs.into_iter().for_each(|range| apply::finish_job(replicas, range));
         Some(Ok(all.inputs))
@@ -314,10 +319,12 @@ impl Scheduler {
 }
 
 impl Mailbox {
-    fn empty_into(self, range: RangeId, held: &mut Replicas, claim: &mut Claim) {
+    fn empty_into(&mut self, range: RangeId, held: &mut Replicas, claim: &mut Claim) {
         held.to_apply.extend(self.must_apply.then_some(range));
         claim.finished_jobs.extend(self.has_finished_job.then_some(range));
-        claim.inputs.extend((!self.messages.is_empty()).then_some(RaftInput::Messages(self.messages)));
-        claim.inputs.extend(self.inputs);
+        if !self.messages.is_empty() {
+            claim.inputs.push(RaftInput::Messages(std::mem::take(&mut self.messages)));
+        }
+        claim.inputs.append(&mut self.inputs);
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use env::buggify;
 use env::sync::Mutex;
+use storage::Batch;
 
 use super::scheduler::{Claim, Next, Scheduler};
 use crate::inbox::PoolMode;
@@ -23,6 +24,8 @@ pub struct RaftThread {
     colocated: Colocated,
     claim: Claim,
     has_claim: bool,
+    /// Empty between turns, which reuse its buffers.
+    log: Batch,
 }
 
 impl RaftThread {
@@ -34,6 +37,7 @@ impl RaftThread {
             colocated: Colocated::default(),
             claim: Claim::default(),
             has_claim: false,
+            log: Batch::new(),
         }
     }
 
@@ -111,9 +115,12 @@ impl RaftThread {
 
     /// Polls the dirty replicas, writes their logs and applies their entries.
     async fn advance(&mut self, shared: &Shared) -> storage::Result<()> {
-        let log = self.turn().poll_all()?;
+        let mut log = std::mem::take(&mut self.log);
+        self.turn().poll_all(&mut log)?;
         preempt(shared).await;
         self.turn().append(&log)?;
+        log.clear();
+        self.log = log;
         let is_apply_large = apply::is_worth_a_thread(&self.held);
         if is_apply_large && self.held.syncs.is_due() {
             // That thread syncs meanwhile.
