@@ -217,6 +217,8 @@ struct KnownCommit {
     is_due: bool,
     /// The number of the last output.
     number: u64,
+    /// The weight of the entries that were appended since the commit index was written.
+    weight_since: usize,
 }
 
 const ENTRY_BYTES_PER_MESSAGE: u64 = 1 << 20;
@@ -225,6 +227,8 @@ const MESSAGES_IN_FLIGHT: usize = 64;
 const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
 /// The ticks between the first attempts of two followers.
 const FAILOVER_STAGGER_TICKS: u64 = 2;
+/// A sole voter writes its commit index after entries of this weight.
+const WEIGHT_PER_COMMIT_INDEX: usize = 32;
 /// Raft's own election timeout, which never expires.
 const NEVER: usize = usize::MAX / 4;
 
@@ -299,7 +303,14 @@ impl Consensus {
         let (election_timeout, elapsed, defect) = (0, 0, None);
         let refusal = Refusal::begin(timing.silence, hard_state.term, now);
         // The applied state was flushed, including the membership.
-        let known = KnownCommit { members_since: applied, kept: applied, written: None, is_due: false, number: 0 };
+        let known = KnownCommit {
+            members_since: applied,
+            kept: applied,
+            written: None,
+            is_due: false,
+            number: 0,
+            weight_since: 0,
+        };
         let mut consensus =
             Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
         consensus.draw_timeout(draw);
@@ -601,7 +612,8 @@ impl Consensus {
         let raft = &mut self.raft;
         let mut ready = guarded(|| raft.ready())?;
         self.known.number = ready.number();
-        let must_sync = std::mem::take(&mut self.known.is_due) || ready.must_sync();
+        let is_commit_due = std::mem::take(&mut self.known.is_due);
+        let must_sync = is_commit_due || ready.must_sync();
         let mut output = Output { number: ready.number(), must_sync, ..Output::default() };
         let store = self.raft.mut_store();
         if !ready.snapshot().is_empty() {
@@ -614,13 +626,14 @@ impl Consensus {
             self.lacks_state = false;
         }
         let entries = ready.take_entries();
-        let weight = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
+        let weight: usize = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
         output.to_sync = Volume { entries: entries.len(), weight };
         store.append(entries, batch);
         // A commit index alone is not worth a write, because the next leader recovers it. It is included in every other
         // write. A log with a membership change thus records that the previous change is committed, and a restarted
         // replica never campaigns under a configuration that is two changes old.
-        if must_sync {
+        self.known.weight_since += weight;
+        if is_commit_due || must_sync && !self.may_omit_hard_state() {
             self.write_hard_state(batch);
         }
         output.messages = ready.take_messages();
@@ -652,7 +665,17 @@ impl Consensus {
         Ok(Some(output))
     }
 
+    /// True for most appends of a sole voter whose term and vote are written. After a restart it commits its whole log anyway. The
+    /// stored commit index only has to be recent enough that a backlog is applied before that election.
+    fn may_omit_hard_state(&self) -> bool {
+        self.known.weight_since < WEIGHT_PER_COMMIT_INDEX
+            && self.standing.role == Role::Leader
+            && self.standing == self.current_standing()
+            && self.commits_alone(0)
+    }
+
     fn write_hard_state(&mut self, batch: &mut Batch) {
+        self.known.weight_since = 0;
         let mut state = self.raft.raft.hard_state();
         if env::sabotage("forget_the_commit_index") {
             state.commit = 0;

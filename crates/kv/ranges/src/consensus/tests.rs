@@ -346,6 +346,30 @@ fn a_backlog_is_applied_before_an_election() {
     assert!(member.consensus.is_leader(), "and then it waits for nothing more");
 }
 
+#[test]
+fn a_sole_voter_seldom_writes_its_commit_index_and_loses_no_entry() {
+    const ENTRIES: usize = 2 * WEIGHT_PER_COMMIT_INDEX + 9;
+    let (mut fixture, mut told) = (open_group(&[1]), String::new());
+    let member = fixture.member(1).unwrap();
+    member.consensus.campaign(member.now).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    let mut stored = Vec::new();
+    for _ in 0..ENTRIES {
+        fixture.member(1).unwrap().consensus.propose([b"entry".to_vec()]).unwrap();
+        fixture.run_all(&mut told).unwrap();
+        stored.push(fixture.member(1).unwrap().engine.logs().state(1).unwrap().hard_state);
+    }
+    stored.dedup();
+    assert_eq!(stored.len(), 3);
+
+    let Member { disk, now, .. } = fixture.replicas.remove(&1).unwrap();
+    disk.crash(&mut |_| 0);
+    fixture.replicas.insert(1, Member::open(1, &[1], disk, now).unwrap());
+    fixture.member(1).unwrap().consensus.campaign(now).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    assert_eq!(fixture.member(1).unwrap().applied.len(), ENTRIES);
+}
+
 /// A replica can become the sole voter as a follower, with entries that still wait for its disk.
 #[test]
 fn a_sole_voter_campaigns_once_its_log_is_durable() {
