@@ -113,8 +113,9 @@ impl BuggifyPlace {
     }
 
     #[must_use]
+    #[inline]
     pub fn taken(self, env: &crate::Env, probability: f64) -> bool {
-        let taken = env.host.buggify(BUGGIFIED[self.0], probability);
+        let taken = env.0.injects_faults && env.0.host.buggify(BUGGIFIED[self.0], probability);
         if taken {
             TAKEN[self.0].fetch_add(1, Ordering::Relaxed);
         }
@@ -134,8 +135,9 @@ impl MomentPlace {
         }
     }
 
+    #[inline]
     pub fn passed(self, env: &crate::Env) {
-        if env.host.moment(MOMENTS[self.0]) {
+        if env.0.injects_faults && env.0.host.moment(MOMENTS[self.0]) {
             PASSED[self.0].fetch_add(1, Ordering::Relaxed);
         }
     }

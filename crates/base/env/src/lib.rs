@@ -112,6 +112,10 @@ pub trait Host: Send + Sync + 'static {
     fn busy_time(&self) -> Duration {
         Duration::ZERO
     }
+    /// False if [`Host::buggify`] and [`Host::moment`] need not be called.
+    fn injects_faults(&self) -> bool {
+        true
+    }
     /// True if a [`buggify!`] point takes its rare branch, which only happens in simulations.
     fn buggify(&self, _name: &'static str, _probability: f64) -> bool {
         false
@@ -138,9 +142,14 @@ const POLLS: u32 = 2;
 
 /// A handle to the [`Host`]. Cheap to clone.
 #[derive(Clone)]
-pub struct Env {
+pub struct Env(Arc<EnvParts>);
+
+/// It has cache lines of its own, because all threads read it while clones change the reference count.
+#[repr(align(128))]
+struct EnvParts {
     host: Arc<dyn Host>,
-    knobs: Arc<Knobs>,
+    injects_faults: bool,
+    knobs: Knobs,
     metrics: Metrics,
 }
 
@@ -152,7 +161,7 @@ impl fmt::Debug for Env {
 
 impl Env {
     pub fn new(host: Arc<dyn Host>, knobs: Knobs) -> Env {
-        Env { host, knobs: Arc::new(knobs), metrics: Metrics::default() }
+        Env(Arc::new(EnvParts { injects_faults: host.injects_faults(), host, knobs, metrics: Metrics::default() }))
     }
 
     /// Production: the operating system's clocks and randomness, tokio's tasks. Call inside a runtime.
@@ -160,42 +169,46 @@ impl Env {
         Env::new(Arc::new(Os::new()), Knobs::default())
     }
 
+    #[inline]
     pub fn knobs(&self) -> &Knobs {
-        &self.knobs
+        &self.0.knobs
     }
 
     pub fn metrics(&self) -> &Metrics {
-        &self.metrics
+        &self.0.metrics
     }
 
+    #[inline]
     pub fn now(&self) -> Mono {
-        self.host.mono()
+        self.0.host.mono()
     }
 
+    #[inline]
     pub fn wall_ms(&self) -> u64 {
-        self.host.wall_ms()
+        self.0.host.wall_ms()
     }
 
+    #[inline]
     pub fn wall_micros(&self) -> u64 {
-        self.host.wall_micros()
+        self.0.host.wall_micros()
     }
 
     /// See [`Host::busy_time`].
     pub fn busy_time(&self) -> Duration {
-        self.host.busy_time()
+        self.0.host.busy_time()
     }
 
     pub fn random_u64(&self) -> u64 {
-        self.host.random_u64()
+        self.0.host.random_u64()
     }
 
     /// A number in `0..bound`; zero if `bound` is zero.
     pub fn random_below(&self, bound: u64) -> u64 {
-        if bound == 0 { 0 } else { self.host.random_u64() % bound }
+        if bound == 0 { 0 } else { self.0.host.random_u64() % bound }
     }
 
     pub fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        self.host.sleep(duration)
+        self.0.host.sleep(duration)
     }
 
     /// `future`'s output, or `None` when `duration` passes first.
@@ -223,7 +236,7 @@ impl Env {
             tokio::select! {
                 biased;
                 output = &mut future => return Ok(output),
-                () = if is_first { self.host.next_poll() } else { self.sleep(pause) } => {}
+                () = if is_first { self.0.host.next_poll() } else { self.sleep(pause) } => {}
             }
             left -= pause;
             let seen = look();
@@ -235,7 +248,7 @@ impl Env {
     }
 
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.host.spawn(name, Box::pin(task));
+        self.0.host.spawn(name, Box::pin(task));
     }
 
     /// A task does not inherit a priority. One that does part of a statement's work is given [`TaskPriority::current`].
@@ -247,7 +260,7 @@ impl Env {
     ) {
         let task: BoxFuture<'static, ()> = Box::pin(task);
         match priority {
-            TaskPriority::Normal => self.host.spawn(name, task),
+            TaskPriority::Normal => self.0.host.spawn(name, task),
             TaskPriority::Low => self.spawn(name, async move {
                 priority.adopt().await;
                 task.await;
@@ -256,18 +269,18 @@ impl Env {
     }
 
     pub fn spawn_thread(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.host.spawn_thread(name, Box::pin(task));
+        self.0.host.spawn_thread(name, Box::pin(task));
     }
 
     /// See [`Host::spawn_plain_thread`].
     pub fn spawn_plain_thread(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.host.spawn_plain_thread(name, Box::pin(task));
+        self.0.host.spawn_plain_thread(name, Box::pin(task));
     }
 
     /// Does blocking `work` on the dedicated thread of the caller. In a simulation it takes the time of [`Env::blocking`], in
     /// which the other tasks run.
     pub async fn blocking_in_place<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        if self.host.has_threads() { work() } else { self.blocking(work).await }
+        if self.0.host.has_threads() { work() } else { self.blocking(work).await }
     }
 
     /// The delay of [`hesitate!`]: usually brief, and one time in three up to eight seconds.
@@ -291,9 +304,9 @@ impl Env {
             let _receiver_gone = send.send(work());
         });
         let done = match priority {
-            Priority::Normal => self.host.blocking(job),
-            Priority::Background => self.host.background(job),
-            Priority::Reserved => self.host.reserved(job),
+            Priority::Normal => self.0.host.blocking(job),
+            Priority::Background => self.0.host.background(job),
+            Priority::Reserved => self.0.host.reserved(job),
         };
         Box::pin(async move {
             done.await;

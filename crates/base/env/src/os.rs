@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
@@ -53,8 +53,8 @@ impl Host for Os {
     }
 
     fn wall_micros(&self) -> u64 {
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
+        let time = clock_gettime(ClockId::Realtime);
+        u64::try_from(time.tv_sec).map_or(0, |seconds| seconds * 1_000_000 + time.tv_nsec as u64 / 1000)
     }
 
     fn random_u64(&self) -> u64 {
@@ -104,6 +104,10 @@ impl Host for Os {
             interrupt::end_thread();
         };
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system starts a thread for us");
+    }
+
+    fn injects_faults(&self) -> bool {
+        false
     }
 
     fn has_threads(&self) -> bool {
