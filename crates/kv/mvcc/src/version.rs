@@ -1,5 +1,7 @@
 //! One committed version of a key: `key ++ !timestamp` → format, flags, writer, value.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use keyspace::{Key, Timestamp, TxnId};
 use storage::{Batch, Family, Operation, SUFFIX_LEN};
@@ -59,14 +61,15 @@ pub fn append_version(stored: &mut Vec<u8>, writer: TxnId, value: Option<&[u8]>,
 }
 
 /// The keys at which `batch` writes a version that is not a deletion.
-pub fn written_rows(batch: &Batch) -> Vec<Key> {
-    let row = |operation: &Operation| match operation {
+pub fn written_rows(batch: &Batch) -> Arc<[Key]> {
+    let mut rows = batch.operations().iter().filter_map(|operation| match operation {
         Operation::Put { family: Family::Data, key, value } if value[1] & DELETED == 0 => {
-            Some(Key::from(&key[..key.len() - SUFFIX_LEN]))
+            Some(&key[..key.len() - SUFFIX_LEN])
         }
         _ => None,
-    };
-    batch.operations().iter().filter_map(row).collect()
+    });
+    // An iterator of a known length is collected with one allocation.
+    (0..rows.clone().count()).map(|_| Key::from(rows.next().expect("the rows were counted"))).collect()
 }
 
 /// The versions that `batch` writes, deletions included.

@@ -95,8 +95,8 @@ impl EmptySpans {
     }
 
     /// Rows are about to be written at `keys`.
-    pub fn begin_write(self: &Arc<Self>, keys: Vec<Key>) -> PendingWrite {
-        self.begin(Keys::Listed(keys.into()))
+    pub fn begin_write(self: &Arc<Self>, keys: Arc<[Key]>) -> PendingWrite {
+        self.begin(Keys::Listed(keys))
     }
 
     /// Like [`EmptySpans::begin_write`] for the keys of a sorted run.

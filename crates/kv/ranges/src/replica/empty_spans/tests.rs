@@ -110,7 +110,7 @@ fn long_keys_do_not_become_bounds_of_segments() {
     assert!(scanned.unwrap().1.is_empty());
     table.scan(at, Direction::Forward, 0);
     assert_eq!(table.keys_to_visit(0..100, at), 0);
-    drop(table.cache.begin_write(vec![long(50)]));
+    drop(table.cache.begin_write([long(50)].into()));
     assert_eq!(table.keys_to_visit(0..100, at), 100);
 }
 
