@@ -5,17 +5,18 @@ mod insertion;
 
 use std::sync::Arc;
 
-use catalog::Catalog;
+use catalog::{Catalog, TriggerTiming};
+use functions::Expr;
 use keyspace::Key;
 use planner::plan::write::Operation;
-use planner::plan::{Modify, Node, Plan};
+use planner::plan::{Conversion, KeyMatch, KeyRange, KeyRanges, Modify, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use txn::WrittenRow;
+use types::keys::KeyColumn;
 use types::rows::Layout;
 use types::{Datum, Oid, Row};
 
 pub use self::insertion::{Anchor, Insertion};
-use crate::point::{Part, column, key_of, primary_key_parts};
 use crate::row_format::{Formats, TableFormat, decode_row, malformed};
 
 /// An INSERT of a few rows, or an UPDATE or DELETE whose condition includes the whole primary key, whatever else the write has
@@ -28,11 +29,18 @@ pub struct RowWrite {
     layout: Layout,
     /// The positions of the RETURNING list.
     returned: Vec<usize>,
+    locks_row_first: bool,
 }
 
 enum Target {
     Row(Vec<Part>),
     NewRows(Insertion),
+}
+
+/// A part of a primary key.
+enum Part {
+    Param(usize),
+    Const(Datum),
 }
 
 /// What a write leaves to its client besides the count of rows.
@@ -68,7 +76,16 @@ impl RowWrite {
         let columns =
             decoded.iter().map(|position| format.columns.get(*position).copied()).collect::<Option<Vec<_>>>()?;
         let layout = format.primary().layout(&node.table, &columns, &decoded).ok()?;
-        Some(RowWrite { format, target, decoded, layout, returned })
+        // A BEFORE STATEMENT trigger would run before the scan.
+        let locks_row_first = matches!(node.operation, Operation::Update(_))
+            && matches!(&node.input.node, Node::Scan(scan) if scan.filter.is_none())
+            && node.table.triggers.iter().all(|it| it.for_each_row || it.timing == TriggerTiming::After);
+        Some(RowWrite { format, target, decoded, layout, returned, locks_row_first })
+    }
+
+    /// True for an UPDATE whose first act is to lock [`RowWrite::key`] FOR NO KEY UPDATE.
+    pub fn locks_row_first(&self) -> bool {
+        self.locks_row_first
     }
 
     /// The key of the row to update or delete. `None` for an INSERT, and if a part is NULL.
@@ -116,6 +133,41 @@ fn named_row(node: &Modify, format: &TableFormat) -> Option<Vec<Part>> {
     }
     match &input.node {
         Node::Scan(scan) if scan.table.oid == node.table.oid => primary_key_parts(scan, format),
+        _ => None,
+    }
+}
+
+fn primary_key_parts(scan: &Scan, format: &TableFormat) -> Option<Vec<Part>> {
+    let KeyRanges::Some(ranges) = &scan.ranges else { return None };
+    let [KeyRange { equal, .. }] = &ranges[..] else { return None };
+    let primary = format.primary();
+    if scan.index != primary.id || equal.len() != primary.key.len() {
+        return None;
+    }
+    let part = |(value, (column, _)): (&KeyMatch, &(KeyColumn, usize))| match value {
+        KeyMatch::Value(value) if Conversion::between(column.ty, value.ty()) != Some(Conversion::None) => None,
+        KeyMatch::Value(Expr::Param { index, .. }) => Some(Part::Param(*index)),
+        KeyMatch::Value(Expr::Const { value, .. }) => Some(Part::Const(value.clone())),
+        _ => None,
+    };
+    equal.iter().zip(&primary.key).map(part).collect()
+}
+
+/// `None` if a part is NULL, so that no row matches.
+fn key_of(format: &TableFormat, parts: &[Part], params: &[Datum]) -> SqlResult<Option<Key>> {
+    let value = |part: &Part| match part {
+        Part::Param(index) => params[*index].clone(),
+        Part::Const(value) => value.clone(),
+    };
+    match parts {
+        [part] => format.primary().point(&[value(part)]),
+        parts => format.primary().point(&parts.iter().map(value).collect::<Vec<_>>()),
+    }
+}
+
+fn column(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column { index, .. } => Some(*index),
         _ => None,
     }
 }
