@@ -67,7 +67,6 @@ fast_paths! {
     ForwardedWrite: "forwarded write", 1;
     BeginWithLock: "begin with lock", 1;
     RowIdSlice: "row id slice", 1;
-    PlainRow: "plain row", 1;
     // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
     DirectInsert: "direct insert", 64;
     DirectDelete: "direct delete", 1;

@@ -160,6 +160,11 @@ impl Batch {
         part
     }
 
+    /// The row of a batch that has exactly one, without a copy. Any other batch is given back.
+    pub fn into_only_row(self) -> Result<Row, Batch> {
+        if self.len == 1 { Ok(self.values) } else { Err(self) }
+    }
+
     /// Keeps the first `count` rows.
     pub fn truncate(&mut self, count: usize) {
         self.len = self.len.min(count);

@@ -75,6 +75,13 @@ pub fn put(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> SqlResult<()
     Ok(())
 }
 
+/// [`put`] for a `bytea` value in an ascending column.
+pub fn put_ascending_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    interrupt::advance(16);
+    out.push(VALUE);
+    encoding::put_bytes(out, bytes);
+}
+
 fn put_any(out: &mut Vec<u8>, value: &Datum, column: &KeyColumn) -> SqlResult<()> {
     let start = out.len();
     match value {

@@ -147,6 +147,20 @@ impl IndexFormat {
         Ok(())
     }
 
+    /// [`IndexFormat::put_key`] of an inverted index, for the index row that consists of the table row and `term`.
+    pub fn put_term_key(&self, out: &mut Vec<u8>, term: &[u8], row: &[Datum]) -> SqlResult<()> {
+        debug_assert!(self.key.len() == 1 && !self.unique);
+        out.extend_from_slice(&self.prefix);
+        let (after_prefix, part) = (out.len(), &self.key[0]);
+        // The term has the position of the first key expression, and so is subject to its rule.
+        match rule_at(&self.part_rules, part.1) {
+            None => keys::put_ascending_bytes(out, term),
+            Some(_) => put_part(out, &Datum::Bytea(term.to_vec().into()), part, &self.part_rules)?,
+        }
+        self.put_shard(out, after_prefix);
+        self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))
+    }
+
     /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
     #[inline]
     fn put_shard(&self, out: &mut Vec<u8>, at: usize) {

@@ -10,6 +10,7 @@
 //! The statement triggers of a command follow the rows that were written before it ended. They wait for the next round
 //! if an action has just written to the same table.
 
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use catalog::{Table, TriggerDescriptor, TriggerEvent, TriggerTiming};
@@ -26,14 +27,15 @@ use super::exclusion::{self, ExclusionRead};
 use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
 use super::queued_rows::QueuedRows;
+use super::stages::Stage;
 use super::trigger::{AssignedColumns, Firing, TransitionTable, TriggerNumbers};
 use crate::{Context, Spool};
 
 /// The AFTER queue that the parts of a statement with data-modifying CTEs share. By default each part has its own.
 #[derive(Clone, Default)]
-pub struct StatementWrites(pub(super) Option<SharedQueue>);
+pub struct StatementWrites(Option<SharedQueue>);
 
-pub(super) type SharedQueue = Arc<tokio::sync::Mutex<AfterQueue>>;
+type SharedQueue = Arc<tokio::sync::Mutex<AfterQueue>>;
 
 impl StatementWrites {
     pub fn shared() -> StatementWrites {
@@ -49,6 +51,64 @@ impl StatementWrites {
         match &self.0 {
             Some(queue) => queue.lock().await.run(ctx).await,
             None => Ok(()),
+        }
+    }
+
+    /// Discards the queued events. See [`Operator::reset`](crate::Operator::reset).
+    #[must_use]
+    pub fn reset(&self) -> bool {
+        self.0.as_ref().is_none_or(|queue| queue.try_lock().map(|mut queue| queue.clear()).is_ok())
+    }
+}
+
+/// The AFTER queue as one part of a statement uses it.
+pub(super) enum QueueHandle {
+    Own(Box<AfterQueue>),
+    Shared(SharedQueue),
+}
+
+pub(super) enum QueueGuard<'q> {
+    Own(&'q mut AfterQueue),
+    Shared(tokio::sync::MutexGuard<'q, AfterQueue>),
+}
+
+impl QueueHandle {
+    pub fn of(writes: &StatementWrites) -> QueueHandle {
+        writes.0.clone().map_or_else(|| QueueHandle::Own(Box::default()), QueueHandle::Shared)
+    }
+
+    pub async fn lock(&mut self) -> QueueGuard<'_> {
+        match self {
+            QueueHandle::Own(queue) => QueueGuard::Own(queue),
+            QueueHandle::Shared(queue) => QueueGuard::Shared(queue.lock().await),
+        }
+    }
+
+    /// The queue, unless the statement runs it after its last part.
+    pub fn own(&mut self) -> Option<&mut AfterQueue> {
+        match self {
+            QueueHandle::Own(queue) => Some(queue),
+            QueueHandle::Shared(_) => None,
+        }
+    }
+}
+
+impl Deref for QueueGuard<'_> {
+    type Target = AfterQueue;
+
+    fn deref(&self) -> &AfterQueue {
+        match self {
+            QueueGuard::Own(queue) => queue,
+            QueueGuard::Shared(queue) => queue,
+        }
+    }
+}
+
+impl DerefMut for QueueGuard<'_> {
+    fn deref_mut(&mut self) -> &mut AfterQueue {
+        match self {
+            QueueGuard::Own(queue) => queue,
+            QueueGuard::Shared(queue) => queue,
         }
     }
 }
@@ -71,6 +131,8 @@ pub(super) struct AfterQueue {
     queued_rows: QueuedRows,
     statements: Vec<StatementEvent>,
     memory: Option<Reservation>,
+    /// An event may have been queued since the queue was created or cleared.
+    is_used: bool,
 }
 
 /// Rows for which a deferrable unique or exclusion constraint must be checked.
@@ -133,6 +195,15 @@ impl AfterQueue {
         self.foreign_keys.is_empty() && self.rechecks.is_empty() && self.rows.is_empty() && self.statements.is_empty()
     }
 
+    /// Discards all events, and what earlier rounds have left behind.
+    #[inline]
+    pub fn clear(&mut self) {
+        debug_assert!(self.is_used || self.is_empty());
+        if self.is_used {
+            *self = AfterQueue::default();
+        }
+    }
+
     /// Fires the BEFORE STATEMENT triggers of a command in the order of `events`, and opens its transition tables.
     pub async fn begin(
         &mut self,
@@ -141,6 +212,7 @@ impl AfterQueue {
         assigned: &AssignedColumns,
         events: &[TriggerEvent],
     ) -> SqlResult<()> {
+        self.is_used = true;
         for event in events {
             self.begin_event(ctx, root, assigned, *event).await?;
         }
@@ -204,7 +276,11 @@ impl AfterQueue {
         assigned: &AssignedColumns,
         changes: &[Change],
     ) -> SqlResult<()> {
+        self.is_used = true;
         self.foreign_keys.record(ctx, command, changes).await?;
+        if !(changes[0].plan.stages | root.stages).has_any(Stage::AfterTriggers) {
+            return Ok(());
+        }
         for change in changes {
             self.capture(ctx, root, change)?;
             let (plan, event) = (&change.plan, change.event());
@@ -256,6 +332,7 @@ impl AfterQueue {
         row_keys: Vec<Key>,
     ) -> SqlResult<()> {
         if !row_keys.is_empty() {
+            self.is_used = true;
             self.charge(ctx, row_keys.iter().map(|key| size_of::<Key>() + key.len()).sum())?;
             self.unchecked = ctx.shared.deferred.as_ref().map(|deferred| deferred.hold_unchecked());
             self.rechecks.push(Recheck { plan: plan.clone(), index, row_keys });

@@ -6,7 +6,8 @@ use catalog::TriggerEvent;
 use keyspace::Key;
 use types::{Datum, Row};
 
-use super::plan::WritePlan;
+use super::column_mask::ColumnMask;
+use super::plan::{IndexPlan, WritePlan};
 
 /// The insertion, update or deletion of one table row.
 pub(super) struct Change {
@@ -16,6 +17,8 @@ pub(super) struct Change {
     pub old: Option<Row>,
     /// `None` for a deletion.
     pub new: Option<Row>,
+    /// The columns in which the new row of an update may differ from the old one. All columns for other changes.
+    pub touched: ColumnMask,
     /// The key of `old` in the primary index, if it has been encoded already.
     pub old_key: Option<Key>,
     /// Further values that RETURNING can refer to.
@@ -34,6 +37,7 @@ impl Change {
             plan: plan.clone(),
             old,
             new,
+            touched: ColumnMask::ALL,
             old_key: None,
             rest: Row::new(),
             is_move: false,
@@ -59,6 +63,12 @@ impl Change {
     /// The old and the new row of an update.
     pub fn pair(&self) -> Option<(&Row, &Row)> {
         self.old.as_ref().zip(self.new.as_ref())
+    }
+
+    /// Whether the row may have other entries in the index than before.
+    #[inline]
+    pub fn affects(&self, index: &IndexPlan) -> bool {
+        self.touched.may_overlap(index.mask) && self.pair().is_none_or(|(old, new)| differ(old, new, &index.columns))
     }
 }
 

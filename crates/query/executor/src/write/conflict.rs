@@ -12,7 +12,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::{Isolation, LockMode, LockSpec, LockWait, WrittenBy};
 use types::{Datum, Row};
 
-use super::after::SharedQueue;
+use super::after::QueueHandle;
 use super::change::{Change, assign, differ};
 use super::exclusion::{ExclusionRead, find_conflict};
 use super::latest::{WEAK_CLAIM, row_lock};
@@ -21,6 +21,7 @@ use super::plan::WritePlan;
 use super::store::StoreOptions;
 use super::subplans::Subplans;
 use super::writer::Writer;
+use crate::expressions::Evaluator;
 use crate::large_values::read_row;
 use crate::row_format::malformed;
 use crate::{Context, PlanRef};
@@ -30,9 +31,10 @@ pub(super) struct Upsert<'a> {
     /// Empty for all unique indexes and exclusion constraints.
     pub arbiters: &'a [keyspace::IndexId],
     pub subplans: &'a Subplans,
-    pub writer: &'a Writer,
+    pub evaluator: Evaluator,
+    pub writer: &'a mut Writer,
     /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
-    pub queue: &'a SharedQueue,
+    pub queue: &'a mut QueueHandle,
 }
 
 /// An insertion that has passed the BEFORE triggers and the checks.
@@ -84,7 +86,7 @@ impl Keys {
 
 impl Upsert<'_> {
     /// Stores and returns the resulting changes. The `rest` of each is a flag that is true for an update.
-    pub async fn run(&self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
+    pub async fn run(&mut self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
         if self.writer.has_nested_commands(ctx) {
             for insertion in &insertions {
                 self.arbiters(&insertion.plan).try_for_each(|(_, index)| index.check_not_dropped(ctx))?;
@@ -116,7 +118,7 @@ impl Upsert<'_> {
         Ok(false)
     }
 
-    async fn run_together(&self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
+    async fn run_together(&mut self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
         let mut proposed = Vec::with_capacity(insertions.len());
         for change in insertions {
             let keys = self.arbiter_keys(ctx, &change.plan, change.new.as_ref()).await?;
@@ -125,7 +127,10 @@ impl Upsert<'_> {
         let mut keys = look_up(ctx, &proposed, !matches!(self.clause.action, ConflictAction::DoNothing)).await?;
         let mut changes = Vec::with_capacity(proposed.len());
         let decided = self.decide(ctx, proposed, &mut keys, &mut changes).await;
-        ctx.txn().release_awaited(keys.take_unused()).await?;
+        let unused = keys.take_unused();
+        if !unused.is_empty() {
+            ctx.txn().release_awaited(unused).await?;
+        }
         // A unique violation in an earlier row takes precedence over a row that is affected twice.
         if decided.as_ref().err().is_none_or(|error| error.state() == sqlstate::CARDINALITY_VIOLATION) {
             // A CTE that a subquery reads may have inserted a key that was absent.
@@ -273,6 +278,9 @@ impl Upsert<'_> {
 
     /// The existing and the proposed row side by side, in the layout of the table that the statement names.
     fn side_by_side(&self, plan: &WritePlan, old: &Row, proposed: &Row) -> Row {
+        if std::ptr::eq(plan, &*self.writer.root) {
+            return [&old[..], &proposed[..]].concat();
+        }
         [old, proposed].into_iter().flat_map(|row| plan.to_ancestor(&self.writer.root, row.clone())).collect()
     }
 
@@ -287,13 +295,13 @@ impl Upsert<'_> {
         let ConflictAction::Update { assignments, condition } = &self.clause.action else { return Ok(None) };
         let both = self.side_by_side(plan, old, proposed);
         if let Some(condition) = condition
-            && !ctx.holds(condition, &both).await?
+            && !self.evaluator.holds(ctx, condition, &both).await?
         {
             return Ok(None);
         }
         let mut new = both[..self.writer.root.width].to_vec();
         for assignment in assignments {
-            new[assignment.column] = ctx.value(&assignment.value, &both).await?;
+            new[assignment.column] = self.evaluator.value(ctx, &assignment.value, &both).await?;
         }
         Ok(Some(new))
     }

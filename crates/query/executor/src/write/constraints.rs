@@ -4,6 +4,7 @@ use catalog::{Catalog, ColumnId, TriggerDescriptor, TriggerEvent, TriggerTiming}
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row, SqlType};
 
+use super::column_mask::ColumnMask;
 use super::plan::WritePlan;
 use crate::Context;
 use crate::large_values::is_unread;
@@ -25,7 +26,7 @@ fn suits_modifiers(ctx: &Context, value: &Datum, ty: SqlType) -> bool {
 impl WritePlan {
     pub(super) async fn compute_generated(&self, ctx: &Context, row: &mut Row) -> SqlResult<()> {
         for (position, expr) in &self.generated {
-            row[*position] = ctx.value(expr, row).await?;
+            row[*position] = self.evaluator.value(ctx, expr, row).await?;
         }
         Ok(())
     }
@@ -42,7 +43,8 @@ impl WritePlan {
         for (position, expr) in &self.generated {
             let column = self.column(*position);
             let is_computed = column.is_virtual || self.is_updated(column.id, assigned);
-            new[*position] = if is_computed { ctx.value(expr, new).await? } else { old[*position].clone() };
+            new[*position] =
+                if is_computed { self.evaluator.value(ctx, expr, new).await? } else { old[*position].clone() };
         }
         Ok(())
     }
@@ -69,9 +71,15 @@ impl WritePlan {
 
     /// Applies the modifiers of the columns to the values that the row gains. The binder omits that cast for an expression that
     /// has the modifier already, but a field of a `record` may only be expected to have it.
-    pub(super) fn apply_modifiers(&self, ctx: &Context, old: Option<&Row>, new: &mut Row) -> SqlResult<()> {
+    pub(super) fn apply_modifiers(
+        &self,
+        ctx: &Context,
+        old: Option<&Row>,
+        new: &mut Row,
+        touched: ColumnMask,
+    ) -> SqlResult<()> {
         for &(at, ty) in &self.with_modifiers {
-            if !suits_modifiers(ctx, &new[at], ty) && is_gained(old, new, at) {
+            if touched.may_contain(at) && !suits_modifiers(ctx, &new[at], ty) && is_gained(old, new, at) {
                 let applied = apply_modifiers(&ctx.shared.catalog, &mut new[at], ty);
                 applied.map_err(|error| error.on_column(&self.column(at).name))?;
             }
@@ -94,15 +102,23 @@ impl WritePlan {
 
     /// The positions of the values that are not of their column's type.
     #[inline]
-    fn mistyped_values(&self, row: &[Datum]) -> impl Iterator<Item = usize> {
-        let values = row.iter().zip(&self.types).enumerate();
+    fn mistyped_values(&self, row: &[Datum], among: ColumnMask) -> impl Iterator<Item = usize> {
+        let values = row.iter().zip(&self.types).enumerate().filter(move |(position, _)| among.may_contain(*position));
         values.filter(|(_, (value, ty))| !value.has_variant_of(**ty) && !is_unread(value)).map(|(position, _)| position)
     }
 
     /// 42804 for a value that the row gains, and that is not of its column's type. No statement should compute one, but if it
     /// were stored, the row could become unreadable.
-    pub(super) fn check_types(&self, ctx: &Context, old: Option<&Row>, new: &Row) -> SqlResult<()> {
-        let Some(position) = self.mistyped_values(new).find(|at| is_gained(old, new, *at)) else { return Ok(()) };
+    pub(super) fn check_types(
+        &self,
+        ctx: &Context,
+        old: Option<&Row>,
+        new: &Row,
+        touched: ColumnMask,
+    ) -> SqlResult<()> {
+        let Some(position) = self.mistyped_values(new, touched).find(|at| is_gained(old, new, *at)) else {
+            return Ok(());
+        };
         let (column, ty) = (&self.column(position).name, ctx.eval().describe_type(self.types[position]));
         let message = format!("value for column \"{column}\" is not of type {ty}");
         Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column))
@@ -129,7 +145,7 @@ impl WritePlan {
     #[inline]
     pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
         self.forbidden_null(row).is_none()
-            && self.mistyped_values(row).next().is_none()
+            && self.mistyped_values(row, ColumnMask::ALL).next().is_none()
             && self.with_modifiers.iter().all(|(at, ty)| suits_modifiers(ctx, &row[*at], *ty))
             && self.outdated_value(ctx, row).is_none()
             && self.alterable.iter().all(|(at, ty)| has_known_labels(&ctx.shared.catalog, &row[*at], *ty))
@@ -147,7 +163,7 @@ impl WritePlan {
             return Err(self.null_violation(ctx, row, position));
         }
         for check in self.checks.iter().filter(|check| check.is_validated || !only_validated) {
-            if let Datum::Bool(false) = ctx.value(&check.condition, row).await? {
+            if let Datum::Bool(false) = self.evaluator.value(ctx, &check.condition, row).await? {
                 if let Some(position) = check.not_null {
                     return Err(self.null_violation(ctx, row, position));
                 }

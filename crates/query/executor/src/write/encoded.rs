@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use keyspace::PackedWrite;
+use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use types::Datum;
 
@@ -21,14 +22,39 @@ pub(super) struct EncodedEntry {
     pub is_unique: bool,
 }
 
+/// The entries of one row in one index, sorted by key.
+pub(super) type EncodedEntries = SmallVec<[EncodedEntry; 1]>;
+
 /// The space that is reserved for each row at first.
 const ROW_BYTES: usize = 192;
 
+/// The largest buffer that a compiled statement keeps between its runs.
+const KEPT_BYTES_MAX: usize = 2048;
+
+/// Frees a buffer that is too large to keep for the next run of a compiled statement, and otherwise empties it.
+#[inline]
+pub(super) fn trim<T>(buffer: &mut Vec<T>) {
+    if buffer.capacity() * size_of::<T>() > KEPT_BYTES_MAX { *buffer = Vec::new() } else { buffer.clear() }
+}
+
+#[derive(Default)]
 pub(super) struct Encoded(Vec<u8>);
 
 impl Encoded {
     pub fn for_rows(rows: usize) -> Encoded {
         Encoded(Vec::with_capacity(rows * ROW_BYTES))
+    }
+
+    /// Empties the buffer for another batch.
+    #[inline]
+    pub fn restart(&mut self, rows: usize) {
+        self.0.clear();
+        self.0.reserve(rows * ROW_BYTES);
+    }
+
+    /// See [`trim`].
+    pub fn trim(&mut self) {
+        trim(&mut self.0);
     }
 
     #[inline]
@@ -54,8 +80,16 @@ impl Encoded {
         Ok(start..self.0.len())
     }
 
+    /// Adds the key that a row has for one term of an inverted index.
     #[inline]
-    fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
+    pub fn add_term_key(&mut self, format: &IndexFormat, term: &[u8], row: &[Datum]) -> SqlResult<Extent> {
+        let start = self.0.len();
+        format.put_term_key(&mut self.0, term, row)?;
+        Ok(start..self.0.len())
+    }
+
+    #[inline]
+    pub fn add_value(&mut self, format: &IndexFormat, index_row: &[Datum]) -> Extent {
         let start = self.0.len();
         format.put_value(&mut self.0, index_row);
         start..self.0.len()

@@ -15,14 +15,16 @@ use smallvec::{SmallVec, smallvec};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row, SqlType, keys};
 
+use super::column_mask::ColumnMask;
+use super::encoded::{Encoded, EncodedEntries, EncodedEntry};
 use super::named_key::{key_names, unique_violation};
 use super::plan::Exclusion;
 use super::plan::{IndexPlan, position_of};
 use super::planning::evaluable;
 use super::stages::{Stage, Stages};
-use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
 use crate::vector_index::VectorFormat;
+use crate::{Context, may_wait};
 
 pub(crate) struct Entry {
     pub key: Key,
@@ -50,11 +52,13 @@ impl IndexPlan {
         let predicate = descriptor.predicate.as_ref().map(|stored| evaluable(ctx, table, stored)).transpose()?;
         let expressions: Vec<Expr> =
             descriptor.expressions.iter().map(|stored| evaluable(ctx, table, stored)).collect::<SqlResult<_>>()?;
+        let columns: Vec<usize> = used.chain(primary_key).collect::<SqlResult<_>>()?;
         Ok(IndexPlan {
             table: format.clone(),
             number,
-            columns: used.chain(primary_key).collect::<SqlResult<_>>()?,
-            calls_routine: predicate.iter().chain(&expressions).any(Expr::calls_routine),
+            mask: ColumnMask::of(columns.iter().copied()),
+            columns,
+            may_wait: predicate.iter().chain(&expressions).any(may_wait),
             predicate,
             expressions,
             inverted: inverted_classes(table, descriptor),
@@ -92,17 +96,30 @@ impl IndexPlan {
 
     /// The entries of a table row.
     pub async fn entries(&self, ctx: &Context, row: &Row) -> SqlResult<Entries> {
-        if self.is_plain() {
-            return Ok(smallvec![self.entry(row)?]);
-        }
         // Boxed, to keep the futures of ordinary writes small.
-        match Box::pin(self.index_row(ctx, row)).await? {
-            None => Ok(Entries::new()),
-            Some(row) if self.inverted.is_empty() => Ok(smallvec![self.entry(&row)?]),
-            Some(row) => match &self.vector {
-                Some(vector) => Ok(smallvec![self.log_entry(ctx, vector, &row)?]),
-                None => self.inverted_entries(row.into_owned()),
-            },
+        let index_row =
+            if self.may_wait { Box::pin(self.index_row(ctx, row)).await? } else { self.index_row_now(ctx, row)? };
+        let Some(index_row) = index_row else { return Ok(Entries::new()) };
+        if self.inverted.is_empty() {
+            return Ok(smallvec![self.entry(&index_row)?]);
+        }
+        let mut bytes = Encoded::for_rows(1);
+        let encoded = self.encode(ctx, &index_row, &mut bytes)?;
+        let owned = |entry: &EncodedEntry| Entry {
+            key: bytes.get(&entry.key).into(),
+            value: Bytes::copy_from_slice(bytes.get(&entry.value)),
+            is_unique: entry.is_unique,
+        };
+        Ok(encoded.iter().map(owned).collect())
+    }
+
+    /// Encodes the entries of a result of [`IndexPlan::index_row`].
+    #[inline]
+    pub(super) fn encode(&self, ctx: &Context, index_row: &[Datum], bytes: &mut Encoded) -> SqlResult<EncodedEntries> {
+        match &self.vector {
+            _ if self.inverted.is_empty() => Ok(SmallVec::from_buf([bytes.add_row(self.format(), index_row)?])),
+            Some(vector) => Ok(SmallVec::from_buf([bytes.add_entry(&self.log_entry(ctx, vector, index_row)?)])),
+            None => self.encode_terms(index_row, bytes),
         }
     }
 
@@ -114,15 +131,21 @@ impl IndexPlan {
     }
 
     /// The entries to remove and to add, given those of the old and the new row. A vector index logs a removal instead.
-    pub(super) fn entries_to_write(&self, [old, mut new]: [Entries; 2]) -> [Entries; 2] {
+    #[inline]
+    pub(super) fn entries_to_write(
+        &self,
+        [old, mut new]: [EncodedEntries; 2],
+        bytes: &mut Encoded,
+    ) -> [EncodedEntries; 2] {
         if self.vector.is_none() {
             return [old, new];
         }
-        if let Some(old) = old.first().filter(|old| new.iter().all(|new| new.key != old.key)) {
-            new.push(Entry { key: VectorFormat::removal_key(&old.key), value: Bytes::new(), is_unique: false });
-            new.sort_by(|a, b| a.key.cmp(&b.key));
+        if let Some(old) = old.first().filter(|old| new.iter().all(|new| bytes.get(&new.key) != bytes.get(&old.key))) {
+            let key = VectorFormat::removal_key(&bytes.get(&old.key).into());
+            new.push(bytes.add_entry(&Entry { key, value: Bytes::new(), is_unique: false }));
+            new.sort_by(|a, b| bytes.get(&a.key).cmp(bytes.get(&b.key)));
         }
-        [Entries::new(), new]
+        [EncodedEntries::new(), new]
     }
 
     /// The table row with the values of the key expressions; `None` if it does not satisfy the predicate.
@@ -139,26 +162,48 @@ impl IndexPlan {
         Ok(Some(extended))
     }
 
+    /// [`IndexPlan::index_row`] of an index whose expressions cannot wait.
+    #[inline]
+    pub(super) fn index_row_now<'r>(&self, ctx: &Context, row: &'r Row) -> SqlResult<Option<Cow<'r, Row>>> {
+        debug_assert!(!self.may_wait);
+        if let Some(predicate) = &self.predicate
+            && !predicate.holds(row, &ctx.eval())?
+        {
+            return Ok(None);
+        }
+        if self.expressions.is_empty() {
+            return Ok(Some(Cow::Borrowed(row)));
+        }
+        let mut extended = Row::with_capacity(row.len() + self.expressions.len());
+        extended.extend_from_slice(row);
+        for expression in &self.expressions {
+            extended.push(expression.eval(row, &ctx.eval())?);
+        }
+        Ok(Some(Cow::Owned(extended)))
+    }
+
     fn entry(&self, index_row: &[Datum]) -> SqlResult<Entry> {
         let format = self.format();
         let is_unique = format.identifies(index_row);
         Ok(Entry { key: format.key_of(index_row)?, value: format.value_of(index_row), is_unique })
     }
 
-    fn inverted_entries(&self, mut row: Row) -> SqlResult<Entries> {
-        let mut terms = Vec::new();
-        for (ordinal, (class, (position, ty))) in self.inverted.iter().zip(&self.format().parts).enumerate() {
-            let value = self.format().term_source(&row, *position);
-            terms.extend(class.entries(&value, *ty).iter().map(|term| [&[ordinal as u8], &term[..]].concat()));
+    /// A term is the number of a key part, followed by one of the entries that its operator class extracts.
+    fn encode_terms(&self, index_row: &[Datum], bytes: &mut Encoded) -> SqlResult<EncodedEntries> {
+        let (format, mut entries, mut term) = (self.format(), EncodedEntries::new(), SmallVec::<[u8; 64]>::new());
+        let value = bytes.add_value(format, index_row);
+        for (ordinal, (class, (position, ty))) in self.inverted.iter().zip(&format.parts).enumerate() {
+            let extracted = class.entries(&format.term_source(index_row, *position), *ty);
+            entries.reserve(extracted.len());
+            for part in &extracted {
+                term.clear();
+                term.push(ordinal as u8);
+                term.extend_from_slice(part);
+                let key = bytes.add_term_key(format, &term, index_row)?;
+                entries.push(EncodedEntry { key, value: value.clone(), is_unique: false });
+            }
         }
-        let (format, width) = (self.format(), self.table.columns.len());
-        let value = format.value_of(&row);
-        let entry = |term: Vec<u8>| {
-            row.truncate(width);
-            row.push(Datum::Bytea(term.into()));
-            Ok(Entry { key: format.key_of(&row)?, value: value.clone(), is_unique: false })
-        };
-        terms.into_iter().map(entry).collect()
+        Ok(entries)
     }
 
     /// `(a, lower(b))=(1, x)`, for error messages.

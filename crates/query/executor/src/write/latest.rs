@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
+use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, ScanSpec};
 use types::Row;
@@ -10,6 +11,9 @@ use types::Row;
 use crate::large_values::{Wanted, missing_chunk, try_load};
 use crate::row_format::TableFormat;
 use crate::{BATCH_ROWS, Context};
+
+/// The number of keys that the write of one row usually locks at most.
+pub(super) const FEW_KEYS: usize = 4;
 
 /// Locks a key whether it exists or not, so that concurrent writers of one unique key wait for each other.
 pub(super) const CLAIM: LockSpec = LockSpec { absent_too: true, ..row_lock(LockMode::Update) };
@@ -24,6 +28,22 @@ pub(super) const fn row_lock(mode: LockMode) -> LockSpec {
 
 pub(super) async fn get(ctx: &Context, keys: &[Key], lock: Option<LockSpec>) -> SqlResult<Vec<Option<Bytes>>> {
     Ok(ctx.txn().get_latest(ctx.snapshot().with_own_writes(), keys, lock).await?)
+}
+
+/// Locks keys, and tells for each whether it exists. A few keys of local replicas need neither a future nor a vector.
+pub(super) async fn lock(ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+    let (snapshot, mut exist) = (ctx.snapshot().with_own_writes(), SmallVec::new());
+    if keys.len() <= FEW_KEYS {
+        for key in keys {
+            let Some(found) = ctx.txn().get_latest_now(snapshot, key, Some(lock)) else { break };
+            exist.push(found?.is_some());
+        }
+    }
+    if exist.len() < keys.len() {
+        let found = get(ctx, &keys[exist.len()..], Some(lock)).await?;
+        exist.extend(found.iter().map(Option::is_some));
+    }
+    Ok(exist)
 }
 
 /// Reports a conflict if one of these claimed unique keys was freed after the snapshot. The new entry would hide the former

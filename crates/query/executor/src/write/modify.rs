@@ -1,40 +1,43 @@
 //! The `Modify` operator: derives changes from its input rows, has them written, and computes RETURNING.
 //!
-//! The input of an INSERT is computed one row at a time if it calls a volatile user function, or if it is volatile and
-//! a later stage could notice. A data-modifying CTE returns each row before it writes the next if its statement calls
-//! such a function, `currval` or `lastval`.
+//! The first run compiles the statement into a [`Modification`], which later runs reuse together with its buffers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
-use catalog::TriggerEvent;
+use catalog::{TriggerDescriptor, TriggerEvent};
 use env::FastPath;
-use functions::Expr;
 use planner::plan::counter::Counter;
-use planner::plan::expression::{calls_volatile_routine, is_volatile, reads_last_value};
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
 use sqlstate::{ErrorKind, Retry, SqlError, SqlResult};
 use txn::WrittenBy;
-use types::{Datum, FunctionId, Row};
+use types::{Datum, Row};
 
-use super::after::SharedQueue;
+use super::after::QueueHandle;
 use super::backfill::{Build, add_to_index};
 use super::change::Change;
 use super::claims::ClaimBatch;
 use super::conflict::Upsert;
 use super::direct;
+use super::encoded::trim;
 use super::plan::{WritePlan, has_before_row_trigger};
 use super::planning::uses_setting;
 use super::policy::Policies;
+use super::row_order::{
+    has_volatile_input, observes_sequences, returns_single_rows, runs_statements_between_rows, statement_observes_input,
+};
 use super::stages::{Stage, Stages};
 use super::store::StoreOptions;
 use super::subplans::Subplans;
-use super::target::{Input, InputRow, chosen};
+use super::target::{Input, InputRow, add_rows, chosen};
 use super::writer::Writer;
 use crate::batch::COMPUTED_BYTES;
-use crate::expressions::Specialised;
+use crate::expressions::{Evaluator, Specialised};
 use crate::plan_ref::node_part;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, may_wait};
+
+/// The largest queue of input rows that is kept between runs.
+const KEPT_ROWS_MAX: usize = 32;
 
 /// Opens the operator of a `Modify` node.
 pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator> {
@@ -42,16 +45,18 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
     // A volatile function in the input must see the rows that were written before it is called.
     let input_runs_statements = runs_statements_between_rows(&node);
     let table = &node.table;
-    let may_observe_input = !table.triggers.is_empty()
-        || !table.checks.is_empty()
-        || table.partition_scheme().is_some()
-        || statement_observes_input(&node);
+    let may_observe_input = || {
+        !table.triggers.is_empty()
+            || !table.checks.is_empty()
+            || table.partition_scheme().is_some()
+            || statement_observes_input(&node)
+    };
     let has_counter = Counter::of(&node).is_some();
     let demand = if input_runs_statements && !has_counter
         || returns_single_rows(&node, &subplans) && has_volatile_input(&node)
     {
         Demand::at_most(1)
-    } else if has_counter || may_observe_input && has_volatile_input(&node) {
+    } else if has_counter || has_volatile_input(&node) && may_observe_input() {
         // A counter's first value and the triggers of partitions are known only when the statement runs.
         Demand::adjustable()
     } else {
@@ -62,15 +67,12 @@ pub fn open_modify(plan: &PlanRef, subplans: Subplans) -> SqlResult<BoxOperator>
         node,
         subplans,
         input,
+        rows_demanded: demand.rows(),
         demand,
         input_runs_statements,
-        is_input_done: false,
-        state: State::NotStarted,
+        modification: None,
+        phase: Phase::NotStarted,
     }))
-}
-
-fn runs_statements_between_rows(node: &plan::Modify) -> bool {
-    node.input.calls_volatile_routine() || node.input.repeats_set_config()
 }
 
 /// Whether the node has a [`Counter`] that may run ahead of the writes, given its present value and the table.
@@ -86,111 +88,119 @@ fn may_batch_counter(ctx: &Context, node: &plan::Modify, root: &WritePlan) -> bo
         && !uses_setting(&ctx.shared.catalog, &root.table, counter.name())
 }
 
-/// Whether the consumer must get each row before the next one is written.
-fn returns_single_rows(node: &plan::Modify, subplans: &Subplans) -> bool {
-    subplans.scope.returns_single_rows && !node.returning.is_empty()
-}
-
-/// Whether computing the input has effects that a later stage could notice.
-fn has_volatile_input(node: &plan::Modify) -> bool {
-    match node.operation {
-        Operation::Insert(_) => node.input.any_expr(is_volatile),
-        // Each input row would take a request for its lock, which a call of `random` does not justify.
-        Operation::Update(_) | Operation::Delete | Operation::Merge(_) => node.input.any_expr(advances_sequence),
-        Operation::Load | Operation::BuildIndex(_) => false,
-    }
-}
-
-fn advances_sequence(expr: &Expr) -> bool {
-    const NEXTVAL: FunctionId = FunctionId(1574);
-    expr.any(&mut |part| part.builtin_function() == Some(NEXTVAL))
-}
-
-/// Whether the expression can tell how far a sequence has advanced.
-fn observes_sequences(expr: &Expr) -> bool {
-    calls_volatile_routine(expr) || reads_last_value(expr) || advances_sequence(expr)
-}
-
-/// Whether RETURNING, ON CONFLICT, a policy or a view's condition observes sequences.
-fn statement_observes_input(node: &plan::Modify) -> bool {
-    let mut observes =
-        node.inputs().skip(1).any(|subplan| subplan.may_run_statements() || subplan.any_expr(observes_sequences));
-    node.exprs(&mut |expr| observes |= observes_sequences(expr));
-    observes
-}
-
-type InputRows = std::vec::IntoIter<InputRow>;
-
 struct Modify {
     node: PlanRef<plan::Modify>,
     subplans: Subplans,
     input: Input,
     demand: Demand,
+    /// The value of `demand` before a run.
+    rows_demanded: usize,
     input_runs_statements: bool,
-    is_input_done: bool,
-    state: State,
+    /// `None` before the first run.
+    modification: Option<Modification>,
+    phase: Phase,
 }
 
-#[expect(clippy::large_enum_variant, reason = "there is one for each write of a plan")]
-enum State {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
     NotStarted,
-    Running(Modification),
-    Done { count: u64 },
+    Writing,
+    /// The input has ended. The AFTER events wait until the consumer has got the last rows.
+    Written,
+    Done,
+}
+
+impl Modify {
+    async fn run(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        if self.modification.is_none() {
+            self.compile(ctx)?;
+        }
+        let modification = self.modification.as_mut().expect("the statement is compiled");
+        if self.phase == Phase::NotStarted {
+            self.phase = Phase::Writing;
+            modification.start(ctx).await?;
+            modification.is_last_write = !self.input_runs_statements
+                && !self.subplans.scope.writes.is_shared()
+                && direct::may_check_at_commit(ctx, &self.node, modification.stages);
+            if self.input_runs_statements && !modification.batches_counter || modification.observes_input {
+                self.demand.set(1);
+            }
+        }
+        let mut returned = Batch::default();
+        if self.phase == Phase::Writing {
+            let claims = modification.claim_batch(ctx);
+            let outcome = modification.write_input(ctx, &mut self.input, &claims, &mut returned).await;
+            if claims.finish(ctx, outcome).await? {
+                self.phase = Phase::Written;
+            }
+        }
+        if self.phase == Phase::Written && (returned.is_empty() || !modification.has_after_events()) {
+            modification.finish(ctx).await?;
+            self.phase = Phase::Done;
+        }
+        Ok(returned.non_empty())
+    }
+
+    #[cold]
+    fn compile(&mut self, ctx: &Context) -> SqlResult<()> {
+        let modification = Modification::compile(ctx, self.node.clone(), self.subplans.clone())?;
+        self.modification.insert(modification).may_repeat_rows = self.input.may_repeat_rows();
+        Ok(())
+    }
 }
 
 impl Operator for Modify {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move {
-            if matches!(self.state, State::NotStarted) {
-                let mut modification = Modification::begin(ctx, self.node.clone(), self.subplans.clone()).await?;
-                modification.may_repeat_rows = self.input.may_repeat_rows();
-                modification.is_last_write = !self.input_runs_statements
-                    && !self.subplans.scope.writes.is_shared()
-                    && direct::may_check_at_commit(ctx, &self.node, modification.stages);
-                if self.input_runs_statements && !modification.batches_counter || modification.observes_input(ctx) {
-                    self.demand.set(1);
-                }
-                self.state = State::Running(modification);
+        if self.phase == Phase::Done { NextBatch::end() } else { NextBatch::new(self.run(ctx)) }
+    }
+
+    fn reset(&mut self) -> bool {
+        if let Some(modification) = &mut self.modification {
+            modification.count = 0;
+            if self.phase != Phase::Done {
+                modification.release();
             }
-            let State::Running(modification) = &mut self.state else { return Ok(None) };
-            if !self.is_input_done {
-                let claims = modification.claim_batch(ctx);
-                let mut returned = Batch::default();
-                let outcome = modification.write_input(ctx, &mut self.input, &claims, &mut returned).await;
-                self.is_input_done = claims.finish(ctx, outcome).await?;
-                if !returned.is_empty() {
-                    return Ok(Some(returned));
-                }
-            }
-            self.state = State::Done { count: modification.finish(ctx).await? };
-            Ok(None)
-        })
+        }
+        self.phase = Phase::NotStarted;
+        self.demand.set(self.rows_demanded);
+        self.subplans.scope.writes.reset() && self.input.reset()
     }
 
     fn changed(&self) -> Option<u64> {
-        Some(match &self.state {
-            State::NotStarted => 0,
-            State::Running(modification) => modification.count,
-            State::Done { count } => *count,
-        })
+        Some(self.modification.as_ref().map_or(0, |modification| modification.count))
     }
 }
 
-/// One execution of a `Modify` node. COPY FROM pushes its rows into it directly.
+/// The compiled form of a `Modify` node, and the state of its current run. COPY FROM pushes its rows into it directly.
 pub struct Modification {
     node: PlanRef<plan::Modify>,
-    /// Those of an UPDATE.
-    assignments: Specialised<Assignment>,
     subplans: Subplans,
     writer: Writer,
-    queue: SharedQueue,
-    stages: Stages,
+    queue: QueueHandle,
+    /// Those of an UPDATE.
+    assignments: Specialised<Assignment>,
+    /// For all expressions of the node.
+    evaluator: Evaluator,
+    /// The stages of a run that does not batch a counter.
+    compiled_stages: Stages,
+    /// The table has statement-level triggers or transition tables.
+    has_statement_events: bool,
+    /// The node has a [`Counter`], and drives no data-modifying CTE.
+    has_counter: bool,
+    /// The stages of a row could see the side effects of computing later rows, for example through `currval`.
+    observes_input: bool,
     may_repeat_rows: bool,
+
+    stages: Stages,
     is_last_write: bool,
     /// The only calls of `set_config` are those of a [`Counter`], and they may run ahead of the writes.
     batches_counter: bool,
-    /// The locked input rows that wait until the consumer has got the row before them.
-    waiting: InputRows,
+    /// The locked input rows that have not been written yet.
+    rows: VecDeque<InputRow>,
+    /// Empty between batches.
+    changes: Vec<Change>,
+    /// An empty row, whose allocation the next new row takes.
+    spare_row: Row,
     /// Replaces the caller's context once [`Modification::lock_partitions`] has moved the statement.
     advanced: Option<Context>,
     count: u64,
@@ -199,6 +209,12 @@ pub struct Modification {
 impl Modification {
     /// Fires the BEFORE STATEMENT triggers.
     pub async fn begin(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
+        let mut modification = Modification::compile(ctx, node, subplans)?;
+        modification.start(ctx).await.map(|()| modification)
+    }
+
+    /// Resolves all that follows from the plan and the catalog.
+    fn compile(ctx: &Context, node: PlanRef<plan::Modify>, subplans: Subplans) -> SqlResult<Modification> {
         let root = WritePlan::of(ctx, &node.table)?;
         node.operation.events().into_iter().try_for_each(|event| root.check_replica_identity(event))?;
         // An update computes its new rows here, so RETURNING would see the sequence values of later rows.
@@ -211,41 +227,75 @@ impl Modification {
         let policies = Policies::of(&node, &subplans);
         let writer =
             Writer { is_load, policies, ..Writer::new(root, ctx.snapshot(), &node.operation.assigned_columns()) };
-        let queue = subplans.scope.writes.0.clone().unwrap_or_default();
-        if !writer.root.triggers.is_empty() {
-            Box::pin(queue.lock().await.begin(ctx, &writer.root, &writer.assigned, &node.operation.events())).await?;
-        }
-        // Those triggers may have changed the counter.
-        let batches_counter = !drives_writes
-            && may_batch_counter(ctx, &node, &writer.root)
-            && ctx.fast_paths().take(FastPath::BatchedCounter);
-        let stages = stages - Stage::NestedStatements.when(batches_counter);
-        let (may_repeat_rows, is_last_write) = (false, false);
-        let waiting = InputRows::default();
         let assignments = node.map(|node| match &node.operation {
             Operation::Update(assignments) => assignments.as_slice(),
             _ => &[],
         });
-        Ok(Modification {
-            node,
+        let mut waits = false;
+        node.exprs(&mut |expr| waits |= may_wait(expr));
+        let needs_statement =
+            |it: &TriggerDescriptor| !it.for_each_row || it.old_table.is_some() || it.new_table.is_some();
+        let mut modification = Modification {
+            queue: QueueHandle::of(&subplans.scope.writes),
             assignments: Specialised::new(assignments),
+            evaluator: if waits { Evaluator::Asynchronous } else { Evaluator::Synchronous },
+            compiled_stages: stages,
+            has_statement_events: node.table.triggers.iter().any(needs_statement),
+            has_counter: !drives_writes && Counter::of(&node).is_some(),
+            observes_input: false,
+            may_repeat_rows: false,
+            node,
             subplans,
             writer,
-            queue,
             stages,
-            may_repeat_rows,
-            is_last_write,
-            batches_counter,
-            waiting,
+            is_last_write: false,
+            batches_counter: false,
+            rows: VecDeque::new(),
+            changes: Vec::new(),
+            spare_row: Row::new(),
             advanced: None,
             count: 0,
-        })
+        };
+        modification.observes_input = has_volatile_input(&modification.node) && modification.has_observer(ctx);
+        Ok(modification)
+    }
+
+    /// Starts a run, and fires its BEFORE STATEMENT triggers.
+    async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
+        debug_assert!(self.count == 0 && self.rows.is_empty() && self.changes.is_empty());
+        self.writer.snapshot = ctx.snapshot();
+        if self.has_statement_events {
+            let (events, mut queue) = (self.node.operation.events(), self.queue.lock().await);
+            Box::pin(queue.begin(ctx, &self.writer.root, &self.writer.assigned, &events)).await?;
+        }
+        // Those triggers may have changed the counter.
+        self.batches_counter = self.has_counter
+            && may_batch_counter(ctx, &self.node, &self.writer.root)
+            && ctx.fast_paths().take(FastPath::BatchedCounter);
+        self.stages = self.compiled_stages - Stage::NestedStatements.when(self.batches_counter);
+        Ok(())
+    }
+
+    /// Drops the rows and events of a run, and the buffers that have grown large.
+    fn release(&mut self) {
+        self.assignments.reset();
+        self.writer.writes.trim();
+        trim(&mut self.changes);
+        trim(&mut self.spare_row);
+        if self.rows.capacity() > KEPT_ROWS_MAX {
+            self.rows = VecDeque::new()
+        } else {
+            self.rows.clear()
+        }
+        if let Some(queue) = self.queue.own() {
+            queue.clear();
+        }
     }
 
     /// Whether COPY must write each line before it reads the next. A default or a trigger may also change the settings under which
     /// that line is read.
     pub fn needs_single_lines(&self, ctx: &Context) -> bool {
-        self.node.input.may_run_statements() || self.has_insertion_trigger(ctx) || self.observes_input(ctx)
+        self.node.input.may_run_statements() || self.has_insertion_trigger(ctx) || self.observes_input
     }
 
     fn has_insertion_trigger(&self, ctx: &Context) -> bool {
@@ -254,18 +304,15 @@ impl Modification {
     }
 
     /// Whether each input row must be written before the next one is computed.
-    fn needs_single_rows(&self, ctx: &Context) -> bool {
-        !self.batches_counter && runs_statements_between_rows(&self.node) || self.observes_input(ctx)
+    fn needs_single_rows(&self) -> bool {
+        !self.batches_counter && runs_statements_between_rows(&self.node) || self.observes_input
     }
 
-    /// Whether the stages of a row could see the side effects of computing later rows, for example through `currval`.
-    fn observes_input(&self, ctx: &Context) -> bool {
+    /// Whether a stage can tell how far the input has been computed.
+    fn has_observer(&self, ctx: &Context) -> bool {
         let root = &self.writer.root;
         let mut conditions = root.checks.iter().map(|check| &check.condition).chain(root.triggers.0.iter().flatten());
-        let has_observer = statement_observes_input(&self.node)
-            || conditions.any(observes_sequences)
-            || self.has_insertion_trigger(ctx);
-        has_observer && has_volatile_input(&self.node)
+        statement_observes_input(&self.node) || conditions.any(observes_sequences) || self.has_insertion_trigger(ctx)
     }
 
     /// Lets the rows that are written until the result is finished have their unique keys checked together.
@@ -285,33 +332,35 @@ impl Modification {
         // If the statement calls `set_config`, the input may return one row at a time, so its batches are combined.
         let gathers_input = self.subplans.scope.stepping.is_change_certain()
             && matches!(self.node.operation, Operation::Insert(Some(_)))
-            && !(is_single || self.is_row_at_a_time() || self.needs_single_rows(ctx));
-        // Returning rows ends the batch of claims, so keep writing while that batch is open.
-        while returned.is_empty() || !is_single && claims.is_open() && !returned.is_full() && bytes < COMPUTED_BYTES {
-            if let Some(row) = self.waiting.next() {
-                returned.append(self.process(ctx, vec![row]).await?);
-                continue;
+            && !(is_single || self.is_row_at_a_time() || self.needs_single_rows());
+        // Returning rows ends the batch of claims, so keep writing while that batch is open. Reaching the end of a one-row
+        // input saves the next call its future.
+        let keeps_writing = !is_single && (claims.is_open() || input.has_one_row_at_most());
+        while returned.is_empty() || keeps_writing && !returned.is_full() && bytes < COMPUTED_BYTES {
+            let mut _settings = None;
+            if self.rows.is_empty() {
+                let (role, session) = (self.node.input_role, ctx.session()?);
+                let as_role = role.and_then(|role| session.run_as(role));
+                let batch = if gathers_input { Box::pin(input.next_full(ctx)).await? } else { input.next(ctx).await? };
+                let Some(mut batch) = batch else { return Ok(true) };
+                drop(as_role);
+                // The table's functions must not choose the search path under which `input_role` computes the next rows.
+                _settings = role.map(|_| session.preserve_settings());
+                if input.is_final() && !self.is_last_write {
+                    let Some(declined) = self.write_directly(ctx, batch).await? else { continue };
+                    batch = declined;
+                }
+                add_rows(&mut self.rows, batch);
+                if !input.is_final() {
+                    Box::pin(input.lock(ctx, &self.writer.root, &mut self.rows)).await?;
+                }
             }
-            let session = ctx.session()?;
-            let as_role = self.node.input_role.and_then(|role| session.run_as(role));
-            let batch = if gathers_input { Box::pin(input.next_full(ctx)).await? } else { input.next(ctx).await? };
-            let Some(mut batch) = batch else { return Ok(true) };
-            drop(as_role);
-            // The table's functions must not choose the search path under which `input_role` computes the next rows.
-            let _settings = self.node.input_role.map(|_| session.preserve_settings());
-            if input.is_final() && !self.is_last_write {
-                let Some(declined) = self.write_directly(ctx, batch).await? else { continue };
-                batch = declined;
+            let (first, count) = (returned.len(), if is_single { self.rows.len().min(1) } else { self.rows.len() });
+            self.process(ctx, count, returned).await?;
+            if claims.is_open() && !is_single {
+                bytes += returned.bytes_from(first);
+                claims.check_if_full(ctx).await?;
             }
-            let rows = input.lock(ctx, &self.writer.root, batch).await?;
-            if is_single {
-                self.waiting = rows.into_iter();
-                continue;
-            }
-            let rows = self.process(ctx, rows).await?;
-            bytes += rows.bytes();
-            returned.append(rows);
-            claims.check_if_full(ctx).await?;
         }
         Ok(false)
     }
@@ -325,7 +374,8 @@ impl Modification {
         let ctx = advanced.as_ref().unwrap_or(ctx);
         let Some(rows) = self.write_directly(ctx, rows).await? else { return Ok(()) };
         let claims = self.claim_batch(ctx);
-        let outcome = self.process(ctx, rows.into_iter().map(InputRow::from).collect()).await;
+        add_rows(&mut self.rows, rows);
+        let outcome = self.process(ctx, self.rows.len(), &mut Batch::default()).await;
         claims.finish(ctx, outcome).await.map(drop)
     }
 
@@ -363,16 +413,22 @@ impl Modification {
         Ok(declined)
     }
 
+    /// Whether [`Modification::finish`] has anything to queue or to run.
+    fn has_after_events(&mut self) -> bool {
+        self.has_statement_events || self.queue.own().is_some_and(|queue| !queue.is_empty())
+    }
+
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let ctx = self.advanced.as_ref().unwrap_or(ctx);
-        let mut queue = self.queue.lock().await;
-        if !self.writer.root.triggers.is_empty() {
-            Box::pin(queue.end(ctx, &self.writer.root, &self.writer.assigned, &self.node.operation.events())).await?;
+        if self.has_statement_events {
+            let (events, mut queue) = (self.node.operation.events(), self.queue.lock().await);
+            Box::pin(queue.end(ctx, &self.writer.root, &self.writer.assigned, &events)).await?;
         }
-        if !self.subplans.scope.writes.is_shared() && !queue.is_empty() {
+        if let Some(queue) = self.queue.own().filter(|queue| !queue.is_empty()) {
             Box::pin(queue.run(ctx)).await?;
         }
+        self.release();
         Ok(self.count)
     }
 
@@ -380,115 +436,132 @@ impl Modification {
         self.stages.has_any(Stage::NestedStatements)
     }
 
-    /// Writes a batch of input rows and returns their RETURNING rows.
-    async fn process(&mut self, ctx: &Context, rows: Vec<InputRow>) -> SqlResult<Batch> {
-        self.assignments.prepare(ctx, rows.len());
-        let mut returned = Batch::default();
-        if !self.is_row_at_a_time() {
-            let mut rows = rows.into_iter();
-            while !rows.as_slice().is_empty() {
-                self.process_together(ctx, &mut rows, &mut returned).await?;
-                if !rows.as_slice().is_empty() {
-                    ctx.yield_if_due().await?;
+    /// Writes the next `count` input rows, and appends their RETURNING rows to `returned`.
+    async fn process(&mut self, ctx: &Context, count: usize, returned: &mut Batch) -> SqlResult<()> {
+        self.assignments.prepare(ctx, count);
+        let rest = self.rows.len() - count;
+        while self.rows.len() > rest {
+            // A step leaves the last of its rows to the next one if they are large.
+            let together = if self.is_row_at_a_time() { 1 } else { self.rows.len() - rest };
+            match self.node.operation {
+                Operation::BuildIndex(index) => {
+                    let rows: Vec<Row> = self.rows.drain(..together).map(|row| row.values).collect();
+                    self.count += rows.len() as u64;
+                    Box::pin(add_to_index(ctx, &self.writer.root, index, &rows, Build::Private)).await?;
                 }
+                Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, together)).await?,
+                _ => self.change(ctx, together).await?,
             }
-            return Ok(returned);
-        }
-        for row in rows {
-            self.process_together(ctx, &mut vec![row].into_iter(), &mut returned).await?;
-        }
-        Ok(returned)
-    }
-
-    /// Writes at least one of the rows, and leaves the last ones if they are large.
-    async fn process_together(&mut self, ctx: &Context, rows: &mut InputRows, returned: &mut Batch) -> SqlResult<()> {
-        let changes = match &self.node.operation {
-            Operation::BuildIndex(index) => {
-                let rows: Vec<Row> = rows.map(|row| row.values).collect();
-                self.count += rows.len() as u64;
-                return Box::pin(add_to_index(ctx, &self.writer.root, *index, &rows, Build::Private)).await;
+            self.count += self.changes.iter().filter(|change| change.is_reported()).count() as u64;
+            if !self.node.view_checks.is_empty() {
+                Box::pin(self.check_views(ctx, &self.changes)).await?;
             }
-            Operation::Insert(Some(_)) => Box::pin(self.upsert(ctx, rows)).await?,
-            _ => self.change(ctx, rows).await?,
-        };
-        self.count += changes.iter().filter(|change| change.is_reported()).count() as u64;
-        if !self.node.view_checks.is_empty() {
-            Box::pin(self.check_views(ctx, &changes)).await?;
-        }
-        if !self.node.returning.is_empty() {
-            let mut versions = match self.node.location.versions {
-                Some(_) => super::change::versions(&self.writer.root, &changes),
-                None => Vec::new(),
+            if !self.node.returning.is_empty() {
+                self.compute_returning(ctx, returned).await?;
             }
-            .into_iter();
-            for Change { plan, old, new, rest, .. } in changes.into_iter().filter(Change::is_reported) {
-                let (stored, location) = (new.or(old).unwrap_or_default(), self.node.location);
-                let ctid = match location.ctid {
-                    Some(_) if plan.format.is_some() => {
-                        ctx.ctids_of(&plan.table, [plan.row_key(&stored)?].iter())?.pop()
-                    }
-                    _ => Some(Datum::Null),
-                };
-                let mut row = plan.to_ancestor(&self.writer.root, stored);
-                row.extend(rest);
-                let table_oid = location.table_oid.map(|position| (position, Datum::Oid(plan.table.oid.0)));
-                for (position, value) in table_oid.into_iter().chain(location.ctid.zip(ctid)) {
-                    row.resize(row.len().max(position + 1), Datum::Null);
-                    row[position] = value;
-                }
-                if let Some((position, versions)) = location.versions.zip(versions.next()) {
-                    row.resize(position, Datum::Null);
-                    row.extend(versions);
-                }
-                returned.push(ctx.compute(&self.node.returning, &row).await?);
+            if let Some(row) = self.changes.last_mut().and_then(|change| change.new.take()) {
+                self.spare_row = row;
+                self.spare_row.clear();
+            }
+            self.changes.clear();
+            if self.rows.len() > rest && !self.is_row_at_a_time() {
+                ctx.yield_if_due().await?;
             }
         }
         Ok(())
     }
 
-    async fn change(&self, ctx: &Context, rows: &mut InputRows) -> SqlResult<Vec<Change>> {
-        let mut changes = Vec::with_capacity(rows.len());
-        let prepared = self.prepare(ctx, rows, &mut changes).await;
+    /// Leaves the rows of the changes in an unspecified layout.
+    async fn compute_returning(&mut self, ctx: &Context, returned: &mut Batch) -> SqlResult<()> {
+        let (root, location, exprs) = (&self.writer.root, self.node.location, &self.node.returning[..]);
+        let mut versions = match location.versions {
+            Some(_) => super::change::versions(root, &self.changes),
+            None => Vec::new(),
+        }
+        .into_iter();
+        if returned.is_empty() {
+            *returned = Batch::with_capacity(self.changes.len(), exprs.len());
+        }
+        for change in &mut self.changes {
+            if !change.is_reported() {
+                continue;
+            }
+            let (plan, stored) = (&change.plan, change.new.take().or_else(|| change.old.take()).unwrap_or_default());
+            let ctid = match location.ctid {
+                Some(_) if plan.format.is_some() => ctx.ctids_of(&plan.table, [plan.row_key(&stored)?].iter())?.pop(),
+                _ => Some(Datum::Null),
+            };
+            let row = change.new.insert(plan.to_ancestor(root, stored));
+            row.append(&mut change.rest);
+            let table_oid = location.table_oid.map(|position| (position, Datum::Oid(plan.table.oid.0)));
+            for (position, value) in table_oid.into_iter().chain(location.ctid.zip(ctid)) {
+                row.resize(row.len().max(position + 1), Datum::Null);
+                row[position] = value;
+            }
+            if let Some((position, versions)) = location.versions.zip(versions.next()) {
+                row.resize(position, Datum::Null);
+                row.extend(versions);
+            }
+            if self.evaluator == Evaluator::Synchronous {
+                ctx.step().await?;
+                let eval = ctx.eval();
+                returned.try_push(exprs.iter().map(|expr| expr.eval(&row[..], &eval)))?;
+            } else {
+                returned.push(ctx.compute(exprs, row).await?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn change(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
+        let prepared = self.prepare(ctx, count).await;
         let allows_swaps = matches!(self.node.operation, Operation::Update(_));
         let options = StoreOptions { allows_swaps, is_last_write: self.is_last_write, ..StoreOptions::default() };
         // A unique violation in an earlier row takes precedence over a constraint violation in a later one.
         if prepared.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Constraint && !allows_swaps) {
-            self.check_new_rows(ctx, &changes).await?;
-            self.writer.apply(ctx, &changes, options, &mut *self.queue.lock().await).await?;
+            if self.writer.policies.is_some() {
+                Box::pin(self.writer.check_policies(ctx, self.changes.iter().collect())).await?;
+            }
+            self.writer.apply(ctx, &self.changes, options, &mut *self.queue.lock().await).await?;
         }
-        prepared.map(|()| changes)
+        prepared
     }
 
-    async fn upsert(&self, ctx: &Context, rows: &mut InputRows) -> SqlResult<Vec<Change>> {
-        let mut proposed = Vec::with_capacity(rows.len());
-        self.prepare(ctx, rows, &mut proposed).await?;
-        self.check_new_rows(ctx, &proposed).await?;
+    async fn upsert(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
+        self.prepare(ctx, count).await?;
+        if self.writer.policies.is_some() {
+            self.writer.check_policies(ctx, self.changes.iter().collect()).await?;
+        }
         let clause = self.node.map(|node| match &node.operation {
             Operation::Insert(Some(clause)) => clause,
             _ => unreachable!("the statement has ON CONFLICT"),
         });
         let arbiters = clause.arbiters_for(&ctx.shared.catalog, &self.node.table, &ctx.eval())?;
-        Upsert {
+        let mut upsert = Upsert {
             clause: clause.clone(),
             arbiters: &arbiters,
             subplans: &self.subplans,
-            writer: &self.writer,
-            queue: &self.queue,
-        }
-        .run(ctx, proposed)
-        .await
+            evaluator: self.evaluator,
+            writer: &mut self.writer,
+            queue: &mut self.queue,
+        };
+        self.changes = upsert.run(ctx, std::mem::take(&mut self.changes)).await?;
+        Ok(())
     }
 
-    async fn prepare(&self, ctx: &Context, rows: &mut InputRows, changes: &mut Vec<Change>) -> SqlResult<()> {
+    /// Turns at least one of the next `count` input rows into changes, and takes those through the stages before storage.
+    async fn prepare(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
         if let (Operation::Merge(actions), Some(policies)) = (&self.node.operation, &self.writer.policies) {
-            Box::pin(self.check_merge_targets(ctx, policies, actions, rows.as_slice())).await?;
+            Box::pin(self.check_merge_targets(ctx, policies, actions, count)).await?;
         }
-        let (mut reached, mut bytes) = (BTreeSet::new(), 0);
+        self.changes.reserve(count);
+        let (mut reached, mut bytes, rest) = (self.may_repeat_rows.then(BTreeSet::new), 0, self.rows.len() - count);
         while bytes < COMPUTED_BYTES
-            && let Some(row) = rows.next()
+            && self.rows.len() > rest
+            && let Some(row) = self.rows.pop_front()
         {
             // Only the first change to a row counts.
-            if let Some(key) = row.key.as_ref().filter(|_| self.may_repeat_rows)
+            if let (Some(key), Some(reached)) = (&row.key, &mut reached)
                 && (!reached.insert(key.clone())
                     || ctx.txn().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
             {
@@ -497,7 +570,7 @@ impl Modification {
                 }
                 continue;
             }
-            let mut change = match self.node.operation {
+            let change = match self.node.operation {
                 Operation::Insert(_) | Operation::Load => self.insertion(row.values),
                 _ => self.derive(ctx, row).await?,
             };
@@ -505,20 +578,9 @@ impl Modification {
             let new_bytes = change.new.iter().flatten().map(Datum::heap_bytes).sum::<usize>();
             interrupt::reserve_encoded(new_bytes)?;
             bytes += new_bytes;
-            if self.writer.prepare_plain(ctx, &mut change) {
-                changes.push(change);
-            } else {
-                self.writer.prepare(ctx, change, changes).await?;
-            }
+            self.writer.prepare(ctx, change, &mut self.changes).await?;
         }
         Ok(())
-    }
-
-    async fn check_new_rows(&self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
-        if self.writer.policies.is_none() {
-            return Ok(());
-        }
-        Box::pin(self.writer.check_policies(ctx, changes.iter().collect())).await
     }
 
     /// MERGE does not skip a row that policies forbid it to change. It fails.
@@ -527,10 +589,10 @@ impl Modification {
         ctx: &Context,
         policies: &Policies,
         actions: &[MergeAction],
-        rows: &[InputRow],
+        count: usize,
     ) -> SqlResult<()> {
         let (mut updated, mut deleted) = (Vec::new(), Vec::new());
-        for InputRow { values, .. } in rows {
+        for InputRow { values, .. } in self.rows.range(..count) {
             match chosen(actions, values) {
                 MergeAction::Insert(_) => {}
                 MergeAction::Update(_) => updated.push(values[..self.writer.root.width].to_vec()),
@@ -542,23 +604,27 @@ impl Modification {
     }
 
     #[inline]
-    fn insertion(&self, mut row: Row) -> Change {
-        row.reserve_exact(self.writer.root.width.saturating_sub(row.len()));
+    fn insertion(&mut self, mut row: Row) -> Change {
+        if row.capacity() < self.writer.root.width {
+            self.spare_row.reserve_exact(self.writer.root.width);
+            self.spare_row.append(&mut row);
+            row = std::mem::take(&mut self.spare_row);
+        }
         row.resize(self.writer.root.width, Datum::Null);
         Change::new(&self.writer.root, None, Some(row))
     }
 
     /// The change that the operation makes of an input row.
-    async fn derive(&self, ctx: &Context, InputRow { mut values, key }: InputRow) -> SqlResult<Change> {
-        let root = &self.writer.root;
+    async fn derive(&mut self, ctx: &Context, InputRow { mut values, key }: InputRow) -> SqlResult<Change> {
+        let width = self.writer.root.width;
         let assignments: Option<&[Assignment]> = match &self.node.operation {
             Operation::Insert(_) | Operation::Load | Operation::BuildIndex(_) => return Ok(self.insertion(values)),
             Operation::Update(_) => Some(&self.assignments),
             Operation::Delete => None,
             Operation::Merge(actions) => match chosen(actions, &values) {
                 MergeAction::Insert(exprs) => {
-                    let insertion = self.insertion(ctx.compute(exprs, &values).await?);
-                    return Ok(Change { rest: values.split_off(root.width), ..insertion });
+                    let new = self.evaluator.row(ctx, &exprs[..], &values).await?;
+                    return Ok(Change { rest: values.split_off(width), ..self.insertion(new) });
                 }
                 MergeAction::Update(assignments) => Some(assignments),
                 MergeAction::Delete => None,
@@ -566,13 +632,14 @@ impl Modification {
         };
         let mut new = None;
         if let Some(assignments) = assignments {
-            let new = new.insert(values[..root.width].to_vec());
+            let new = new.insert(std::mem::take(&mut self.spare_row));
+            new.extend_from_slice(&values[..width]);
             for assignment in assignments {
-                new[assignment.column] = ctx.value(&assignment.value, &values).await?;
+                new[assignment.column] = self.evaluator.value(ctx, &assignment.value, &values).await?;
             }
         }
-        let rest = values.split_off(root.width);
-        Ok(Change { old_key: key, rest, ..Change::new(root, Some(values), new) })
+        let rest = values.split_off(width);
+        Ok(Change { old_key: key, rest, ..Change::new(&self.writer.root, Some(values), new) })
     }
 
     /// 44000 if a new row is not visible in a view with a CHECK OPTION.

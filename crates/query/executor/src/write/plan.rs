@@ -14,7 +14,9 @@ use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
+use super::column_mask::ColumnMask;
 use super::stages::{Stage, Stages};
+use crate::expressions::Evaluator;
 use crate::row_format::TableFormat;
 use crate::vector_index::VectorFormat;
 
@@ -34,6 +36,10 @@ pub(crate) struct WritePlan {
     /// In the order of their names, in which PostgreSQL checks them.
     pub checks: Vec<Check>,
     pub generated: Vec<(usize, Expr)>,
+    /// For the checks and the generated columns.
+    pub(super) evaluator: Evaluator,
+    /// The columns that a foreign key from or to the table may depend on.
+    pub(super) key_columns: ColumnMask,
     /// `None` for a view or a partitioned table.
     pub(super) format: Option<Arc<TableFormat>>,
     /// In the order of the format's indexes.
@@ -162,10 +168,12 @@ pub(crate) struct IndexPlan {
     pub(super) stages: Stages,
     /// The columns that its entries depend on, including the primary key.
     pub(super) columns: Vec<usize>,
+    /// The same columns.
+    pub(super) mask: ColumnMask,
     pub(super) predicate: Option<Expr>,
     pub(super) expressions: Vec<Expr>,
-    /// The predicate or an expression may call a user function.
-    pub(super) calls_routine: bool,
+    /// The predicate or an expression may wait, for example because it calls a user function.
+    pub(super) may_wait: bool,
     /// For an inverted index: how each key part is split into terms.
     pub(super) inverted: Vec<OperatorClass>,
     pub(super) vector: Option<Box<VectorFormat>>,

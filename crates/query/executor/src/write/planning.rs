@@ -9,6 +9,7 @@ use planner::plan::expression::may_run_statements;
 use sqlstate::SqlResult;
 use types::{Datum, Oid, SqlType};
 
+use super::column_mask::ColumnMask;
 use super::hierarchy::positions_in_members;
 use super::plan::ForeignKey;
 use super::plan::IndexPlan;
@@ -17,6 +18,7 @@ use super::plan::{Check, WritePlan, missing, position_of};
 use super::plan::{ParentLink, Partitioning, RewritePlan};
 use super::stages::{Stage, Stages};
 use crate::Context;
+use crate::expressions::Evaluator;
 
 /// The keys under which the catalog keeps facts about all partitions of a table.
 #[derive(PartialEq)]
@@ -50,7 +52,9 @@ impl WritePlan {
         let rewrite = format.as_ref().zip(table.rewrite.as_deref());
         let rewrite = rewrite.map(|(format, rewrite)| RewritePlan::new(ctx, format, rewrite)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
-
+        let conditions = checks.iter().map(|check| &check.condition);
+        let evaluator = Evaluator::for_exprs(conditions.chain(generated.iter().map(|(_, expr)| expr)));
+        let indexes = indexes.unwrap_or_default();
         let triggers = Triggers::of(ctx, table)?;
         let is_row_at_a_time = *ctx.shared.catalog.derived(table, TreeProperty::RunsStatements, |catalog| {
             catalog.partition_tree(table).into_iter().any(|it| runs_statements(catalog, it))
@@ -70,7 +74,9 @@ impl WritePlan {
             checks,
             generated,
             format,
-            indexes: indexes.unwrap_or_default(),
+            evaluator,
+            key_columns: key_columns(table, &indexes)?,
+            indexes,
             rewrite: rewrite.map(Box::new),
             triggers,
             partitioning: table.partition_scheme().map(|scheme| Partitioning::of(ctx, table, scheme)).transpose()?,
@@ -80,8 +86,7 @@ impl WritePlan {
                 }),
             parent: table.partition_of.map(|parent| ParentLink::of(ctx, table, parent)).transpose()?,
             members: positions_in_members(&ctx.shared.catalog, table)?,
-            stages: Stages::of_table(&ctx.shared.catalog, table, |_| true)
-                | Stage::NestedStatements.when(is_row_at_a_time),
+            stages: Stages::of_table(&ctx.shared.catalog, table) | Stage::NestedStatements.when(is_row_at_a_time),
             replica_identity: [PublishedAction::Update, PublishedAction::Delete]
                 .map(|action| ctx.shared.catalog.check_replica_identity(table, action)),
             foreign_keys: OnceLock::new(),
@@ -166,6 +171,15 @@ fn resolve_once(
     }
     let keys = resolve()?.into_iter().map(Arc::new).collect();
     Ok(cell.get_or_init(|| keys))
+}
+
+/// The referencing columns, the primary key, and the columns of the other indexes that a foreign key can reference.
+fn key_columns(table: &Table, indexes: &[IndexPlan]) -> SqlResult<ColumnMask> {
+    let referencing = table.foreign_keys.iter().flat_map(|key| &key.columns).map(|id| position_of(table, *id));
+    let referencing = ColumnMask::of(referencing.collect::<SqlResult<Vec<_>>>()?);
+    let keys =
+        indexes.iter().filter(|it| it.stages.has_any(Stage::PrimaryKey | Stage::UniqueEntries | Stage::Exclusion));
+    Ok(keys.fold(referencing, |mask, index| mask | index.mask))
 }
 
 fn checks_of(ctx: &Context, table: &Table) -> SqlResult<Vec<Check>> {

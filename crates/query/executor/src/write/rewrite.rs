@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catalog::TableRewrite;
-use env::{BoxFuture, FastPath};
+use env::BoxFuture;
 use keyspace::{IndexId, Key, PackedWrite, index_span, table_span};
 use planner::plan::expression;
 use sqlstate::{ErrorKind, Retry, SCHEMA_CHANGED, SqlError, SqlResult, TRY_AGAIN};
@@ -28,12 +28,13 @@ use txn::{LockMode, LockSpec, Snapshot};
 use types::{Datum, Row};
 
 use super::change::{Change, differ};
+use super::column_mask::ColumnMask;
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::latest::{self, CLAIM, row_lock};
 use super::plan::{ColumnSource, RewritePlan, WritePlan, missing};
 use super::planning::evaluable;
 use super::row_ids::row_id;
-use super::store::{StoreOptions, store};
+use super::store::{StoreOptions, Writes, store};
 use crate::Context;
 use crate::large_values::ALL;
 use crate::row_format::TableFormat;
@@ -181,15 +182,12 @@ impl RewritePlan {
         let are_links_claimed = !linked.iter().all(|change| change.keeps_key());
         let rows = self.convert(ctx, &linked).await?;
         let (mut changes, mut links) = (Vec::with_capacity(rows.len()), Vec::<Link>::with_capacity(rows.len()));
-        let is_plain = self.target.stages.permit(FastPath::PlainRow);
         for (change, mut new) in linked.into_iter().zip(rows) {
             let (keeps_key, mut new_key) = (change.keeps_key(), None);
             if let Some(row) = &mut new {
-                if !(is_plain && self.target.fits_columns(ctx, row) && ctx.fast_paths().take(FastPath::PlainRow)) {
-                    self.target.compute_generated(ctx, row).await?;
-                    self.target.check_types(ctx, None, row)?;
-                    self.target.check_row(ctx, row, true).await?;
-                }
+                self.target.compute_generated(ctx, row).await?;
+                self.target.check_types(ctx, None, row, ColumnMask::ALL)?;
+                self.target.check_row(ctx, row, true).await?;
                 new_key = Some(self.target.row_key(row)?);
             }
             let (old_key, old) = change.copy.unzip();
@@ -202,7 +200,8 @@ impl RewritePlan {
         // A link that one row gives up and another takes over is written, not deleted.
         links.sort_unstable_by(|a, b| (&a.0, a.1.is_none()).cmp(&(&b.0, b.1.is_none())));
         links.dedup_by(|later, earlier| later.0 == earlier.0);
-        store(ctx, snapshot, &changes, StoreOptions { allows_swaps: true, ..StoreOptions::default() }).await?;
+        let options = StoreOptions { allows_swaps: true, ..StoreOptions::default() };
+        store(ctx, snapshot, &changes, options, &mut Writes::default()).await?;
         if !are_links_claimed && !links.is_empty() {
             let keys: Vec<Key> = links.iter().map(|(link, _)| link.clone()).collect();
             latest::get(ctx, &keys, Some(CLAIM)).await?;

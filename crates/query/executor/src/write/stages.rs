@@ -6,7 +6,7 @@
 use std::ops::{BitOr, Sub};
 
 use catalog::{
-    Catalog, ColumnDescriptor, ColumnId, IndexDescriptor, PublishedAction, RelationKind, Table, TableDescriptor,
+    Catalog, ColumnDescriptor, IndexDescriptor, PublishedAction, RelationKind, Table, TableDescriptor,
     TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
@@ -23,6 +23,8 @@ pub(crate) enum Stage {
     /// User code may run statements between two rows, so they are stored one at a time.
     NestedStatements,
     Triggers,
+    /// Changed rows may have to be queued for a trigger or its transition tables.
+    AfterTriggers,
     Generated,
     NotNull,
     Checks,
@@ -60,17 +62,12 @@ impl Stages {
     #[inline]
     pub fn permit(self, path: FastPath) -> bool {
         use Stage::{
-            Bounds, Checks, ComputedEntries, Entries, Exclusion, Generated, NotNull, Policies, PrimaryKey, Published,
-            Referenced, References, RefusedUpdates, Returning, Triggers, UniqueEntries,
+            Bounds, Checks, ComputedEntries, Entries, Generated, NotNull, Policies, PrimaryKey, Published, Referenced,
+            References, RefusedUpdates, Returning, UniqueEntries,
         };
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
         // A path accepts the stages that it runs or leaves in place, and those that its kind of write never reaches.
         let accepted = match path {
-            // A referenced column is part of a unique index, so an update of one needs further stages.
-            FastPath::PointUpdate => NotNull | Referenced | Published,
-            FastPath::PlainRow => {
-                storage | UniqueEntries | ComputedEntries | Exclusion | Triggers | References | Referenced | Published
-            }
             FastPath::UnreadValue => {
                 storage | UniqueEntries | ComputedEntries | Generated | Checks | References | Referenced | Returning
             }
@@ -99,8 +96,7 @@ impl Stages {
         self.0 & stages.into().0 != 0
     }
 
-    /// The stages of writes to a table that may change the columns for which `is_written` holds.
-    pub fn of_table(catalog: &Catalog, table: &Table, is_written: impl Fn(&ColumnId) -> bool) -> Stages {
+    pub fn of_table(catalog: &Catalog, table: &Table) -> Stages {
         let TableDescriptor {
             kind,
             columns,
@@ -158,14 +154,10 @@ impl Stages {
             | Stage::Bounds.when(partition_of.is_some())
             | Stage::Rewrite.when(rewrite.is_some() && table.stores_rows())
             | Stage::Checks.when(!checks.is_empty())
-            | Stage::References.when(foreign_keys.iter().any(|key| key.columns.iter().any(&is_written)))
+            | Stage::References.when(!foreign_keys.is_empty())
             | Stage::Referenced.when(!referenced_by.is_empty())
             | Stage::RefusedUpdates.when(catalog.check_replica_identity(table, PublishedAction::Update).is_err());
-        // Every entry includes the primary key, also in an index on a constant.
-        let uses_written = |index: &IndexDescriptor| index.used_columns().iter().any(&is_written);
-        let moves_row = table.primary().is_some_and(uses_written);
-        let affected = indexes.iter().filter(|index| moves_row || uses_written(index));
-        let parts = affected.map(|index| Stages::of_index(table, index));
+        let parts = indexes.iter().map(|index| Stages::of_index(table, index));
         parts
             .chain(columns.iter().map(Stages::of_column))
             .chain(triggers.iter().map(Stages::of_trigger))
@@ -247,7 +239,10 @@ impl Stages {
 
     /// Every trigger counts, whatever its events and conditions.
     pub fn of_trigger(trigger: &TriggerDescriptor) -> Stages {
-        Stage::Triggers | Stage::NestedStatements.when(trigger.for_each_row && trigger.timing != TriggerTiming::After)
+        let is_after = trigger.timing == TriggerTiming::After;
+        Stage::Triggers
+            | Stage::AfterTriggers.when(is_after)
+            | Stage::NestedStatements.when(trigger.for_each_row && !is_after)
     }
 
     /// The stages of a statement, given those of its table.
@@ -265,7 +260,8 @@ impl Stages {
             Operation::Insert(Some(_)) => stages | Stage::OnConflict,
             Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
             Operation::Load => {
-                stages - (Stage::Triggers | Stage::NestedStatements | Stage::References | Stage::Referenced)
+                let triggers = Stage::Triggers | Stage::AfterTriggers | Stage::NestedStatements;
+                stages - (triggers | Stage::References | Stage::Referenced)
             }
             Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
         }

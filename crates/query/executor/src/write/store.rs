@@ -4,6 +4,8 @@
 //! one of them is waited for, and the check then sees its outcome at every isolation level (protocol rule 21). A large
 //! transaction checks the keys of new rows without locks, and leaves concurrent writers to its commit (rule 50).
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use catalog::IndexState;
 use env::FastPath;
@@ -15,9 +17,8 @@ use types::Row;
 
 use super::change::{Change, differ};
 use super::claims::postpone;
-use super::encoded::{Encoded, EncodedEntry, Extent};
-use super::index::Entries;
-use super::latest::{self, CLAIM, row_lock};
+use super::encoded::{Encoded, EncodedEntries, EncodedEntry, Extent, trim};
+use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
 use super::plan::IndexPlan;
 use super::stages::Stage;
 use crate::Context;
@@ -50,8 +51,10 @@ struct Write {
 }
 
 impl Write {
-    fn of_entry(EncodedEntry { key, value, is_unique }: EncodedEntry, change: usize, index: usize) -> Write {
-        Write { key, value: Some(value), changes_key: false, is_unique, change, index }
+    #[inline]
+    fn of_entry(entry: &EncodedEntry, change: usize, index: usize) -> Write {
+        let (key, value) = (entry.key.clone(), Some(entry.value.clone()));
+        Write { key, value, changes_key: false, is_unique: entry.is_unique, change, index }
     }
 }
 
@@ -60,20 +63,29 @@ struct Unverified {
     change: usize,
     index: usize,
     /// Exactly one entry.
-    old: Entries,
-    new: Entries,
+    old: EncodedEntries,
+    new: EncodedEntries,
 }
 
-struct Writes<'t> {
-    values: ValueWriter<'t>,
+/// The index rows of a change's old and new row.
+type IndexRows<'c> = [Option<Cow<'c, Row>>; 2];
+
+/// What encoding a batch needs besides its changes.
+struct Sources<'c> {
+    values: ValueWriter<'c>,
     /// The stored form of each change's old row. Empty if none can have large values.
     old_rows: Vec<Option<Bytes>>,
-    /// The remaining results of [`entries_by_routines`].
-    computed: std::vec::IntoIter<[Entries; 2]>,
+    /// The remaining results of [`awaited_index_rows`].
+    awaited: std::vec::IntoIter<IndexRows<'c>>,
+}
+
+/// The writes of one batch. The next batch reuses the buffers.
+#[derive(Default)]
+pub(super) struct Writes {
     bytes: Encoded,
     /// Buffered first, because another row may claim a freed key.
-    removed: SmallVec<[Write; 2]>,
-    written: SmallVec<[Write; 2]>,
+    removed: Vec<Write>,
+    written: Vec<Write>,
     /// Updated rows that change a key or leave their partition. Their lock must now exclude KEY SHARE.
     upgrades: Vec<Key>,
     unverified: Vec<Unverified>,
@@ -88,10 +100,13 @@ pub(super) async fn store(
     snapshot: Snapshot,
     changes: &[Change],
     mut options: StoreOptions<'_>,
+    writes: &mut Writes,
 ) -> SqlResult<()> {
-    let mut writes = Writes::for_changes(changes.len(), ValueWriter::new(ctx.txn(), snapshot));
-    if changes.iter().any(|change| change.plan.stages.has_any(Stage::ComputedEntries)) {
-        writes.computed = Box::pin(entries_by_routines(ctx, changes)).await?.into_iter();
+    writes.restart(changes.len());
+    let values = ValueWriter::new(ctx.txn(), snapshot);
+    let mut sources = Sources { values, old_rows: Vec::new(), awaited: Default::default() };
+    if changes.iter().any(may_wait_for_entries) {
+        sources.awaited = Box::pin(awaited_index_rows(ctx, changes)).await?.into_iter();
     }
     if has_nested_commands(ctx, snapshot) {
         for change in changes {
@@ -101,20 +116,19 @@ pub(super) async fn store(
         (options.known_absent, options.is_last_write) = (&[], false);
     }
     if ctx.has_met_large_values() {
-        writes.old_rows = Box::pin(stored_old_rows(ctx, changes)).await?;
+        sources.old_rows = Box::pin(stored_old_rows(ctx, changes)).await?;
     }
     for (number, change) in changes.iter().enumerate().filter(|(_, change)| change.plan.stores_rows()) {
-        match (&change.old, &change.new) {
-            (None, Some(row))
-                if !change.plan.stages.has_any(Stage::ComputedEntries) && ctx.fast_paths().are_enabled() =>
-            {
-                writes.add_insertion(number, change, row)?;
-            }
-            _ => writes.add_change(ctx, number, change).await?,
+        if number > 0 {
+            ctx.step().await?;
         }
+        writes.add_change(ctx, &mut sources, number, change)?;
     }
     if !writes.unverified.is_empty() {
         Box::pin(writes.add_unverified(ctx, changes)).await?;
+    }
+    if writes.upgrades.is_empty() && !writes.removed.iter().chain(&writes.written).any(|write| write.is_unique) {
+        return writes.buffer(ctx, snapshot, false);
     }
     let claims = writes.unique_by_key(&writes.written);
     // The commit must report a duplicate exactly as the statement would, although it knows only the key.
@@ -138,12 +152,7 @@ pub(super) async fn store(
         }
         Box::pin(latest::check_reused(ctx, keys)).await?;
     }
-    let packed = writes.removed.iter().chain(&writes.written).map(|write| {
-        let value = write.value.as_ref().map(|value| writes.bytes.get(value));
-        let must_be_absent = is_checked_at_commit && write.is_unique;
-        (writes.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
-    });
-    ctx.txn().put_batch(snapshot, packed)?;
+    writes.buffer(ctx, snapshot, is_checked_at_commit)?;
     if is_unlocked && options.may_be_read && !may_replace_rows(ctx, changes) {
         let mut keys = Vec::with_capacity(claims.len());
         for claim in &claims {
@@ -185,35 +194,28 @@ pub(super) fn check_unmodified(ctx: &Context, snapshot: Snapshot, change: &Chang
         .with_hint("Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows."))
 }
 
-/// The secondary indexes in which a change may have other entries than before, with their positions.
-fn affected_indexes(change: &Change) -> impl Iterator<Item = (usize, &IndexPlan)> {
-    let indexes = change.plan.indexes.iter().enumerate().skip(1);
-    indexes.filter(|(_, index)| change.pair().is_none_or(|(old, new)| differ(old, new, &index.columns)))
+fn may_wait_for_entries(change: &Change) -> bool {
+    change.plan.stages.has_any(Stage::ComputedEntries) && change.plan.indexes.iter().any(|index| index.may_wait)
 }
 
-/// The entries of the old and of the new row.
-async fn entries_of(ctx: &Context, index: &IndexPlan, change: &Change) -> SqlResult<[Entries; 2]> {
-    let mut entries = [Entries::new(), Entries::new()];
-    for (entries, row) in entries.iter_mut().zip([&change.old, &change.new]) {
-        if let Some(row) = row {
-            *entries = index.entries(ctx, row).await?;
-        }
-    }
-    Ok(entries)
-}
-
-/// The entries in the affected indexes that call user functions, in the order of the changes and then of the indexes.
-async fn entries_by_routines(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<[Entries; 2]>> {
-    let mut computed = Vec::new();
+/// The index rows for the affected indexes whose expressions may wait, in the order of the changes and then of the indexes.
+async fn awaited_index_rows<'c>(ctx: &Context, changes: &'c [Change]) -> SqlResult<Vec<IndexRows<'c>>> {
+    let mut awaited = Vec::new();
     for change in changes {
-        for (_, index) in affected_indexes(change) {
-            if index.calls_routine {
+        for index in &change.plan.indexes {
+            if index.may_wait && change.affects(index) {
                 ctx.step().await?;
-                computed.push(entries_of(ctx, index, change).await?);
+                let mut index_rows = [None, None];
+                for (index_row, row) in index_rows.iter_mut().zip([&change.old, &change.new]) {
+                    if let Some(row) = row {
+                        *index_row = index.index_row(ctx, row).await?;
+                    }
+                }
+                awaited.push(index_rows);
             }
         }
     }
-    Ok(computed)
+    Ok(awaited)
 }
 
 /// Reads the old rows again, for their references to large values. The rows are locked already, but a locking read needs no
@@ -234,19 +236,33 @@ async fn stored_old_rows(ctx: &Context, changes: &[Change]) -> SqlResult<Vec<Opt
     Ok(rows)
 }
 
-impl<'t> Writes<'t> {
-    fn for_changes(count: usize, values: ValueWriter<'t>) -> Writes<'t> {
-        let written = SmallVec::with_capacity(count);
-        Writes {
-            values,
-            old_rows: Vec::new(),
-            computed: Default::default(),
-            bytes: Encoded::for_rows(count),
-            removed: SmallVec::new(),
-            written,
-            upgrades: Vec::new(),
-            unverified: Vec::new(),
-        }
+impl Writes {
+    #[inline]
+    fn restart(&mut self, changes: usize) {
+        self.bytes.restart(changes);
+        self.removed.clear();
+        self.written.clear();
+        self.written.reserve(changes);
+        self.upgrades.clear();
+        self.unverified.clear();
+    }
+
+    /// Frees the buffers that have grown large.
+    pub fn trim(&mut self) {
+        self.bytes.trim();
+        trim(&mut self.removed);
+        trim(&mut self.written);
+        trim(&mut self.upgrades);
+    }
+
+    /// Hands the writes to the transaction.
+    fn buffer(&self, ctx: &Context, snapshot: Snapshot, is_checked_at_commit: bool) -> SqlResult<()> {
+        let packed = self.removed.iter().chain(&self.written).map(|write| {
+            let value = write.value.as_ref().map(|value| self.bytes.get(value));
+            let must_be_absent = is_checked_at_commit && write.is_unique;
+            (self.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
+        });
+        Ok(ctx.txn().put_batch(snapshot, packed)?)
     }
 
     #[inline]
@@ -254,41 +270,43 @@ impl<'t> Writes<'t> {
         self.bytes.get(&write.key)
     }
 
-    /// [`Writes::add_change`] for a new row whose indexes evaluate no expressions.
-    fn add_insertion(&mut self, number: usize, change: &Change, row: &Row) -> SqlResult<()> {
-        self.add_row(number, change)?;
-        for (position, index) in change.plan.indexes.iter().enumerate().skip(1) {
-            let entry = self.bytes.add_row(index.format(), row)?;
-            self.written.push(Write::of_entry(entry, number, position));
-        }
-        Ok(())
-    }
-
-    async fn add_change(&mut self, ctx: &Context, number: usize, change: &Change) -> SqlResult<()> {
-        ctx.step().await?;
+    fn add_change(
+        &mut self,
+        ctx: &Context,
+        sources: &mut Sources<'_>,
+        number: usize,
+        change: &Change,
+    ) -> SqlResult<()> {
         let first_written = self.written.len();
-        let mut moves_key = self.add_row(number, change)?;
-        for (position, index) in affected_indexes(change) {
-            let entries = match index.calls_routine {
-                true => self.computed.next().expect("the entries were computed in this order"),
-                false => entries_of(ctx, index, change).await?,
-            };
-            let [old, new] = index.entries_to_write(entries);
+        let mut moves_key = self.add_row(sources, number, change)?;
+        for (position, index) in change.plan.indexes.iter().enumerate().skip(1) {
+            if let (None, Some(row), true) = (&change.old, &change.new, index.is_plain()) {
+                let entry = self.bytes.add_row(index.format(), row)?;
+                self.written.push(Write::of_entry(&entry, number, position));
+                continue;
+            }
+            if !change.affects(index) {
+                continue;
+            }
+            let [old, new] = self.encode_entries(ctx, sources, index, change)?;
             if index.descriptor().state == IndexState::WriteOnly && old.first().is_some_and(|entry| entry.is_unique) {
                 self.unverified.push(Unverified { change: number, index: position, old, new });
                 continue;
             }
             let is_referenceable = index.format().unique && index.is_plain();
-            moves_key |= self.add_entries(number, position, old, new) && is_referenceable;
+            moves_key |= self.add_entries(number, position, &old, &new) && is_referenceable;
         }
+        let Some((old, new)) = change.pair().filter(|_| change.touched.may_overlap(change.plan.key_columns)) else {
+            return Ok(());
+        };
         // A key that changes to an equal value, like 1.0 to 1.00, keeps its entry but cascades.
         for write in self.written[first_written..].iter().filter(|write| !write.is_unique) {
-            if change.pair().is_some_and(|(old, new)| changes_unique_key(&change.plan.indexes[write.index], old, new)) {
+            if changes_unique_key(&change.plan.indexes[write.index], old, new) {
                 self.upgrades.push(self.bytes.get(&write.key).into());
                 moves_key = true;
             }
         }
-        if moves_key && change.pair().is_some() {
+        if moves_key {
             for write in &mut self.written[first_written..] {
                 write.changes_key = change.plan.indexes[write.index].format().unique;
             }
@@ -297,39 +315,63 @@ impl<'t> Writes<'t> {
         Ok(())
     }
 
+    /// The entries to remove from a secondary index, and those to add.
+    fn encode_entries(
+        &mut self,
+        ctx: &Context,
+        sources: &mut Sources<'_>,
+        index: &IndexPlan,
+        change: &Change,
+    ) -> SqlResult<[EncodedEntries; 2]> {
+        let mut awaited = index.may_wait.then(|| sources.awaited.next().expect("they were computed in this order"));
+        let mut entries = [EncodedEntries::new(), EncodedEntries::new()];
+        for (side, row) in [&change.old, &change.new].into_iter().enumerate() {
+            let index_row = match (&mut awaited, row) {
+                (Some(awaited), _) => awaited[side].take(),
+                (None, Some(row)) => index.index_row_now(ctx, row)?,
+                (None, None) => None,
+            };
+            if let Some(index_row) = index_row {
+                entries[side] = index.encode(ctx, &index_row, &mut self.bytes)?;
+            }
+        }
+        Ok(index.entries_to_write(entries, &mut self.bytes))
+    }
+
     /// Locks and reads the old keys, so that a row neither deletes nor overwrites the entry of a duplicate (protocol rule 36).
     async fn add_unverified(&mut self, ctx: &Context, changes: &[Change]) -> SqlResult<()> {
         let unverified = std::mem::take(&mut self.unverified);
-        let keys: Vec<Key> = unverified.iter().map(|it| it.old[0].key.clone()).collect();
+        let keys: Vec<Key> = unverified.iter().map(|it| self.bytes.get(&it.old[0].key).into()).collect();
         let found = latest::get(ctx, &keys, Some(CLAIM)).await?;
-        for (Unverified { change, index, mut old, new }, stored) in unverified.into_iter().zip(found) {
+        for ((Unverified { change, index, mut old, new }, stored), key) in unverified.into_iter().zip(found).zip(&keys)
+        {
             let (plan, entry) = (&changes[change].plan.indexes[index], &old[0]);
             let counts_as_own = match stored {
                 Some(stored) => {
                     let locator = plan.table().locator(plan.format())?;
-                    locator.row_key(&entry.key, &stored)? == locator.row_key(&entry.key, &entry.value)?
+                    locator.row_key(key, &stored)? == locator.row_key(key, self.bytes.get(&entry.value))?
                 }
                 // A row that keeps the key must claim it. One that gives it up writes a tombstone.
-                None => new.iter().all(|new| new.key != entry.key),
+                None => new.iter().all(|new| *self.bytes.get(&new.key) != key[..]),
             };
             if !counts_as_own {
                 old.clear();
             }
-            self.add_entries(change, index, old, new);
+            self.add_entries(change, index, &old, &new);
         }
         self.written.sort_by_key(|write| write.change);
         Ok(())
     }
 
     /// Adds the writes to the primary index. Returns true if the row's key changes.
-    fn add_row(&mut self, number: usize, change: &Change) -> SqlResult<bool> {
+    fn add_row(&mut self, sources: &Sources<'_>, number: usize, change: &Change) -> SqlResult<bool> {
         let (plan, primary) = (&change.plan, change.plan.format().primary());
         let old_key = match (&change.old_key, &change.old) {
             (None, Some(old)) => Some(self.bytes.add_key(primary, old)?),
             (known, _) => known.as_ref().map(|key| self.bytes.add(key)),
         };
         let new_key = match (&change.old, &change.new) {
-            (Some(old), Some(new)) if !differ(old, new, &plan.indexes[0].columns) => old_key.clone(),
+            (Some(_), Some(_)) if !change.affects(&plan.indexes[0]) => old_key.clone(),
             (_, Some(new)) => Some(self.bytes.add_key(primary, new)?),
             (_, None) => None,
         };
@@ -343,29 +385,31 @@ impl<'t> Writes<'t> {
             }
             self.removed.push(Write { changes_key: true, ..write(key, None) });
         }
-        let stored = self.old_rows.get(number).and_then(Option::as_deref);
+        let stored = sources.old_rows.get(number).and_then(Option::as_deref);
         if let Some((key, new)) = new_key.zip(change.new.as_ref()) {
             let old = change.old.as_deref().zip(stored).map(|(values, stored)| OldRow { values, stored });
-            self.written.push(write(key, Some(self.bytes.add_table_row(&self.values, primary, old, new)?)));
+            self.written.push(write(key, Some(self.bytes.add_table_row(&sources.values, primary, old, new)?)));
         } else if let Some(stored) = stored {
-            self.values.delete_row(primary, stored)?;
+            sources.values.delete_row(primary, stored)?;
         }
         Ok(moves)
     }
 
     /// Adds the difference between the old and new entries of a secondary index. Returns true if an entry is removed.
-    fn add_entries(&mut self, change: usize, index: usize, old: Entries, new: Entries) -> bool {
-        let find = |entries: &Entries, key: &Key| entries.binary_search_by(|entry| entry.key.cmp(key)).ok();
+    fn add_entries(&mut self, change: usize, index: usize, old: &[EncodedEntry], new: &[EncodedEntry]) -> bool {
+        let bytes = &self.bytes;
+        let find = |entries: &[EncodedEntry], key: &Extent| {
+            entries.binary_search_by(|entry| bytes.get(&entry.key).cmp(bytes.get(key))).ok()
+        };
         let removed_before = self.removed.len();
-        for entry in old.iter().filter(|entry| find(&new, &entry.key).is_none()) {
-            let (key, is_unique) = (self.bytes.add(&entry.key), entry.is_unique);
-            self.removed.push(Write { key, value: None, changes_key: true, is_unique, change, index });
+        for entry in old.iter().filter(|entry| find(new, &entry.key).is_none()) {
+            self.removed.push(Write { value: None, changes_key: true, ..Write::of_entry(entry, change, index) });
         }
-        for entry in &new {
-            let before = find(&old, &entry.key).map(|at| &old[at].value);
-            if before != Some(&entry.value) {
+        for entry in new {
+            let before = find(old, &entry.key).map(|at| bytes.get(&old[at].value));
+            if before != Some(bytes.get(&entry.value)) {
                 let is_unique = entry.is_unique && before.is_none();
-                self.written.push(Write { is_unique, ..Write::of_entry(self.bytes.add_entry(entry), change, index) });
+                self.written.push(Write { is_unique, ..Write::of_entry(entry, change, index) });
             }
         }
         self.removed.len() > removed_before
@@ -385,7 +429,7 @@ impl<'t> Writes<'t> {
         if !self.only_claims(claims, options) {
             return Ok(false);
         }
-        let keys: SmallVec<[&[u8]; 2]> = claims.iter().map(|claim| self.key(claim)).collect();
+        let keys: SmallVec<[&[u8]; FEW_KEYS]> = claims.iter().map(|claim| self.key(claim)).collect();
         Ok(ctx.txn().may_insert_unlocked(&keys).await?)
     }
 
@@ -415,19 +459,19 @@ impl<'t> Writes<'t> {
         // Other transactions may reference a row through a key that is freed. A deleted row is locked already.
         let is_deleted_row = |write: &Write| write.index == 0 && !self.rewrites_row(write.change);
         let released = freed.iter().filter(|write| !is_deleted_row(write));
-        let mut keys: Vec<Key> = unknown.map(|write| self.key(write).into()).collect();
+        let mut keys: SmallVec<[Key; FEW_KEYS]> = unknown.map(|write| self.key(write).into()).collect();
         keys.extend(released.map(|write| self.key(write).into()).chain(self.upgrades.iter().cloned()));
         keys.sort_unstable();
         keys.dedup();
-        let found = if keys.is_empty() {
-            Vec::new()
-        } else if !self.upgrades.is_empty() && ctx.session()?.may_restart() {
-            ctx.txn().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?
+        let found = if !self.upgrades.is_empty() && ctx.session()?.may_restart() {
+            let found = ctx.txn().get_upgrading(ctx.snapshot(), &keys, CLAIM).await?;
+            found.iter().map(Option::is_some).collect()
         } else {
-            latest::get(ctx, &keys, Some(CLAIM)).await?
+            latest::lock(ctx, &keys, CLAIM).await?
         };
+        let has_found = found.contains(&true);
         let is_taken = |claim: &Write| {
-            let exists = position_in(&keys, claim).is_some_and(|at| found[at].is_some());
+            let exists = has_found && position_in(&keys, claim).is_some_and(|at| found[at]);
             let freed_by =
                 freed.binary_search_by(|write| self.key(write).cmp(self.key(claim))).map(|at| freed[at].change);
             exists && !freed_by.is_ok_and(|change| options.allows_swaps || change <= claim.change)
@@ -442,8 +486,8 @@ impl<'t> Writes<'t> {
     }
 
     /// Writes with equal keys stay in row order.
-    fn unique_by_key<'w>(&self, writes: &'w [Write]) -> SmallVec<[&'w Write; 2]> {
-        let mut unique: SmallVec<[&Write; 2]> = writes.iter().filter(|write| write.is_unique).collect();
+    fn unique_by_key<'w>(&self, writes: &'w [Write]) -> SmallVec<[&'w Write; FEW_KEYS]> {
+        let mut unique: SmallVec<[&Write; FEW_KEYS]> = writes.iter().filter(|write| write.is_unique).collect();
         unique.sort_by(|a, b| self.key(a).cmp(self.key(b)));
         unique
     }

@@ -1,16 +1,18 @@
 //! Reads the rows that UPDATE, DELETE or MERGE is to change, and locks them.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use catalog::TableUse;
 use keyspace::Key;
 use planner::plan::write::{MergeAction, Operation};
-use planner::plan::{self, ApplyKind, JoinKind, Node, Plan};
+use planner::plan::{self, ApplyKind, JoinKind, KeyMatch, KeyRanges, Node, Plan};
+use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use txn::LockMode;
 use types::Row;
 
-use super::latest::row_lock;
+use super::latest::{FEW_KEYS, row_lock};
 use super::plan::WritePlan;
 use super::subplans::Subplans;
 use super::unused::unused_columns;
@@ -40,6 +42,8 @@ pub(super) struct Input {
     locks: Option<(RowLocks, LockMode)>,
     /// The statement may reach a row more than once: through a join, or in another of its parts.
     may_repeat_rows: bool,
+    has_one_row_at_most: bool,
+    on_newer: OnNewer,
 }
 
 impl Input {
@@ -62,7 +66,16 @@ impl Input {
             _ => (subplans.open(&plan, demand)?, mode.map(|mode| (RowLocks::new(plan.clone(), scope.on_newer), mode))),
         };
         let may_repeat_rows = mode.is_some() && (scope.writes.is_shared() || may_repeat_rows(&plan));
-        Ok(Input { node: node.clone(), operator, locks, may_repeat_rows })
+        let (has_one_row_at_most, on_newer) = (has_one_row_at_most(&plan), scope.on_newer);
+        Ok(Input { node: node.clone(), operator, locks, may_repeat_rows, has_one_row_at_most, on_newer })
+    }
+
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) -> bool {
+        if let Some((locks, _)) = &mut self.locks {
+            *locks = RowLocks::new(self.node.map(|node| &node.input), self.on_newer);
+        }
+        self.operator.reset()
     }
 
     /// The next rows; `None` at the end.
@@ -70,7 +83,11 @@ impl Input {
         let Some(batch) = self.operator.next(ctx).await? else {
             return self.locks.as_mut().map_or(Ok(()), |(locks, _)| locks.finish()).map(|()| None);
         };
-        ctx.yield_if_due().await?;
+        if self.has_one_row_at_most {
+            ctx.shared.cancel.check()?;
+        } else {
+            ctx.yield_if_due().await?;
+        }
         Ok(Some(batch))
     }
 
@@ -90,34 +107,50 @@ impl Input {
         self.locks.is_none() && !self.may_repeat_rows
     }
 
-    /// Locks the rows, and returns those that remain. Rows that the statement may reach again have their keys.
-    pub async fn lock(&mut self, ctx: &Context, root: &Arc<WritePlan>, batch: Batch) -> SqlResult<Vec<InputRow>> {
-        let mut rows: Vec<InputRow> = batch.into_iter().map(InputRow::from).collect();
-        if !self.is_final() {
-            for row in rows.iter_mut().filter(|row| has_existing_row(&self.node.operation, &row.values)) {
-                row.key = Some(match root.routes_rows() {
-                    false => root.row_key(&row.values)?,
-                    true => {
-                        Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec(), TableUse::Write)).await?
-                    }
-                });
+    /// Locks rows that are not [final](Input::is_final), and drops those that are gone. The others get their keys.
+    pub async fn lock(&mut self, ctx: &Context, root: &Arc<WritePlan>, rows: &mut VecDeque<InputRow>) -> SqlResult<()> {
+        for row in rows.iter_mut() {
+            if !has_existing_row(&self.node.operation, &row.values) {
+                continue;
             }
+            row.key = Some(match root.routes_rows() {
+                false => root.row_key(&row.values)?,
+                true => {
+                    Box::pin(root.key_in_partition(ctx, row.values[..root.width].to_vec(), TableUse::Write)).await?
+                }
+            });
         }
-        let Some((locks, mode)) = &mut self.locks else { return Ok(rows) };
-        let keys: Vec<Key> = rows.iter().filter_map(|row| row.key.clone()).collect();
+        let Some((locks, mode)) = &mut self.locks else { return Ok(()) };
+        let keys: SmallVec<[Key; FEW_KEYS]> = rows.iter().filter_map(|row| row.key.clone()).collect();
         let mut locked = locks.lock(ctx, &keys, row_lock(*mode), true).await?.into_iter();
         if locks.will_restart() {
-            return Ok(Vec::new());
+            rows.clear();
         }
-        let current = |InputRow { values, key }| match key {
-            None => Some(values.into()),
-            key => Some(InputRow { values: locked.next()?.row(values)?, key }),
-        };
-        Ok(rows.into_iter().filter_map(current).collect())
+        rows.retain_mut(|row| {
+            if row.key.is_none() {
+                return true;
+            }
+            let current = locked.next().and_then(|it| it.row(std::mem::take(&mut row.values)));
+            current.map(|values| row.values = values).is_some()
+        });
+        Ok(())
+    }
+
+    pub fn has_one_row_at_most(&self) -> bool {
+        self.has_one_row_at_most
     }
 
     pub fn may_repeat_rows(&self) -> bool {
         self.may_repeat_rows
+    }
+}
+
+/// Appends the rows of a batch. A single row keeps its allocation.
+#[inline]
+pub(super) fn add_rows(rows: &mut VecDeque<InputRow>, batch: Batch) {
+    match batch.into_only_row() {
+        Ok(row) => rows.push_back(row.into()),
+        Err(batch) => rows.extend(batch.into_iter().map(InputRow::from)),
     }
 }
 
@@ -159,6 +192,27 @@ fn may_repeat_rows(mut plan: &Plan) -> bool {
             Node::Join(join) if matches!(join.kind, JoinKind::Semi | JoinKind::Anti) => &join.left,
             Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => &apply.outer,
             _ => return true,
+        };
+    }
+}
+
+/// True for one row of VALUES, and for the lookup of one unique key.
+fn has_one_row_at_most(mut plan: &Plan) -> bool {
+    loop {
+        plan = match &plan.node {
+            Node::Values { rows } => return rows.len() <= 1,
+            Node::Scan(scan) => {
+                let (KeyRanges::Some(ranges), Some(index)) = (&scan.ranges, scan.table.index(scan.index)) else {
+                    return false;
+                };
+                let [range] = &ranges[..] else { return false };
+                return index.unique
+                    && !index.deferrable
+                    && range.equal.len() == index.columns.len()
+                    && range.equal.iter().all(|part| matches!(part, KeyMatch::Value(_)));
+            }
+            Node::Filter { input, .. } | Node::Project { input, .. } => input,
+            _ => return false,
         };
     }
 }

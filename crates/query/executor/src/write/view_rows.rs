@@ -52,7 +52,7 @@ pub(crate) async fn write_view_rows(
         changes.push(Change::new(&plan, old, new.map(|row| with_id(row, row_id))));
     }
     if !changes.is_empty() {
-        let writer = Writer { is_load, ..Writer::new(plan, ctx.snapshot(), &[]) };
+        let mut writer = Writer { is_load, ..Writer::new(plan, ctx.snapshot(), &[]) };
         let options = StoreOptions { allows_swaps: true, ..StoreOptions::default() };
         writer.apply(ctx, &changes, options, &mut AfterQueue::default()).await?;
     }

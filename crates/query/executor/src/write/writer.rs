@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{TableUse, TriggerEvent, TriggerTiming};
-use env::FastPath;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
 use txn::Snapshot;
 use types::{Datum, Oid};
 
 use super::after::AfterQueue;
-use super::change::{Change, differ};
+use super::change::Change;
+use super::column_mask::ColumnMask;
 use super::exclusion::{ExclusionRead, check_exclusion};
 use super::foreign_key::unplanned;
 use super::plan::WritePlan;
@@ -19,7 +19,7 @@ use super::policy::Policies;
 use super::published::note_changes;
 use super::row_ids::assign_row_id;
 use super::stages::Stage;
-use super::store::{StoreOptions, check_unmodified, has_nested_commands, store};
+use super::store::{StoreOptions, Writes, check_unmodified, has_nested_commands, store};
 use super::trigger::Firing;
 use crate::Context;
 use crate::large_values::{ALL, is_unread};
@@ -35,6 +35,9 @@ pub(super) struct Writer {
     /// The command fills new storage for a schema change, so triggers and foreign keys do not apply.
     pub is_load: bool,
     pub policies: Option<Policies>,
+    /// The columns of `root` that an update can change, unless a trigger replaces its row.
+    pub touched: ColumnMask,
+    pub writes: Writes,
 }
 
 impl Writer {
@@ -44,7 +47,10 @@ impl Writer {
         if !root.triggers.is_empty() || !root.generated.is_empty() || root.routes_rows() {
             names.extend(assigned.iter().map(|position| root.column(*position).name.clone()));
         }
-        Writer { root, snapshot, assigned: names, is_load: false, policies: None }
+        let generated = root.generated.iter().map(|(position, _)| *position);
+        let alterable = root.alterable.iter().map(|(position, _)| *position);
+        let touched = ColumnMask::of(assigned.iter().copied().chain(generated).chain(alterable));
+        Writer { root, snapshot, assigned: names, is_load: false, policies: None, touched, writes: Writes::default() }
     }
 
     /// Takes a change through the stages before storage, and appends the result to `prepared`: nothing if a trigger skips
@@ -56,6 +62,8 @@ impl Writer {
             Box::pin(self.route(ctx, &mut change)).await?;
         } else if change.plan.table.is_hierarchy() {
             self.root.route_to_member(ctx, &mut change)?;
+        } else if change.pair().is_some() && Arc::ptr_eq(&change.plan, &self.root) && ctx.fast_paths().are_enabled() {
+            change.touched = self.touched;
         }
         if !self.is_load && !change.plan.triggers.is_empty() && !Box::pin(self.fire_before(ctx, &mut change)).await? {
             return Ok(());
@@ -64,13 +72,14 @@ impl Writer {
             let plan = &*change.plan;
             if !self.is_load {
                 plan.update_row_values(ctx, row)?;
-                plan.apply_modifiers(ctx, change.old.as_ref(), row)?;
+                plan.apply_modifiers(ctx, change.old.as_ref(), row, change.touched)?;
             }
             match &change.old {
+                _ if plan.generated.is_empty() => {}
                 Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
                 None => plan.compute_generated(ctx, row).await?,
             }
-            plan.check_types(ctx, change.old.as_ref(), row)?;
+            plan.check_types(ctx, change.old.as_ref(), row, change.touched)?;
             let is_outside =
                 plan.parent.is_some() && !self.is_load && !Box::pin(plan.is_within_bounds(ctx, row)).await?;
             if is_outside && change.old.is_some() && self.root.partitioning.is_some() {
@@ -85,7 +94,7 @@ impl Writer {
             if let Err(mut error) = plan.check_row(ctx, row, self.is_load).await {
                 if row.iter().any(is_unread) {
                     // The error shows the whole row.
-                    ctx.load(plan.format().row_layout()?, std::slice::from_mut(row), ALL).await?;
+                    Box::pin(ctx.load(plan.format().row_layout()?, std::slice::from_mut(row), ALL)).await?;
                     error = Box::pin(plan.check_row(ctx, row, self.is_load)).await.err().unwrap_or(error);
                 }
                 // Policies are checked later, for the whole batch, but their error takes precedence.
@@ -99,20 +108,6 @@ impl Writer {
         assign_row_id(ctx, &mut change);
         prepared.push(change);
         Ok(())
-    }
-
-    /// [`Writer::prepare`] without a future. Returns false, without an effect, if a stage has to evaluate something or the
-    /// row is invalid.
-    #[inline]
-    pub fn prepare_plain(&self, ctx: &Context, change: &mut Change) -> bool {
-        let plan = &*change.plan;
-        let is_plain = plan.stages.permit(FastPath::PlainRow)
-            && change.new.as_ref().is_none_or(|row| plan.fits_columns(ctx, row))
-            && ctx.fast_paths().take(FastPath::PlainRow);
-        if is_plain {
-            assign_row_id(ctx, change);
-        }
-        is_plain
     }
 
     /// Converts the change to the partition that has its old row, or else the one for its new row.
@@ -148,7 +143,9 @@ impl Writer {
                 return Ok(());
             }
             if self.root.is_row_at_a_time() && count == 0 && plan.rewrite.is_none() {
-                self.store_changes(ctx, prepared, StoreOptions::default()).await?;
+                let options = StoreOptions { may_be_read: !self.is_load, ..StoreOptions::default() };
+                publish(ctx, prepared)?;
+                store(ctx, self.snapshot, prepared, options, &mut Writes::default()).await?;
                 prepared[0].is_stored = true;
             }
             let new = new.map(|row| plan.to_ancestor(&self.root, row));
@@ -185,6 +182,7 @@ impl Writer {
             let Some(returned) = firing.call(ctx, number, &[]).await? else { return Ok(false) };
             let Some(new) = &mut change.new else { continue };
             new.splice(..plan.visible, returned);
+            change.touched = ColumnMask::ALL;
             // A trigger that the partitioned table defines runs after routing, and may not invalidate it.
             let is_inherited = event == TriggerEvent::Insert && plan.table.triggers[number].parent.is_some();
             if is_inherited && !plan.is_within_bounds(ctx, new).await? {
@@ -211,22 +209,18 @@ impl Writer {
         has_nested_commands(ctx, self.snapshot)
     }
 
-    async fn store_changes(&self, ctx: &Context, changes: &[Change], options: StoreOptions<'_>) -> SqlResult<()> {
-        changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
-        note_changes(ctx, changes)?;
-        store(ctx, self.snapshot, changes, StoreOptions { may_be_read: !self.is_load, ..options }).await
-    }
-
     /// Stores prepared changes and queues their AFTER events.
     pub async fn apply(
-        &self,
+        &mut self,
         ctx: &Context,
         changes: &[Change],
         options: StoreOptions<'_>,
         queue: &mut AfterQueue,
     ) -> SqlResult<()> {
         let stored = changes.iter().take_while(|change| change.is_stored).count();
-        self.store_changes(ctx, &changes[stored..], options).await?;
+        let options = StoreOptions { may_be_read: !self.is_load, ..options };
+        publish(ctx, &changes[stored..])?;
+        store(ctx, self.snapshot, &changes[stored..], options, &mut self.writes).await?;
         if changes.iter().any(|change| change.plan.rewrite.is_some()) {
             Box::pin(self.follow_rewrites(ctx, changes)).await?;
         }
@@ -237,9 +231,9 @@ impl Writer {
             }
             let table = &plan.table;
             if plan.stores_rows() {
-                let count = |event| changes.iter().filter(|change| change.event() == event).count() as u64;
-                let [inserted, updated, deleted] =
-                    [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete].map(count);
+                let inserted = changes.iter().filter(|change| change.old.is_none()).count() as u64;
+                let deleted = changes.iter().filter(|change| change.new.is_none()).count() as u64;
+                let updated = changes.len() as u64 - inserted - deleted;
                 ctx.session()?.count_writes(ctx, table, inserted, updated, deleted);
             }
             if changes.iter().any(|change| change.old.is_some())
@@ -247,8 +241,9 @@ impl Writer {
             {
                 Box::pin(unplanned::check(ctx, catalog, changes)).await?;
             }
-            let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced);
-            let has_triggers = (plan.stages | self.root.stages).has_any(Stage::Triggers);
+            let has_keys = plan.stages.has_any(Stage::References | Stage::Referenced)
+                && changes.iter().any(|change| change.touched.may_overlap(plan.key_columns));
+            let has_triggers = (plan.stages | self.root.stages).has_any(Stage::AfterTriggers);
             if !self.is_load && (has_keys || has_triggers) {
                 Box::pin(queue.record(ctx, self.snapshot.command, &self.root, &self.assigned, changes)).await?;
             }
@@ -282,9 +277,8 @@ impl Writer {
             {
                 continue;
             }
-            let is_affected =
-                |change: &&Change| change.pair().is_none_or(|(old, new)| differ(old, new, &index.columns));
-            let rows: Vec<_> = changes.iter().filter(is_affected).filter_map(|change| change.new.as_ref()).collect();
+            let affected = changes.iter().filter(|change| change.affects(index));
+            let rows: Vec<_> = affected.filter_map(|change| change.new.as_ref()).collect();
             if index.descriptor().deferrable && !self.is_load {
                 let row_keys = rows.into_iter().map(|row| plan.row_key(row)).collect::<SqlResult<_>>()?;
                 queue.recheck_later(ctx, plan, number, row_keys)?;
@@ -296,6 +290,13 @@ impl Writer {
         }
         Ok(())
     }
+}
+
+/// The stage of publications, which precedes storage.
+#[inline]
+fn publish(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
+    changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
+    note_changes(ctx, changes)
 }
 
 /// A move is an update for a foreign key to a partitioned table, which is wrong if the row leaves that table.
