@@ -9,6 +9,7 @@ use catalog_store::rows::table_lock_key;
 use executor::Context;
 use gateway::Effect;
 use gateway::sequence::Blocks;
+use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait, SequenceState};
 use types::Oid;
@@ -32,7 +33,7 @@ pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
     // It has no `Effect`: a retry that repeats it only leaves a gap.
     waiting!("nextval_oid", |call; sequence: Oid| {
         if call.function.id != StoredExpr::IDENTITY_NEXTVAL {
-            call.session.authorize_nextval(sequence)?;
+            call.session.authorize_nextval(call.ctx, sequence)?;
         }
         call.session.nextval(call.ctx, sequence).await
     }),
@@ -51,16 +52,16 @@ pub(crate) struct StatementSequences {
     blocks: Blocks,
     expected: ExpectedCalls,
     /// The sequences for which the statement's right to call `nextval` has been checked.
-    authorized: Vec<Oid>,
+    authorized: SmallVec<[Oid; 4]>,
     /// The sequences that `nextval` has locked.
-    locked: Vec<Oid>,
+    locked: SmallVec<[Oid; 4]>,
     /// One of them may have been altered since the statement's snapshot.
     may_be_outdated: bool,
 }
 
 impl Functions {
     async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
-        let (_, known) = find(&self.catalog, oid)?;
+        let (name, known) = find(&self.catalog, oid)?;
         if !self.sequences.lock().locked.contains(&oid) {
             if self.lock_sequence(ctx, oid).await? && find(&*self.current_catalog(ctx, oid).await?, oid)?.1 != known {
                 self.with_blocks(known, |blocks| blocks.discard(oid));
@@ -76,7 +77,7 @@ impl Functions {
                 if self.state.is_proxy() && (known.cache > 1 || !self.state.carried(|carried| carried.expects(oid))) {
                     self.state.require_client()?;
                 }
-                let value = self.take_value(ctx, oid, known, wanted).await?;
+                let value = self.take_value(ctx, oid, name, known, wanted).await?;
                 self.state.carried(|carried| carried.record(oid, value));
                 value
             }
@@ -86,12 +87,19 @@ impl Functions {
     }
 
     /// The next unused value, or else the first of a new block of at least `wanted` values.
-    async fn take_value(&self, ctx: &Context, oid: Oid, known: &SequenceDescriptor, wanted: u64) -> SqlResult<i64> {
+    async fn take_value(
+        &self,
+        ctx: &Context,
+        oid: Oid,
+        name: &str,
+        known: &SequenceDescriptor,
+        wanted: u64,
+    ) -> SqlResult<i64> {
         if let Some(value) = self.with_blocks(known, |blocks| blocks.pop(oid, known)) {
             return Ok(value);
         }
         let catalog = self.current_catalog(ctx, oid).await?;
-        let (name, sequence) = find(&catalog, oid)?;
+        let (name, sequence) = if Arc::ptr_eq(&catalog, &self.catalog) { (name, known) } else { find(&catalog, oid)? };
         let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
         let mut values = self.server.allocate(sequence, count).await?;
         let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
@@ -153,12 +161,16 @@ impl Functions {
         self.principal().require(&Securable::Relation(oid), one_of)
     }
 
-    fn authorize_nextval(&self, oid: Oid) -> SqlResult<()> {
+    fn authorize_nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<()> {
         if self.sequences.lock().authorized.contains(&oid) {
             return Ok(());
         }
-        self.find_local(oid)?;
-        self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
+        let role = self.state.role().oid;
+        if !ctx.fast_paths().are_enabled() || !self.state.sequences(|it| it.is_granted(&self.catalog, role, oid)) {
+            self.find_local(oid)?;
+            self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
+            self.state.sequences(|it| it.note_granted(&self.catalog, role, oid));
+        }
         self.sequences.lock().authorized.push(oid);
         Ok(())
     }

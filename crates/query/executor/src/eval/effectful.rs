@@ -58,8 +58,15 @@ fn may_describe_large_object(function: FunctionId, args: &[Expr]) -> bool {
 }
 
 pub async fn value(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
-    let mut work = boxed(ctx, expr, row);
+    let mut work = call_with_constant(ctx, expr).unwrap_or_else(|| boxed(ctx, expr, row));
     std::future::poll_fn(|task| -> Poll<_> { deeper(|| work.as_mut().poll(task)) }).await
+}
+
+/// Starts a call such as `nextval('s')`, which has no operands to evaluate first.
+fn call_with_constant<'a>(ctx: &'a Context, expr: &'a Expr) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
+    let Expr::Call { function, args, .. } = expr else { return None };
+    let [Expr::Const { value, .. }] = &args[..] else { return None };
+    ctx.shared.host.session()?.call_blocking(ctx, *function, std::slice::from_ref(value))
 }
 
 async fn operand(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
@@ -95,6 +102,12 @@ fn boxed<'a>(ctx: &'a Context, expr: &'a Expr, row: &'a [Datum]) -> BoxFuture<'a
                 let column = |(index, arg): (usize, &Expr)| arg.with_its_domain(Expr::Column { index, ty: arg.ty() });
                 let args = args.iter().enumerate().map(column).collect();
                 apply(ctx, &Expr::Call { function: *function, args, ty: *ty }, &values).await
+            }
+            Expr::Cast { arg, method, ty, explicit } => {
+                let value = operand(ctx, arg, row).await?;
+                let arg = Box::new(Expr::Column { index: 0, ty: arg.ty() });
+                let cast = Expr::Cast { arg, method: *method, ty: *ty, explicit: *explicit };
+                apply(ctx, &cast, std::slice::from_ref(&value)).await
             }
             Expr::And(args) => connective(ctx, args, row, false).await,
             Expr::Or(args) => connective(ctx, args, row, true).await,
