@@ -15,7 +15,7 @@ use types::{Datum, Row};
 use super::after::QueueHandle;
 use super::change::{Change, assign, differ};
 use super::exclusion::{ExclusionRead, find_conflict};
-use super::latest::{WEAK_CLAIM, row_lock};
+use super::latest::{FEW_KEYS, WEAK_CLAIM, row_lock};
 use super::plan::IndexPlan;
 use super::plan::WritePlan;
 use super::store::StoreOptions;
@@ -337,11 +337,11 @@ impl Upsert<'_> {
 
 /// Locks the arbiter keys of a batch and finds the rows that have them. Keys that are taken stay locked only if `updates`.
 async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResult<Keys> {
-    let mut indexes = BTreeMap::new();
+    let mut indexes = SmallVec::<[(&Key, &IndexPlan); FEW_KEYS]>::new();
     for Proposed { change, keys } in proposed {
         indexes.extend(keys.iter().map(|(key, index)| (key, &change.plan.indexes[*index])));
     }
-    let wanted: Vec<Key> = indexes.keys().copied().cloned().collect();
+    let wanted = sort_by_key(&mut indexes);
     let unlocked = if updates { Vec::new() } else { ctx.txn().unlocked_among(&wanted) };
     let mut entry_locks = Vec::new();
     let found = if updates {
@@ -370,6 +370,13 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
     Ok(keys)
 }
 
+/// Sorts the pairs, keeps one for each key, and returns the keys.
+fn sort_by_key<T>(pairs: &mut SmallVec<[(&Key, &T); FEW_KEYS]>) -> SmallVec<[Key; FEW_KEYS]> {
+    pairs.sort_unstable_by_key(|(key, _)| *key);
+    pairs.dedup_by_key(|(key, _)| *key);
+    pairs.iter().map(|(key, _)| Key::clone(key)).collect()
+}
+
 /// Reads sorted keys and locks those that are absent. For the others it only waits for a transaction that may free them.
 async fn claim_absent(ctx: &Context, keys: &[Key], unlocked: Vec<Key>) -> SqlResult<Vec<Option<bytes::Bytes>>> {
     let (txn, snapshot) = (ctx.txn(), ctx.snapshot().with_own_writes());
@@ -393,11 +400,11 @@ async fn claim_absent(ctx: &Context, keys: &[Key], unlocked: Vec<Key>) -> SqlRes
 
 /// Locks and reads the conflicting rows, by primary key.
 async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlResult<BTreeMap<Key, Row>> {
-    let mut plans = BTreeMap::new();
+    let mut plans = SmallVec::<[(&Key, &WritePlan); FEW_KEYS]>::new();
     for Proposed { change, keys: own } in proposed {
-        plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &change.plan)));
+        plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &*change.plan)));
     }
-    let wanted: Vec<Key> = plans.keys().copied().cloned().collect();
+    let wanted = sort_by_key(&mut plans);
     let found = lock_rows(ctx, &wanted, &keys.entry_locks).await?;
     let mut rows = BTreeMap::new();
     for ((key, plan), value) in plans.into_iter().zip(found) {
@@ -410,6 +417,9 @@ async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlR
 /// Locks and reads rows, and releases `entry_locks` if it has to wait. Other writers lock a row before its entries, so
 /// waiting with those locks could deadlock. They are not needed afterwards: the lock on a row keeps its entries in place.
 async fn lock_rows(ctx: &Context, rows: &[Key], entry_locks: &[Key]) -> SqlResult<Vec<Option<bytes::Bytes>>> {
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
     let (txn, snapshot, lock) = (ctx.txn(), ctx.snapshot().with_own_writes(), row_lock(LockMode::NoKeyUpdate));
     if !entry_locks.is_empty() {
         let found = txn.get(snapshot, rows, Some(LockSpec { wait: LockWait::SkipLocked, ..lock })).await?;

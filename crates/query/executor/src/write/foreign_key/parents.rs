@@ -2,16 +2,16 @@
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
 use catalog::{Catalog, ColumnId, Table, TableUse};
 use keyspace::Key;
+use smallvec::SmallVec;
 use sqlstate::SqlResult;
 use txn::{Conflict, Isolation, LockMode, TxnError};
 use types::{Datum, Row};
 
 use crate::Context;
 use crate::row_format::{IndexFormat, TableFormat};
-use crate::write::latest::{self, row_lock};
+use crate::write::latest::{self, FEW_KEYS, row_lock};
 use crate::write::plan::{Parents, WritePlan, missing, position_of};
 
 /// How parent rows are looked up.
@@ -64,13 +64,16 @@ impl Parents {
             true => self.entries(ctx, keys)?,
             false => Box::pin(self.entries_in_partitions(ctx, keys, read)).await?,
         };
-        let wanted: Vec<Key> = entries.iter().flatten().cloned().collect();
+        let wanted: SmallVec<[Key; FEW_KEYS]> = entries.iter().flatten().cloned().collect();
         let found = match read {
             ParentRead::Locked => lock_entries(ctx, &wanted).await?,
-            ParentRead::Snapshot => ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, None).await?,
+            ParentRead::Snapshot => {
+                let found = ctx.txn().get(ctx.snapshot().with_own_writes(), &wanted, None).await?;
+                found.iter().map(Option::is_some).collect()
+            }
         };
         let mut found = found.into_iter();
-        Ok(entries.iter().map(|entry| entry.is_some() && found.next().flatten().is_some()).collect())
+        Ok(entries.iter().map(|entry| entry.is_some() && found.next() == Some(true)).collect())
     }
 
     /// The entries that rows with these keys would have in the unique index.
@@ -121,13 +124,13 @@ impl Parents {
 }
 
 /// A parent that the transaction's snapshot still shows, but that has been deleted since, is a serialization failure.
-async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<Vec<Option<Bytes>>> {
-    let found = latest::get(ctx, entries, Some(row_lock(LockMode::KeyShare))).await?;
-    if found.iter().all(Option::is_some) || ctx.txn().isolation() == Isolation::ReadCommitted {
+async fn lock_entries(ctx: &Context, entries: &[Key]) -> SqlResult<SmallVec<[bool; FEW_KEYS]>> {
+    let found = latest::lock(ctx, entries, row_lock(LockMode::KeyShare)).await?;
+    if !found.contains(&false) || ctx.txn().isolation() == Isolation::ReadCommitted {
         return Ok(found);
     }
     let gone: Vec<Key> =
-        entries.iter().zip(&found).filter(|(_, it)| it.is_none()).map(|(key, _)| key.clone()).collect();
+        entries.iter().zip(&found).filter(|(_, exists)| !**exists).map(|(key, _)| key.clone()).collect();
     let seen = ctx.txn().get(ctx.snapshot().with_own_writes(), &gone, None).await?;
     match gone.into_iter().zip(seen).find(|(_, value)| value.is_some()) {
         Some((key, _)) => {

@@ -47,7 +47,8 @@ pub(in crate::write) struct ReferentialQueue {
 /// Distinct references whose parents must exist.
 pub(in crate::write) struct PendingReferences {
     key: Arc<ForeignKey>,
-    distinct: KeySet,
+    /// `None` until there is a second reference.
+    distinct: Option<KeySet>,
     rows: HeldRows,
     /// The number of rows at which they are next looked up early.
     limit: usize,
@@ -173,7 +174,7 @@ impl ReferentialQueue {
         for row in rows {
             if let Some(reference) = key.reference_of(ctx, row)? {
                 let pending = self.references.entry(key.descriptor.oid);
-                pending.or_insert_with(|| PendingReferences::new(ctx, key.clone())).add(reference)?;
+                pending.or_insert_with(|| PendingReferences::new(ctx, key.clone())).add(ctx, reference)?;
             }
         }
         Ok(())
@@ -217,13 +218,22 @@ fn acting_key(key: &Arc<ForeignKey>, is_update: bool) -> &Arc<ForeignKey> {
 
 impl PendingReferences {
     fn new(ctx: &Context, key: Arc<ForeignKey>) -> PendingReferences {
-        let distinct = KeySet::new(ctx, key.reference_types());
-        PendingReferences { key, distinct, rows: HeldRows::new(ctx), limit: PENDING_REFERENCES_MAX }
+        PendingReferences { key, distinct: None, rows: HeldRows::new(ctx), limit: PENDING_REFERENCES_MAX }
     }
 
-    fn add(&mut self, reference: Row) -> SqlResult<()> {
-        let is_new = self.key.has_user_cast() || self.distinct.insert(&reference)?;
-        if is_new { self.rows.push(reference) } else { Ok(()) }
+    fn add(&mut self, ctx: &Context, reference: Row) -> SqlResult<()> {
+        if self.rows.is_empty() || self.key.has_user_cast() {
+            return self.rows.push(reference);
+        }
+        let distinct = match &mut self.distinct {
+            Some(distinct) => distinct,
+            none => {
+                let distinct = none.insert(KeySet::new(ctx, self.key.reference_types()));
+                distinct.insert(&self.rows.rows()[0])?;
+                distinct
+            }
+        };
+        if distinct.insert(&reference)? { self.rows.push(reference) } else { Ok(()) }
     }
 
     /// Forgets the references whose parents exist. The statement may still insert the other parents.
@@ -231,7 +241,7 @@ impl PendingReferences {
         let dangling = self.key.dangling(ctx, self.rows.rows(), ParentRead::Locked).await?;
         *self = PendingReferences::new(ctx, self.key.clone());
         self.limit = PENDING_REFERENCES_MAX.max(2 * dangling.len());
-        dangling.into_iter().try_for_each(|reference| self.add(reference))
+        dangling.into_iter().try_for_each(|reference| self.add(ctx, reference))
     }
 
     /// `may_be_outdated`: the child table may have changed since, so a reference counts only if a row still has it.
