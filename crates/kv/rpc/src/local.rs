@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Timestamp, TxnId};
 
-use crate::range::{LockSpec, LockTableId, Writes};
+use crate::range::{Allocation, LockSpec, LockTableId, SequenceRequest, Writes};
 use crate::{BoxFuture, KvResult};
 
 /// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
@@ -30,6 +30,9 @@ pub trait LocalRanges: Send + Sync + 'static {
 
     /// [`RangeBody::LatestGet`](crate::range::RangeBody::LatestGet).
     fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>>;
+
+    /// [`RangeBody::Sequence`](crate::range::RangeBody::Sequence).
+    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation>;
 
     /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
     fn commit<'a>(

@@ -4,7 +4,7 @@ mod blocks;
 
 use catalog::SequenceDescriptor;
 use catalog_store::sequence::{request, value_key};
-use env::BoxFuture;
+use env::{BoxFuture, FastPath, FastPaths};
 use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{Allocation, Isolation, LockMode, LockSpec, LockWait, SequenceState, TxnOptions, TxnResult};
 
@@ -21,8 +21,19 @@ impl Server {
     }
 
     /// Up to `count` values.
-    pub async fn allocate(&self, sequence: &SequenceDescriptor, count: u64) -> SqlResult<Allocation> {
-        with_retries(|| self.config.txn.allocate(request(sequence, count))).await
+    pub async fn allocate(
+        &self,
+        sequence: &SequenceDescriptor,
+        count: u64,
+        fast_paths: &FastPaths,
+    ) -> SqlResult<Allocation> {
+        if fast_paths.are_enabled()
+            && let Some(allocation) = self.config.txn.allocate_now(&request(sequence, count))
+        {
+            fast_paths.count(FastPath::LocalCall);
+            return Ok(allocation);
+        }
+        Box::pin(with_retries(|| self.config.txn.allocate(request(sequence, count)))).await
     }
 
     pub fn set_sequence<'a>(

@@ -101,7 +101,7 @@ impl Functions {
         let catalog = self.current_catalog(ctx, oid).await?;
         let (name, sequence) = if Arc::ptr_eq(&catalog, &self.catalog) { (name, known) } else { find(&catalog, oid)? };
         let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
-        let mut values = self.server.allocate(sequence, count).await?;
+        let mut values = self.server.allocate(sequence, count, ctx.fast_paths()).await?;
         let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
         self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
         Ok(first)
@@ -206,7 +206,7 @@ impl Functions {
             return Ok(self.catalog.clone());
         }
         let announcements = self.server.catalog_changes.announcements(ctx.txn().fast_paths());
-        let now = self.server.catalogs.current(Some(&self.catalog), announcements).await?;
+        let now = Box::pin(self.server.catalogs.current(Some(&self.catalog), announcements)).await?;
         // An old snapshot may still use a sequence that has been dropped.
         Ok(if now.table(oid).is_some() { now } else { self.catalog.clone() })
     }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Timestamp};
 use rpc::local::{LocalGet, LocalValue};
-use rpc::range::Writes;
+use rpc::range::{Allocation, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvResult};
 
-use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, point, prefetch};
+use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, point, prefetch, sequence};
 use crate::shared::Shared;
 
 fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
@@ -33,6 +33,13 @@ pub fn get_undated(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, key: &Key
     let value = point::undated_get(&request, key).ok()??;
     cost::note_get(&request, key);
     Some(value)
+}
+
+pub fn allocate(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
+    let request = evaluation(shared, range, epoch)?;
+    let allocation = sequence::allocate_at_once(&request, wanted)?;
+    cost::note_get(&request, &wanted.key);
+    Some(allocation)
 }
 
 pub fn commit<'a>(

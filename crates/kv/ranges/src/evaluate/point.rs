@@ -80,7 +80,7 @@ pub async fn date_read(shared: &Shared, key: &Key) {
 }
 
 /// A ticket that may need no confirmation by a quorum.
-fn ticket_at_once(request: &Evaluation<'_>) -> Option<Ticket> {
+pub fn ticket_at_once(request: &Evaluation<'_>) -> Option<Ticket> {
     let leadership = &request.replica.leadership;
     let ticket = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch)?;
     (ticket.sole_voter || leadership.may_be_leased()).then_some(ticket)
@@ -119,12 +119,12 @@ fn fence_at_once<'f, 'k>(
 }
 
 /// True if the key is in the range, and reading it does not wait for the disk.
-fn is_ready(request: &Evaluation<'_>, key: &Key) -> bool {
+pub fn is_ready(request: &Evaluation<'_>, key: &Key) -> bool {
     let reader = &request.shared.reader;
     request.replica.contains(key) && (!reader.needs_prefetch() || reader.has_cached(key))
 }
 
-fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Option<TxnId>) -> bool {
+pub fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Option<TxnId>) -> bool {
     let replica = &request.replica;
     replica.in_flight.below(key, at, reader, || request.shared.env.now()).is_some()
         || replica.intents.get(key).is_some()

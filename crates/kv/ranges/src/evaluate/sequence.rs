@@ -17,7 +17,7 @@ use rpc::range::{Allocation, CommitRequest, LockTableId, Mutation, SequenceReque
 use rpc::{KvError, KvResult};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use super::{Evaluation, Obstacle, WaitPolicy, commit_one_range, engine_error, recovery};
+use super::{Evaluation, Obstacle, WaitPolicy, commit_one_range, engine_error, point, recovery};
 use crate::replica::Replica;
 use crate::replica::sequences::{Counter, Reservation, SharedCounter};
 use crate::shared::{Shared, stopping};
@@ -70,6 +70,25 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
             return Ok(allocation);
         }
     }
+}
+
+/// [`allocate`] from the leader's reservation, at a sole voter or under a lease. `None`, without an effect, if that would have
+/// to wait or to store a bound.
+pub fn allocate_at_once(request: &Evaluation<'_>, sequence: &SequenceRequest) -> Option<Allocation> {
+    let (SequenceRequest { key, options, count }, leadership) = (sequence, &request.replica.leadership);
+    let ticket = point::ticket_at_once(request).filter(|_| point::is_ready(request, key))?;
+    if !ticket.sole_voter && !leadership.is_leased(|| request.shared.env.now()) {
+        return None;
+    }
+    let counter = request.replica.sequences.get(key)?;
+    let mut counter = counter.try_lock().ok()?;
+    if point::has_writer(request, key, Timestamp::MAX, None) {
+        return None;
+    }
+    let (version, _) = newest_state(request, sequence).ok().filter(|_| leadership.holds(&ticket))?;
+    let allocation = counter.reservation.as_mut().filter(|it| it.version == version)?.allocate(options, *count)?;
+    counter.note_request();
+    Some(allocation)
 }
 
 /// Stores `bound` over the version of `wanted`, and gives the counter that reservation. Returns false if the key has a newer version.

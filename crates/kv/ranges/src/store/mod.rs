@@ -19,7 +19,7 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
 use rpc::local::{LocalGet, LocalRanges, LocalValue};
-use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, Writes};
+use rpc::range::{Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
@@ -462,6 +462,10 @@ impl LocalRanges for Store {
 
     fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
         local::get_undated(&self.shared, range, epoch, key)
+    }
+
+    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
+        local::allocate(&self.shared, range, epoch, wanted)
     }
 
     fn commit<'a>(

@@ -9,7 +9,7 @@ use keyspace::{Epoch, Key, RangeId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
 use rpc::local::{LocalGet, LocalRanges, LocalValue};
-use rpc::range::{CommitRequest, RangeBody, RangeReply, Writes};
+use rpc::range::{Allocation, CommitRequest, RangeBody, RangeReply, SequenceRequest, Writes};
 
 use super::{Route, Router, Sent};
 
@@ -24,6 +24,10 @@ pub(crate) struct LocalLeader<'r> {
 impl LocalLeader<'_> {
     pub fn get(self, get: LocalGet<'_>) -> Option<LocalValue> {
         self.ranges.get(self.range, self.epoch, get)
+    }
+
+    pub fn allocate(self, wanted: &SequenceRequest) -> Option<Allocation> {
+        self.ranges.allocate(self.range, self.epoch, wanted)
     }
 }
 
