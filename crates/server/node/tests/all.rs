@@ -11,6 +11,7 @@ mod cluster;
 mod colocation;
 mod column_cache;
 mod commit_footprints;
+mod compiled_writes;
 mod formation;
 mod forwarded_inserts;
 mod forwarding;
