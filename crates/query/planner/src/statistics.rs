@@ -153,8 +153,8 @@ impl ColumnStatistics {
     }
 }
 
-fn grouping_key(value: &Datum, ty: SqlType) -> Vec<u8> {
-    let mut key = Vec::new();
+pub(crate) fn grouping_key(value: &Datum, ty: SqlType) -> Vec<u8> {
+    let mut key = Vec::with_capacity(32);
     keys::put_grouping(&mut key, value, ty);
     key
 }

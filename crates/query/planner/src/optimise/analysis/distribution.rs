@@ -5,7 +5,7 @@ use std::mem::discriminant;
 
 use types::{Datum, compare};
 
-use crate::statistics::ColumnStatistics;
+use crate::statistics::{ColumnStatistics, grouping_key};
 
 const MICROS_PER_DAY: f64 = 86_400e6;
 
@@ -17,6 +17,14 @@ impl ColumnStatistics {
 
     /// The fraction of the rows with one value, if that is common.
     pub(super) fn common_fraction(&self, value: &Datum) -> Option<f64> {
+        if let (Some((Datum::Int4(_), _)), Datum::Int4(_))
+        | (Some((Datum::Int8(_), _)), Datum::Int8(_))
+        | (Some((Datum::Text(_), _)), Datum::Text(_)) = (self.common.first(), value)
+        {
+            // Each execution of a prepared statement looks up its parameters.
+            let (keys, wanted) = (self.common_keys(), grouping_key(value, self.ty));
+            return keys.binary_search_by(|(key, _)| key.cmp(&wanted)).ok().map(|position| keys[position].1);
+        }
         self.common.iter().find(|(common, _)| self.order(common, value) == Some(Ordering::Equal)).map(|it| it.1)
     }
 
@@ -55,9 +63,11 @@ impl ColumnStatistics {
     }
 
     fn order(&self, own: &Datum, other: &Datum) -> Option<Ordering> {
-        match discriminant(own) == discriminant(other) {
-            true => Some(compare(own, other, self.ty)),
-            false => scalar(own)?.partial_cmp(&scalar(other)?),
+        match (own, other) {
+            (Datum::Int4(own), Datum::Int4(other)) => Some(own.cmp(other)),
+            (Datum::Int8(own), Datum::Int8(other)) => Some(own.cmp(other)),
+            _ if discriminant(own) == discriminant(other) => Some(compare(own, other, self.ty)),
+            _ => scalar(own)?.partial_cmp(&scalar(other)?),
         }
     }
 }
