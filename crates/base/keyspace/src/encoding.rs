@@ -86,6 +86,12 @@ pub fn take_bytes(input: &mut &[u8]) -> Option<Vec<u8>> {
     }
 }
 
+/// [`take_bytes`] without the copy.
+pub fn skip_bytes(input: &mut &[u8]) -> Option<()> {
+    let end = input.windows(2).position(|pair| pair[0] == 0 && pair[1] != 0xff)?;
+    (input[end + 1] == 1).then(|| *input = &input[end + 2..])
+}
+
 /// Eight bytes in PostgreSQL's order: -Infinity … -0 = 0 … Infinity, NaN.
 pub fn put_f64(out: &mut Vec<u8>, value: f64) {
     let value = if value == 0.0 { 0.0 } else { value };

@@ -243,6 +243,21 @@ pub fn take(input: &mut &[u8], column: &KeyColumn) -> Option<Datum> {
     Some(value)
 }
 
+/// Passes over a value that [`put`] appended; `None` if its end cannot be found.
+#[inline]
+pub fn skip(input: &mut &[u8], column: &KeyColumn) -> Option<()> {
+    if take_word(input, column).is_some() { Some(()) } else { skip_any(input, column) }
+}
+
+fn skip_any(input: &mut &[u8], column: &KeyColumn) -> Option<()> {
+    let form = column.ty.capabilities().key;
+    let is_string = matches!(form, Some(KeyForm::Text | KeyForm::Bytes | KeyForm::Enum | KeyForm::Opaque));
+    match input.strip_prefix(&[VALUE]) {
+        Some(mut rest) if is_string && !column.descending => encoding::skip_bytes(&mut rest).map(|()| *input = rest),
+        _ => take(input, column).map(drop),
+    }
+}
+
 /// [`take`] for the commonest keys, without a [`Datum`]. Consumes nothing and returns `None` for any other value.
 #[inline]
 pub(crate) fn take_word(input: &mut &[u8], column: &KeyColumn) -> Option<(Kind, i64)> {
@@ -434,6 +449,9 @@ mod tests {
                     let null = key(&Datum::Null, &column);
                     assert_eq!(null < key(value, &column), nulls_first, "{value:?} {column:?}");
                     let bytes = key(value, &column);
+                    let followed = [&bytes[..], &[0, 1]].concat();
+                    let mut rest = &followed[..];
+                    assert_eq!((skip(&mut rest, &column), rest), (Some(()), &[0, 1][..]), "{value:?} {column:?}");
                     let mut rest = &bytes[..];
                     let back = take(&mut rest, &column).unwrap();
                     assert!(rest.is_empty());

@@ -137,6 +137,7 @@ impl Layout {
     pub fn read_value(&self, value: &[u8], row: &mut (impl Fields + ?Sized)) -> Result<(), Malformed> {
         let mut rest = self.inline_columns(value)?;
         let mut wanted = &self.value[..];
+        let is_plain = self.composites.is_empty() && self.part_types.is_empty() && self.zoned.is_empty();
         while let [(wanted_id, position, default), later @ ..] = wanted {
             let before = rest;
             let id = if rest.is_empty() { u64::MAX } else { stored::take_uint(&mut rest)? };
@@ -148,6 +149,8 @@ impl Layout {
                 // The row is older than this column.
                 row.set(*position, default.clone());
                 rest = before;
+            } else if is_plain {
+                row.take(*position, &mut rest)?;
             } else if of_column(&self.composites, *wanted_id).is_some()
                 || of_column(&self.part_types, *wanted_id).is_some()
             {
@@ -192,13 +195,13 @@ fn read_key(
     encoding::take_uint(&mut key).ok_or(Malformed)?;
     encoding::take_uint(&mut key).ok_or(Malformed)?;
     for (column, position) in parts {
-        if let Some((kind, word)) = keys::take_word(&mut key, column) {
-            position.iter().for_each(|position| row.set_word(*position, kind, word));
+        let Some(position) = *position else {
+            keys::skip(&mut key, column).ok_or(Malformed)?;
             continue;
-        }
-        let value = keys::take(&mut key, column).ok_or(Malformed)?;
-        if let Some(position) = position {
-            row.set(*position, value);
+        };
+        match keys::take_word(&mut key, column) {
+            Some((kind, word)) => row.set_word(position, kind, word),
+            None => row.set(position, keys::take(&mut key, column).ok_or(Malformed)?),
         }
     }
     Ok(())

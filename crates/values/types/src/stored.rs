@@ -119,6 +119,7 @@ pub fn take(input: &mut &[u8]) -> Result<Datum, Malformed> {
         tag::NULL => Datum::Null,
         tag::INT4 => Datum::Int4(narrow(take_int(input)?)?),
         tag::INT8 => Datum::Int8(take_int(input)?),
+        tag::TEXT => Datum::Text(take_text(input)?.into()),
         _ => {
             *input = whole;
             return take_nested(input, 0);

@@ -64,6 +64,11 @@ pub fn put_uint(out: &mut Vec<u8>, mut value: u64) {
 
 #[inline]
 pub fn take_uint(input: &mut &[u8]) -> Result<u64, Malformed> {
+    // Most column ids and lengths have one byte.
+    if let [byte @ ..0x80, rest @ ..] = *input {
+        *input = rest;
+        return Ok(u64::from(*byte));
+    }
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
         let byte = take_u8(input)?;
