@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use functions::SortKey;
 use planner::plan::{Node, Plan};
 use sqlstate::SqlResult;
-use types::{Datum, SqlType, compare};
+use types::{Datum, SqlType, compare, without_padding};
 
 pub use self::sort_keys::SortKeys;
 pub use self::sorter::{Sorted, Sorter};
@@ -101,7 +101,10 @@ impl ColumnOrder {
 
     fn abbreviation(&self, value: &Datum) -> u64 {
         let of_integer = |number: i64| number.cast_unsigned() ^ 1 << 63;
-        let is_plain_text = || matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR);
+        let of_text = |text: &str| match self.ty.collation {
+            collation if collation.is_linguistic() => collation.abbreviation(text),
+            _ => of_bytes(text.as_bytes()),
+        };
         let ascending = match value {
             Datum::Null => return if self.nulls_first { 0 } else { u64::MAX },
             Datum::Int2(number) => of_integer((*number).into()),
@@ -109,10 +112,8 @@ impl ColumnOrder {
             Datum::Int8(number) | Datum::Timestamp(number) | Datum::TimestampTz(number) => of_integer(*number),
             Datum::Float4(number) => of_float((*number).into()),
             Datum::Float8(number) => of_float(*number),
-            Datum::Text(text) if is_plain_text() && self.ty.collation.is_linguistic() => {
-                self.ty.collation.abbreviation(text)
-            }
-            Datum::Text(text) if is_plain_text() => of_bytes(text.as_bytes()),
+            Datum::Text(text) if matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR) => of_text(text),
+            Datum::Text(text) if self.ty.base() == SqlType::BPCHAR => of_text(without_padding(text)),
             Datum::Bytea(bytes) => of_bytes(bytes),
             _ => 1,
         };

@@ -43,8 +43,8 @@ pub(crate) fn comparable_text(text: &str, ty: SqlType) -> Cow<'_, str> {
     }
 }
 
-/// Padding is often long, so it is skipped a word at a time.
-fn without_padding(mut text: &str) -> &str {
+/// A char(n) without its trailing blanks. They are often many, so they are skipped a word at a time.
+pub fn without_padding(mut text: &str) -> &str {
     while let Some(shorter) = text.strip_suffix("        ") {
         text = shorter;
     }

@@ -68,7 +68,7 @@ pub use builtin::casts::CastMethod;
 pub use builtin::procs::{FunctionId, Volatility};
 pub use builtin::{aggregates, casts, extensions, operators, procs, text_search};
 pub use capabilities::Capabilities;
-pub use compare::{compare, compare_floats, compare_timetz, same_group};
+pub use compare::{compare, compare_floats, compare_timetz, same_group, without_padding};
 pub use composite_layout::CompositeLayout;
 pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, PushedDown, Settings, WithDefinitions};
 pub use custom::CustomValue;
