@@ -126,39 +126,69 @@ impl TableFormat {
 
     /// Prepares to find rows from their entries in `index`, which is one of this table's.
     pub fn locator(&self, index: &IndexFormat) -> SqlResult<RowLocator<'_>> {
-        if index.is_primary() {
-            return Ok(RowLocator { format: self, key_columns: None });
-        }
-        let ids: SmallVec<[ColumnId; 4]> =
-            self.primary().key.iter().map(|(_, position)| self.columns[*position]).collect();
-        let position = self.indexes.iter().position(|own| own.id == index.id).ok_or_else(missing_index)?;
-        Ok(RowLocator { format: self, key_columns: Some(self.access(position, &ids)?) })
+        let source = if index.is_primary() {
+            KeySource::Entry
+        } else if index.ends_with_key_of(self.primary()) {
+            KeySource::Suffix(self.index(index.id).ok_or_else(missing_index)?)
+        } else {
+            let ids: SmallVec<[ColumnId; 4]> =
+                self.primary().key.iter().map(|(_, position)| self.columns[*position]).collect();
+            let position = self.indexes.iter().position(|own| own.id == index.id).ok_or_else(missing_index)?;
+            KeySource::Columns(self.access(position, &ids)?)
+        };
+        Ok(RowLocator { primary: self.primary(), source, values: Row::new(), encoded: Vec::new() })
     }
 }
 
 /// Maps the entries of one index to the keys of their rows in the primary index.
+#[derive(Clone)]
 pub struct RowLocator<'f> {
-    format: &'f TableFormat,
-    /// Reads the primary key columns from an entry; `None` for the primary index itself.
-    key_columns: Option<Arc<ColumnAccess>>,
+    primary: &'f IndexFormat,
+    source: KeySource<'f>,
+    values: Row,
+    encoded: Vec<u8>,
+}
+
+/// Where an entry has its primary key.
+#[derive(Clone)]
+enum KeySource<'f> {
+    /// The entry is one of the primary index.
+    Entry,
+    /// The last bytes of a key of this index are those of the primary key.
+    Suffix(&'f IndexFormat),
+    /// The columns are decoded, and encoded again.
+    Columns(Arc<ColumnAccess>),
 }
 
 impl RowLocator<'_> {
+    /// `None` if the entry is malformed. Later calls reuse the buffers of the first.
+    pub fn locate(&mut self, entry: &[u8], value: &[u8]) -> Option<Key> {
+        match &self.source {
+            KeySource::Entry => return Some(Key::from(entry)),
+            KeySource::Suffix(index) => {
+                let (prefix, suffix) = (self.primary.prefix(), index.suffix_of(entry)?);
+                self.encoded.clear();
+                self.encoded.reserve(prefix.len() + suffix.len());
+                self.encoded.extend_from_slice(prefix);
+                self.encoded.extend_from_slice(suffix);
+            }
+            KeySource::Columns(access) => {
+                access.layout.decode(entry, value, &mut self.values).ok()?;
+                self.primary.put_point(&self.values, &mut self.encoded).ok().filter(|exists| *exists)?;
+            }
+        }
+        Some(Key::from(&self.encoded[..]))
+    }
+
     pub fn row_key(&self, entry: &Key, value: &[u8]) -> SqlResult<Key> {
-        let Some(access) = &self.key_columns else { return Ok(entry.clone()) };
-        self.format.primary().point(&decode_row(&access.layout, entry, value)?)?.ok_or_else(|| malformed(entry))
+        self.clone().locate(entry, value).ok_or_else(|| malformed(entry))
     }
 
     /// [`RowLocator::row_key`] for many entries, without allocations for each.
     pub fn row_keys<'e>(&self, entries: impl Iterator<Item = (&'e Key, &'e [u8])>) -> SqlResult<Vec<Key>> {
-        let Some(access) = &self.key_columns else { return Ok(entries.map(|(entry, _)| entry.clone()).collect()) };
-        let (mut keys, mut row, mut key) = (Vec::with_capacity(entries.size_hint().0), Row::new(), Vec::new());
+        let (mut locator, mut keys) = (self.clone(), Vec::with_capacity(entries.size_hint().0));
         for (entry, value) in entries {
-            access.layout.decode(entry, value, &mut row).map_err(|_| malformed(entry))?;
-            if !self.format.primary().put_point(&row, &mut key)? {
-                return Err(malformed(entry));
-            }
-            keys.push(Key::from(&key[..]));
+            keys.push(locator.locate(entry, value).ok_or_else(|| malformed(entry))?);
         }
         Ok(keys)
     }

@@ -42,6 +42,21 @@ fn rows_come_back_from_each_index() {
 }
 
 #[test]
+fn an_entry_leads_to_the_key_of_its_row() {
+    for (unique, shards) in [(false, None), (true, None), (false, Some(2)), (true, Some(256))] {
+        let format = TableFormat::new(&table(unique, shards), &Catalog::default()).unwrap();
+        for index in &format.indexes {
+            let mut locator = format.locator(index).unwrap();
+            for row in [row(1, Some("1.50"), "x", 0), row(2, None, "y", 8)] {
+                let found = locator.locate(&index.key_of(&row).unwrap(), &index.value_of(&row));
+                assert_eq!(found, Some(format.primary().key_of(&row).unwrap()), "unique: {unique}, shards: {shards:?}");
+            }
+        }
+        assert_eq!(format.locator(&format.indexes[1]).unwrap().locate(format.indexes[1].prefix(), &[]), None);
+    }
+}
+
+#[test]
 fn a_unique_entry_is_named_by_its_columns_unless_one_is_null() {
     for shards in [None, Some(8)] {
         let format = TableFormat::new(&table(true, shards), &Catalog::default()).unwrap();

@@ -165,7 +165,7 @@ impl IndexFormat {
     }
 
     /// Replaces `out` with the bytes of [`IndexFormat::point`]. Returns false if there is none.
-    pub(super) fn put_point(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<bool> {
+    pub(crate) fn put_point(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<bool> {
         if !self.unique || values.len() < self.key.len() || values.iter().any(Datum::is_null) {
             return Ok(false);
         }
@@ -263,6 +263,25 @@ impl IndexFormat {
             let _shard = encoding::take_int(&mut rest);
         }
         rest
+    }
+
+    /// Whether each key ends with the bytes that follow the prefix in the key of its row.
+    pub(super) fn ends_with_key_of(&self, primary: &IndexFormat) -> bool {
+        !self.unique
+            && self.suffix == primary.key
+            && self.suffix_rules.is_empty()
+            && primary.part_rules.is_empty()
+            && primary.shards.is_none()
+    }
+
+    /// The part of a key after the index key. `None` if the key is malformed.
+    pub(super) fn suffix_of<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+        let mut rest = key.get(self.prefix.len()..)?;
+        if self.shards.is_some() {
+            encoding::take_int(&mut rest)?;
+        }
+        self.key.iter().try_for_each(|(column, _)| keys::skip(&mut rest, column))?;
+        Some(rest).filter(|rest| !rest.is_empty())
     }
 
     /// The value of a row's entry.
