@@ -1,6 +1,6 @@
 //! Reads the rows of a table through one of its indexes.
 //!
-//! Point keys are looked up together. Spans are read page by page, many of them in one request ([`source`]).
+//! A single key is read by function calls where that is possible ([`lookup`]). Other point keys are looked up together. Spans are read page by page, many of them in one request ([`source`]).
 //! If the index is not covering, the rows of each page are fetched by their primary keys.
 //!
 //! A large scan runs as a [`fragment`] if its consumer reads all rows, or its limit is far away.
@@ -13,12 +13,14 @@
 //! more than 4 KiB of defaults.
 
 mod fragment;
+mod lookup;
 mod merge;
 mod nearest;
 mod pending;
 mod push_down;
 mod reader;
 mod request;
+mod running;
 mod skip_locked;
 mod source;
 mod vector;
@@ -26,7 +28,6 @@ mod watched;
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use columnar::fragment::{KeyFilter, Reduction};
 use env::{BoxFuture, FastPath};
 use keyspace::Key;
@@ -34,16 +35,17 @@ use planner::plan::{self, failure::can_fail};
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait};
 
+use self::lookup::{Lookup, look_up};
 use self::pending::PendingRows;
 use self::request::{Page, Request, limit_of};
+use self::running::{Found, Running};
 use self::source::Source;
 use crate::approximation::Approximation;
 use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
-use crate::intake::Intake;
 use crate::large_values::has_unread;
 use crate::operator::KeyFilters;
-use crate::spans::{Targets, key_targets};
+use crate::spans::{PointKey, Targets, key_targets};
 use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -66,26 +68,25 @@ pub struct Scan {
     tested: usize,
     consumer: Option<Consumer>,
     approximation: Option<Arc<Approximation>>,
+    /// Derived when the first run starts.
+    access: Option<Access>,
     state: State,
     error: DeferredError,
+}
+
+/// What follows from the plan and the catalog.
+struct Access {
+    reader: Reader,
+    point: Option<PointKey>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
 enum State {
     NotStarted,
     Running(Running),
-    Fragment(Box<FragmentScan>),
+    /// The flag is set if the ranges evaluate the filter.
+    Fragment(Box<FragmentScan>, bool),
     Done,
-}
-
-struct Running {
-    reader: Reader,
-    source: Source,
-    limit: Option<u64>,
-    /// The entries of a page whose rows have not been fetched yet.
-    unfetched: Vec<(Key, Bytes)>,
-    intake: Intake,
-    pending: Option<Box<PendingRows>>,
 }
 
 impl Scan {
@@ -103,6 +104,7 @@ impl Scan {
             tested: 0,
             consumer: None,
             approximation: None,
+            access: None,
             state: State::NotStarted,
             error,
         }
@@ -134,8 +136,56 @@ impl Scan {
         Scan { lock, consumer: Some(consumer), ..Scan::new(node) }
     }
 
+    fn prepare(&mut self, ctx: &Context) -> SqlResult<()> {
+        if self.access.is_none() {
+            let reader = Reader::new(ctx, &self.node)?;
+            self.access = Some(Access { point: PointKey::of(&self.node, reader.index()), reader });
+        }
+        Ok(())
+    }
+
+    /// Does the work of [`Operator::next`] that needs no wait. Returns a batch if that was all.
+    fn next_now(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        self.error.raise()?;
+        if !matches!(self.state, State::NotStarted) || !ctx.fast_paths().are_enabled() {
+            return Ok(None);
+        }
+        self.prepare(ctx)?;
+        let Some(Access { reader, point: Some(point) }) = &mut self.access else { return Ok(None) };
+        let lookup = match point.evaluate(ctx, reader.index(), &[])? {
+            Some(key) => {
+                let request = Request { node: &self.node, reader, lock: self.lock, demand: 1, limit: None };
+                look_up(ctx, &request, self.filter.as_mut(), key)?
+            }
+            None => {
+                ctx.count_reads(&self.node, 1, 0);
+                Lookup::Complete(None)
+            }
+        };
+        match lookup {
+            Lookup::Complete(row) => {
+                self.state = State::Done;
+                Ok(row)
+            }
+            Lookup::Interrupted(progress) => {
+                self.state = State::Running(progress.into());
+                Ok(None)
+            }
+        }
+    }
+
+    /// Whether the end is known without a further request.
+    fn has_ended(&self) -> bool {
+        self.tested == self.page.len()
+            && match &self.state {
+                State::Done => true,
+                State::Running(running) => running.has_ended(),
+                State::NotStarted | State::Fragment(..) => false,
+            }
+    }
+
     /// The ranges evaluate the filter if they can. Otherwise they send the columns that it needs.
-    async fn open_fragment(&mut self, ctx: &Context, targets: &Targets) -> SqlResult<Option<FragmentScan>> {
+    async fn open_fragment(&mut self, ctx: &Context, targets: &Targets) -> SqlResult<Option<State>> {
         let (node, key_filters) = (&self.node, &self.key_filters);
         let rows =
             |filter, reduction| Wanted { targets: Some(targets), filter, key_filters, reduction, is_small: false };
@@ -143,26 +193,24 @@ impl Scan {
             true => None,
             false => FragmentScan::open(ctx, node, rows(node.filter.as_ref(), wanted_columns(node))).await?,
         };
-        match filtered {
+        let (scan, is_filtered) = match filtered {
             None if node.filter.is_some() => {
                 let all_columns = Reduction::Rows { is_wanted: vec![true; node.columns.len()] };
-                FragmentScan::open(ctx, node, rows(None, all_columns)).await
+                (FragmentScan::open(ctx, node, rows(None, all_columns)).await?, false)
             }
-            filtered => {
-                self.filter.take_if(|_| filtered.is_some());
-                Ok(filtered)
-            }
-        }
+            filtered => (filtered, true),
+        };
+        Ok(scan.map(|scan| State::Fragment(Box::new(scan), is_filtered)))
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
-        let reader = Reader::new(ctx, &self.node)?;
-        let Some(targets) = self.find_targets(ctx, &reader).await? else { return Ok(State::Done) };
-        self.start_at(ctx, reader, targets).await
+        let Some(targets) = self.find_targets(ctx).await? else { return Ok(State::Done) };
+        self.start_at(ctx, targets).await
     }
 
     /// `None` if a condition without columns rules out all rows.
-    async fn find_targets(&mut self, ctx: &Context, reader: &Reader) -> SqlResult<Option<Targets>> {
+    async fn find_targets(&mut self, ctx: &Context) -> SqlResult<Option<Targets>> {
+        self.prepare(ctx)?;
         if let Some(filter) = &self.node.filter
             && !ctx.passes_one_time_conditions(filter).await?
         {
@@ -175,23 +223,23 @@ impl Scan {
         {
             predicate.drop_one_time_terms();
         }
-        key_targets(ctx, &self.node, reader.index(), &[]).await.map(Some)
+        key_targets(ctx, &self.node, reader_of(&mut self.access).index(), &[]).await.map(Some)
     }
 
-    async fn start_at(&mut self, ctx: &Context, reader: Reader, targets: Targets) -> SqlResult<State> {
+    async fn start_at(&mut self, ctx: &Context, targets: Targets) -> SqlResult<State> {
         if ctx.is_large(&self.node)
             && self.lock.is_none()
             && (self.demand.rows() == usize::MAX || self.node.has_rare_matches)
-            && let Some(scan) = Box::pin(self.open_fragment(ctx, &targets)).await?
+            && let Some(state) = Box::pin(self.open_fragment(ctx, &targets)).await?
         {
-            return Ok(State::Fragment(Box::new(scan)));
+            return Ok(state);
         }
         ctx.count_reads(&self.node, 1, 0);
-        self.start_reading(ctx, reader, targets).await
+        self.start_reading(ctx, targets).await
     }
 
-    async fn start_reading(&mut self, ctx: &Context, mut reader: Reader, targets: Targets) -> SqlResult<State> {
-        let limit = limit_of(ctx, &self.node);
+    async fn start_reading(&mut self, ctx: &Context, targets: Targets) -> SqlResult<State> {
+        let (reader, limit) = (reader_of(&mut self.access), limit_of(ctx, &self.node));
         // A range that does not know where the consumer stops would raise the errors of rows beyond that.
         let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
         if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, &targets)
@@ -200,16 +248,9 @@ impl Scan {
         {
             reader.push_down(ctx, filter, self.lock.is_some());
         }
-        let request = Request { node: &self.node, reader: &reader, lock: self.lock, demand: self.demand.rows(), limit };
-        let source = Source::open(ctx, &request, targets, self.approximation.take()).await?;
-        Ok(State::Running(Running {
-            reader,
-            source,
-            limit,
-            unfetched: Vec::new(),
-            intake: Intake::default(),
-            pending: None,
-        }))
+        let request = Request { node: &self.node, reader, lock: self.lock, demand: self.demand.rows(), limit };
+        let source = Source::open(ctx, &request, targets, self.approximation.clone()).await?;
+        Ok(State::Running(Running::new(source, limit)))
     }
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.
@@ -221,38 +262,42 @@ impl Scan {
         }
         let (mut batch, is_filtered) = match &mut self.state {
             State::NotStarted | State::Done => return Ok(None),
-            State::Fragment(scan) => match Box::pin(scan.next(ctx)).await? {
-                Some(batch) => (batch, false),
+            State::Fragment(scan, is_filtered) => match Box::pin(scan.next(ctx)).await? {
+                Some(batch) => (batch, *is_filtered),
                 None => return Ok(None),
             },
             State::Running(Running { pending: Some(_), .. }) => {
                 return Box::pin(self.read_pending(ctx)).await.map(Some);
             }
             State::Running(running) => {
-                let Some(page) = running.next_page(ctx, &self.node, self.lock, &self.demand).await? else {
-                    return Ok(None);
-                };
-                let Page { mut entries, is_pushed, is_locked } = page;
-                running.reader.fetch(ctx, &mut entries).await?;
-                let lock = self.lock.filter(|_| !is_locked);
-                if lock.is_none()
-                    && let Some(batch) = running.reader.batch(&entries, is_pushed)?
-                {
-                    (batch, is_pushed)
-                } else {
-                    let mut rows = running.reader.page_rows(ctx, entries, is_pushed, lock.is_some()).await?;
-                    if ctx.has_met_large_values() && rows.iter().any(|keyed| has_unread(&keyed.row)) {
-                        let pending = running.pending.insert(Box::new(PendingRows::new(rows, is_pushed, is_locked)));
-                        let (applies_filter, consumer) = (self.filter.is_some(), self.consumer.as_ref());
-                        pending.choose_columns(ctx, &self.node, &running.reader, applies_filter, consumer)?;
-                        return Box::pin(self.read_pending(ctx)).await.map(Some);
+                let (reader, demand) = (&*reader_of(&mut self.access), self.demand.rows());
+                let request = Request { node: &self.node, reader, lock: self.lock, demand, limit: running.limit };
+                match running.next(ctx, &request).await? {
+                    None => return Ok(None),
+                    Some(Found::Rows(batch)) => (batch, false),
+                    Some(Found::Entries(Page { entries, is_pushed, is_locked })) => {
+                        let lock = self.lock.filter(|_| !is_locked);
+                        if lock.is_none()
+                            && let Some(batch) = reader.batch(&entries, is_pushed)?
+                        {
+                            (batch, is_pushed)
+                        } else {
+                            let mut rows = reader.page_rows(ctx, entries, is_pushed, lock.is_some()).await?;
+                            if ctx.has_met_large_values() && rows.iter().any(|keyed| has_unread(&keyed.row)) {
+                                let pending = Box::new(PendingRows::new(rows, is_pushed, is_locked));
+                                let pending = running.pending.insert(pending);
+                                let (applies_filter, consumer) = (self.filter.is_some(), self.consumer.as_ref());
+                                pending.choose_columns(ctx, &self.node, reader, applies_filter, consumer)?;
+                                return Box::pin(self.read_pending(ctx)).await.map(Some);
+                            }
+                            if lock.is_some() {
+                                let filter = self.filter.as_mut().filter(|_| !is_pushed);
+                                let outcome = Box::pin(filter_and_lock(ctx, &mut rows, filter, lock)).await?;
+                                return Ok(Some((without_keys(rows), outcome)));
+                            }
+                            (without_keys(rows), is_pushed)
+                        }
                     }
-                    if lock.is_some() {
-                        let filter = self.filter.as_mut().filter(|_| !is_pushed);
-                        let outcome = Box::pin(filter_and_lock(ctx, &mut rows, filter, lock)).await?;
-                        return Ok(Some((without_keys(rows), outcome)));
-                    }
-                    (without_keys(rows), is_pushed)
                 }
             }
         };
@@ -261,6 +306,7 @@ impl Scan {
                 (self.page, self.tested) = (std::mem::take(&mut batch), 0);
                 Ok(())
             }
+            Some(filter) if filter.is_immediate(batch.len()) => filter.retain_now(ctx, &mut batch),
             Some(filter) => filter.retain(ctx, &mut batch).await,
             None => Ok(()),
         };
@@ -283,10 +329,10 @@ impl Scan {
     /// [`Scan::read`] within a page that has large values.
     async fn read_pending(&mut self, ctx: &Context) -> SqlResult<(Batch, SqlResult<()>)> {
         ctx.yield_if_due().await?;
-        let State::Running(Running { reader, pending: slot, .. }) = &mut self.state else {
+        let State::Running(Running { pending: slot, .. }) = &mut self.state else {
             unreachable!("only a running scan has a page");
         };
-        let pending = slot.as_mut().expect("the page has rows left");
+        let (reader, pending) = (&*reader_of(&mut self.access), slot.as_mut().expect("the page has rows left"));
         let filter = self.filter.as_mut().filter(|_| !pending.is_pushed);
         // Each step of a locking scan would take a request for its locks.
         let most = if filter.is_some() && self.lock.is_none() { self.step.rows().max(1) } else { usize::MAX };
@@ -298,49 +344,8 @@ impl Scan {
     }
 }
 
-impl Running {
-    /// Where each entry costs a fetch of its row, a page is returned in parts that follow the demand.
-    async fn next_page(
-        &mut self,
-        ctx: &Context,
-        node: &plan::Scan,
-        lock: Option<(LockMode, LockWait)>,
-        demand: &Demand,
-    ) -> SqlResult<Option<Page>> {
-        ctx.yield_if_due().await?;
-        let mut page = Page { entries: std::mem::take(&mut self.unfetched), is_pushed: false, is_locked: false };
-        if page.entries.is_empty() {
-            let request = Request { node, reader: &self.reader, lock, demand: demand.rows(), limit: self.limit };
-            let Some(read) = self.source.next(ctx, &request).await? else { return Ok(None) };
-            ctx.count_reads(node, 0, read.entries.len() as u64);
-            page = read;
-        }
-        if lock.is_none() && !self.reader.is_covering() {
-            let count = self.intake.next_size(demand.rows(), 1.0).min(page.entries.len());
-            self.intake.count_taken(count);
-            self.unfetched = page.entries.split_off(count);
-        }
-        Ok(Some(page))
-    }
-
-    /// Drops up to `count` entries of a scan without a filter or a lock. Returns their number.
-    async fn skip(&mut self, ctx: &Context, node: &plan::Scan, count: usize) -> SqlResult<usize> {
-        let (request, mut left) =
-            (Request { node, reader: &self.reader, lock: None, demand: count, limit: self.limit }, count);
-        while left > 0 {
-            ctx.yield_if_due().await?;
-            let Some(mut page) = self.source.next(ctx, &request).await? else { break };
-            ctx.count_reads(node, 0, page.entries.len() as u64);
-            self.unfetched = page.entries.split_off(left.min(page.entries.len()));
-            left -= page.entries.len();
-        }
-        Ok(count - left)
-    }
-
-    /// Whether the end is known without a further request.
-    fn has_ended(&self) -> bool {
-        self.unfetched.is_empty() && self.pending.is_none() && self.source.has_ended()
-    }
+fn reader_of(access: &mut Option<Access>) -> &mut Reader {
+    &mut access.as_mut().expect("the scan has been prepared").reader
 }
 
 /// Locks rows and drops those that SKIP LOCKED passes over.
@@ -378,6 +383,19 @@ fn without_keys(rows: Vec<KeyedRow>) -> Batch {
 }
 
 impl Operator for Scan {
+    fn reset(&mut self) -> bool {
+        self.state = State::NotStarted;
+        (self.page, self.tested, self.error) = Default::default();
+        self.key_filters.clear();
+        if let Some(filter) = &mut self.filter {
+            filter.reset();
+        }
+        if let Some(access) = &mut self.access {
+            access.reader.reset();
+        }
+        true
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.key_filters.push((column, filter.clone()));
     }
@@ -390,19 +408,17 @@ impl Operator for Scan {
         Some(Box::pin(async move {
             self.state = self.start(ctx).await?;
             let State::Running(running) = &mut self.state else { return Ok(0) };
-            running.skip(ctx, &self.node, rows).await
+            let (reader, limit) = (&*reader_of(&mut self.access), running.limit);
+            running.skip(ctx, &Request { node: &self.node, reader, lock: None, demand: rows, limit }).await
         }))
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        if matches!(&self.state, State::Running(running) if running.has_ended())
-            && self.tested == self.page.len()
-            && self.error.raise().is_ok()
-        {
-            return NextBatch::end();
+        match self.next_now(ctx) {
+            Ok(None) if !self.has_ended() => {}
+            outcome => return NextBatch::Ready(outcome),
         }
         NextBatch::new(async move {
-            self.error.raise()?;
             if matches!(self.state, State::NotStarted) {
                 self.state = self.start(ctx).await?;
             }

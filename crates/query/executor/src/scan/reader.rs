@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catalog::SystemColumn;
 use env::FastPath;
-use functions::Expr;
+use functions::{Expr, Volatility};
 use keyspace::{Key, Span};
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
@@ -15,7 +15,7 @@ use types::{Datum, Row, stored};
 
 use super::push_down;
 use crate::large_values::{Wanted, is_late};
-use crate::row_format::{ColumnAccess, IndexFormat, TableFormat, decode_row, malformed, missing_index};
+use crate::row_format::{ColumnAccess, IndexFormat, RowLocator, TableFormat, decode_row, malformed, missing_index};
 use crate::{Batch, Context};
 
 pub struct Reader {
@@ -26,6 +26,8 @@ pub struct Reader {
     system_columns: Vec<SystemColumn>,
     /// The program with which ranges filter the rows.
     program: Option<Bytes>,
+    /// The same, if it serves every run.
+    constant_program: Option<Bytes>,
 }
 
 /// A row and its key. The key is that of the primary index if the caller has asked for that.
@@ -47,7 +49,12 @@ impl Reader {
         let system_columns: Vec<_> = scan.columns.iter().filter_map(|id| SystemColumn::of(*id)).collect();
         let columns = &scan.columns[..scan.columns.len() - system_columns.len()];
         let access = format.access(index, columns)?;
-        Ok(Reader { format, index, access, system_columns, program: None })
+        Ok(Reader { format, index, access, system_columns, program: None, constant_program: None })
+    }
+
+    /// Forgets the program of a run.
+    pub(super) fn reset(&mut self) {
+        self.program = None;
     }
 
     pub(super) fn is_covering(&self) -> bool {
@@ -77,12 +84,24 @@ impl Reader {
         (self.is_covering() && self.system_columns.is_empty()).then_some(&self.access.layout)
     }
 
-    /// Prepares the program with which ranges evaluate `filter`, if they can.
+    /// Prepares the program with which ranges evaluate `filter`, if they can. Each run must pass the same filter.
     pub fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
-        if self.is_covering() && has_needed_keys && ctx.fast_paths().are_enabled() {
-            self.program = push_down::program(filter, &self.access.layout, ctx);
+        if !self.is_covering() || !has_needed_keys || !ctx.fast_paths().are_enabled() {
+            return;
         }
+        self.program = self.constant_program.clone();
+        if self.program.is_none() {
+            self.program = push_down::program(filter, &self.access.layout, ctx);
+            let is_constant = !filter.any(&mut |part| matches!(part, Expr::Param { .. }))
+                && filter.volatility() == Volatility::Immutable;
+            self.constant_program = self.program.clone().filter(|_| is_constant);
+        }
+    }
+
+    /// Whether there is a program that depends on neither the parameters nor the time of a run.
+    pub(super) fn has_constant_program(&self) -> bool {
+        self.constant_program.is_some()
     }
 
     /// The program for `spans`. `None` if the transaction has written in one of them, because ranges cannot see buffered
@@ -126,7 +145,9 @@ impl Reader {
         with_primary_keys: bool,
         wanted: Wanted<'_>,
     ) -> SqlResult<Vec<KeyedRow>> {
-        self.fetch(ctx, &mut entries).await?;
+        if !self.is_covering() {
+            entries = self.fetch(ctx, self.primary_keys(&entries)?).await?;
+        }
         let mut rows = self.stored_rows(ctx, entries, with_primary_keys).await?;
         self.load(ctx, &mut rows, wanted).await?;
         Ok(rows)
@@ -188,26 +209,23 @@ impl Reader {
         self.add_system_columns(ctx, rows).await
     }
 
-    fn primary_keys(&self, entries: &[(Key, Bytes)]) -> SqlResult<Vec<Key>> {
-        let locator = self.format.locator(self.index())?;
-        locator.row_keys(entries.iter().map(|(entry, value)| (entry, &value[..])))
+    pub(super) fn locator(&self) -> SqlResult<RowLocator<'_>> {
+        self.format.locator(self.index())
     }
 
-    /// Replaces the entries of an index that is not covering with those of their rows in the primary index.
-    pub(super) async fn fetch(&self, ctx: &Context, entries: &mut [(Key, Bytes)]) -> SqlResult<()> {
-        if self.is_covering() {
-            return Ok(());
-        }
-        let keys = self.primary_keys(entries)?;
+    pub(super) fn primary_keys(&self, entries: &[(Key, Bytes)]) -> SqlResult<Vec<Key>> {
+        self.locator()?.row_keys(entries.iter().map(|(entry, value)| (entry, &value[..])))
+    }
+
+    /// The entries of the primary index to which those of another index point.
+    pub(super) async fn fetch(&self, ctx: &Context, keys: Vec<Key>) -> SqlResult<Vec<(Key, Bytes)>> {
         let values = ctx.txn().get(ctx.snapshot(), &keys, None).await?;
-        for (entry, (key, value)) in entries.iter_mut().zip(keys.into_iter().zip(values)) {
-            let Some(value) = value else {
-                let message = format!("an index entry points to the row {key}, which does not exist");
-                return Err(SqlError::new(sqlstate::DATA_CORRUPTED, message));
-            };
-            *entry = (key, value);
+        let mut entries = Vec::with_capacity(keys.len());
+        for (key, value) in keys.into_iter().zip(values) {
+            let value = value.ok_or_else(|| missing_row(&key))?;
+            entries.push((key, value));
         }
-        Ok(())
+        Ok(entries)
     }
 
     async fn add_system_columns(&self, ctx: &Context, mut rows: Vec<KeyedRow>) -> SqlResult<Vec<KeyedRow>> {
@@ -232,4 +250,9 @@ impl Reader {
         }
         Ok(rows)
     }
+}
+
+/// XX001 for an entry without a row.
+pub(super) fn missing_row(key: &Key) -> SqlError {
+    SqlError::new(sqlstate::DATA_CORRUPTED, format!("an index entry points to the row {key}, which does not exist"))
 }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use env::FastPath;
 use keyspace::{Key, Span};
 use txn::{KeyValue, LockMode, ScanOp, ScanSpec};
 
@@ -11,7 +12,7 @@ use super::request::in_order;
 use crate::large_values::{ALL, filter_page, is_undecodable};
 use crate::spans::{Targets, scan_targets};
 use crate::{BATCH_ROWS, Context, Demand, NextBatch, Operator, PlanRef};
-use planner::plan;
+use planner::plan::{self, KeyRanges};
 use sqlstate::{SqlError, SqlResult};
 
 pub struct SkipLockedScan {
@@ -19,13 +20,18 @@ pub struct SkipLockedScan {
     reader: Reader,
     /// Not scanned yet, in scan order.
     spans: VecDeque<Span>,
+    /// False from a reset until the spans of the next run are known.
+    is_started: bool,
+    /// The leaders can do the work whatever the parameters are.
+    is_reusable: bool,
     program: Option<Bytes>,
     mode: LockMode,
     demand: Demand,
 }
 
 impl SkipLockedScan {
-    /// `None` if the leaders cannot tell which rows of `node` qualify, or in which order.
+    /// `None` if the leaders cannot tell which rows of `node` qualify, or in which order. In no run may the transaction have
+    /// written to the table.
     pub async fn open(
         ctx: &Context,
         node: PlanRef<plan::Scan>,
@@ -43,16 +49,27 @@ impl SkipLockedScan {
         if program.is_none() && node.filter.is_some() {
             return Ok(None);
         }
-        let spans = match scan_targets(ctx, &node, reader.index(), &[]).await? {
+        let targets = scan_targets(ctx, &node, reader.index(), &[]).await?;
+        // Each span costs a request.
+        if matches!(&targets, Targets::Points(keys) if keys.len() != 1) {
+            return Ok(None);
+        }
+        let is_reusable = (node.filter.is_none() || reader.has_constant_program())
+            && matches!((&targets, &node.ranges), (Targets::Spans(_), KeyRanges::All | KeyRanges::Some(_)));
+        let (spans, demand) = (VecDeque::new(), demand.clone());
+        let mut scan = SkipLockedScan { node, reader, spans, is_started: false, is_reusable, program, mode, demand };
+        scan.start(ctx, targets);
+        Ok(Some(scan))
+    }
+
+    fn start(&mut self, ctx: &Context, targets: Targets) {
+        let spans = match targets {
             Targets::Spans(spans) => spans,
-            Targets::Points(keys) if keys.len() == 1 => keys.into_iter().map(Span::point).collect(),
-            // Each span costs a request.
-            Targets::Points(_) => return Ok(None),
+            Targets::Points(keys) => keys.into_iter().map(Span::point).collect(),
         };
-        let mut spans = in_order(spans, node.reverse);
-        spans.retain(|span| !span.is_empty());
-        ctx.count_reads(&node, 1, 0);
-        Ok(Some(SkipLockedScan { node, reader, spans, program, mode, demand: demand.clone() }))
+        (self.spans, self.is_started) = (in_order(spans, self.node.reverse), true);
+        self.spans.retain(|span| !span.is_empty());
+        ctx.count_reads(&self.node, 1, 0);
     }
 
     /// The locked rows of a page whose filter needs large values, and the rest of the span.
@@ -74,8 +91,23 @@ impl SkipLockedScan {
 }
 
 impl Operator for SkipLockedScan {
+    fn reset(&mut self) -> bool {
+        (self.spans, self.is_started) = (VecDeque::new(), false);
+        self.is_reusable
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if self.is_started && self.spans.is_empty() {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
+            if !self.is_started {
+                let targets = scan_targets(ctx, &self.node, self.reader.index(), &[]).await?;
+                self.start(ctx, targets);
+                if self.program.is_some() {
+                    ctx.fast_paths().count(FastPath::FilterPushDown);
+                }
+            }
             while let Some(span) = self.spans.pop_front() {
                 ctx.yield_if_due().await?;
                 let rows_max = self.demand.rows().min(BATCH_ROWS) as u64;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use keyspace::{Key, Span};
 use planner::plan::KeyRanges;
 use sqlstate::SqlResult;
-use txn::ScanSpec;
+use txn::{RowVisitor, ScanSpec};
 
 use super::merge::Merge;
 use super::nearest::Nearest;
@@ -92,6 +92,14 @@ impl Source {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans { scans, skip } => scans.has_ended() && skip.as_deref().is_none_or(SkipScan::has_ended),
             Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => false,
+        }
+    }
+
+    /// See [`txn::Scan::visit_page`].
+    pub fn visit_page(&mut self, ctx: &Context, visit: RowVisitor<'_>) -> SqlResult<bool> {
+        match self {
+            Source::Spans { scans, .. } => scans.visit_page(ctx, visit),
+            Source::Points(_) | Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => Ok(false),
         }
     }
 

@@ -11,7 +11,7 @@ use sqlstate::SqlResult;
 use types::{EvalContext, Settings};
 
 use super::source::Source;
-use super::{Reader, Running, Scan, State};
+use super::{Running, Scan, State};
 use crate::deferred_error::{DeferredError, is_caused_by_row};
 use crate::expressions::fold_constants;
 use crate::spans::{SkipScan, Targets};
@@ -59,14 +59,13 @@ impl WatchedScan {
     }
 
     async fn start(&mut self, ctx: &Context) -> SqlResult<()> {
-        let reader = Reader::new(ctx, &self.scan.node)?;
-        let Some(targets) = self.scan.find_targets(ctx, &reader).await? else {
+        let Some(targets) = self.scan.find_targets(ctx).await? else {
             self.scan.state = State::Done;
             return Ok(());
         };
-        self.scan.state = self.scan.start_at(ctx, reader, targets.clone()).await?;
+        self.scan.state = self.scan.start_at(ctx, targets.clone()).await?;
         let is_pushed = match &self.scan.state {
-            State::Fragment(_) => self.scan.filter.is_none(),
+            State::Fragment(_, is_filtered) => *is_filtered,
             State::Running(Running { source: Source::Spans { scans, .. }, .. }) => scans.spec().program.is_some(),
             State::Running(_) | State::NotStarted | State::Done => false,
         };
@@ -92,9 +91,9 @@ impl WatchedScan {
         let Some(pushed) = self.pushed.take() else { return Ok(()) };
         let Pushed { terms, folded, settings, targets, mut returned, .. } = *pushed;
         let (node, demand) = (self.scan.node.clone(), self.scan.demand.clone());
-        let reader = Reader::new(ctx, &node)?;
         self.scan = Scan::unfiltered(node, &demand);
-        self.scan.state = self.scan.start_reading(ctx, reader, targets).await?;
+        self.scan.prepare(ctx)?;
+        self.scan.state = self.scan.start_reading(ctx, targets).await?;
         (self.buffered, self.terms) = (Rows::default(), Some(terms));
         while returned > 0 && self.fill_buffer(ctx).await? {
             ctx.step().await?;
@@ -146,6 +145,12 @@ fn folded_filter(terms: &[Expr], ctx: &Context) -> Option<Expr> {
 }
 
 impl Operator for WatchedScan {
+    fn reset(&mut self) -> bool {
+        (self.buffered, self.pushed, self.error) = Default::default();
+        // The second read has replaced the scan.
+        self.terms.is_none() && self.scan.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

@@ -2,6 +2,7 @@
 
 use functions::Expr;
 use keyspace::{Key, Span};
+use smallvec::{SmallVec, smallvec};
 use types::keys::{self, KeyColumn};
 use types::modules::inet::Inet;
 use types::{Datum, EvalContext, SqlType};
@@ -14,8 +15,8 @@ use sqlstate::SqlResult;
 #[derive(Default)]
 pub struct Interval {
     /// Each with whether it is inclusive. All of them hold.
-    lower: Vec<(Datum, bool)>,
-    upper: Vec<(Datum, bool)>,
+    lower: SmallVec<[(Datum, bool); 1]>,
+    upper: SmallVec<[(Datum, bool); 1]>,
     /// If there are any, only the values within one of these are wanted.
     pieces: Vec<Interval>,
     pub is_empty: bool,
@@ -126,7 +127,7 @@ fn supernets(value: &Inet, with_subnets: bool) -> Vec<Interval> {
         if with_subnets && prefix == value.prefix {
             last.prefix = last.width;
         }
-        let [lower, upper] = [first, last].map(|end| vec![(Datum::custom(end), true)]);
+        let [lower, upper] = [first, last].map(|end| smallvec![(Datum::custom(end), true)]);
         Interval { lower, upper, ..Interval::default() }
     };
     (0..=value.prefix).map(piece).collect()

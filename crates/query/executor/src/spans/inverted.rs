@@ -4,6 +4,7 @@
 //! that grow, until one of them ends. The complete lists are intersected, and the scan's filter does the rest. The work is
 //! therefore proportional to the shortest list, and each round of pages shares its requests.
 
+use bytes::Bytes;
 use env::Reservation;
 use functions::inverted::Query;
 use keyspace::{Key, Span};
@@ -45,7 +46,7 @@ enum Postings<'f> {
 struct List<'f> {
     index: &'f IndexFormat,
     /// They are decoded only if the list is read to its end.
-    entries: Vec<KeyValue>,
+    entries: Vec<(Key, Bytes)>,
     unread: Span,
     /// What a search of a spatial index has left to read, in place of `unread`.
     spatial: Vec<SpatialSpan>,
@@ -95,16 +96,41 @@ async fn read_pages(ctx: &Context, pages: &mut [(&mut List<'_>, usize)], held: &
         specs
             .push(ScanSpec { rows_max: share.min(*size) as u64, ..ScanSpec::new(ctx.snapshot(), list.unread.clone()) });
     }
-    let found = ctx.txn().scan_many(specs).await?;
-    let bytes = found.iter().flatten().map(|entry| ENTRY_OVERHEAD + entry.key.len() + entry.value.len()).sum();
+    let found = match <[ScanSpec; 1]>::try_from(specs) {
+        Ok([only]) => vec![read_list(ctx, only).await?],
+        Err(specs) => {
+            ctx.txn().scan_many(specs).await?.into_iter().map(|page| page.into_iter().map(pair).collect()).collect()
+        }
+    };
+    let bytes = found.iter().flatten().map(|(key, value)| ENTRY_OVERHEAD + key.len() + value.len()).sum();
     for ((list, size), entries) in pages.iter_mut().zip(found) {
         match entries.last().filter(|_| entries.len() >= share.min(*size)) {
-            Some(last) => list.unread.start = last.key.successor(),
+            Some((last, _)) => list.unread.start = last.successor(),
             None => list.is_complete = true,
         }
         list.entries.extend(entries);
     }
     Ok(held.grow(bytes).is_ok())
+}
+
+/// All entries of a scan that has no other to share its requests with.
+async fn read_list(ctx: &Context, spec: ScanSpec) -> SqlResult<Vec<(Key, Bytes)>> {
+    let (mut scan, mut entries) = (ctx.txn().scan(spec), Vec::new());
+    let mut copy = |key: &[u8], value: &[u8]| {
+        entries.push((Key::from(key), Bytes::copy_from_slice(value)));
+        true
+    };
+    if !scan.visit_page(&mut copy)? {
+        entries.clear();
+    }
+    while !scan.has_ended() {
+        entries.extend(scan.next_page().await?.into_iter().map(pair));
+    }
+    Ok(entries)
+}
+
+fn pair(entry: KeyValue) -> (Key, Bytes) {
+    (entry.key, entry.value)
 }
 
 /// One round of a spatial search. Returns false if the entries do not fit into memory.
@@ -117,7 +143,7 @@ async fn read_spatial(ctx: &Context, list: &mut List<'_>, held: &mut Reservation
         list.spatial.extend(rest);
         for (entry, _) in found {
             bytes += ENTRY_OVERHEAD + entry.key.len() + entry.value.len();
-            list.entries.push(entry);
+            list.entries.push(pair(entry));
         }
     }
     list.is_complete = list.spatial.is_empty();
@@ -220,7 +246,7 @@ impl<'f> Postings<'f> {
             Postings::All => unreachable!("the set of all rows is never complete"),
             Postings::List(List { index, entries, .. }) => {
                 let locator = table.locator(index)?;
-                locator.row_keys(entries.iter().map(|entry| (&entry.key, &entry.value[..])))?
+                locator.row_keys(entries.iter().map(|(key, value)| (key, &value[..])))?
             }
             Postings::Union(parts) => each(parts)?.into_iter().flatten().collect(),
             Postings::Intersection(parts) => each(parts)?.into_iter().reduce(intersect).unwrap_or_default(),

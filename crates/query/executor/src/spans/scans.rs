@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
-use txn::{KeyValue, ScanSpec};
+use txn::{KeyValue, RowVisitor, ScanSpec};
 
 use crate::speculation::{WIDTH_MAX, run_ahead};
 use crate::{BATCH_ROWS, Context, large_values};
@@ -80,6 +80,22 @@ impl SpanScans {
                 _ => Box::pin(self.read_ahead(ctx)).await,
             }
         }
+    }
+
+    /// See [`txn::Scan::visit_page`]. It returns false while several spans are left, because those share their requests.
+    pub fn visit_page(&mut self, ctx: &Context, visit: RowVisitor<'_>) -> SqlResult<bool> {
+        if self.open.len() + self.left.len() != 1 {
+            return Ok(false);
+        }
+        if self.open.is_empty() {
+            self.open_next(ctx);
+        }
+        let OpenSpan { scan, page, error } = &mut self.open[0];
+        let is_visited = page.is_empty() && error.is_none() && scan.visit_page(visit)?;
+        if is_visited && scan.has_ended() {
+            self.open.clear();
+        }
+        Ok(is_visited)
     }
 
     /// Opens the first spans, and returns their scans for [`txn::Scan::fetch_pages`].

@@ -1,0 +1,148 @@
+//! Turns the entries of a scan's source into rows, or into entries that have all columns of the scan.
+
+use keyspace::Key;
+use sqlstate::SqlResult;
+use types::references::has_references;
+
+use super::pending::PendingRows;
+use super::reader::Reader;
+use super::request::{Page, Request};
+use super::source::Source;
+use crate::intake::Intake;
+use crate::{Batch, Context};
+
+/// The most rows for which space is reserved on the strength of an estimate.
+const RESERVED_ROWS_MAX: usize = 128;
+
+pub(super) struct Running {
+    pub source: Source,
+    /// See [`Request::limit`].
+    pub limit: Option<u64>,
+    /// What has been read and not returned: entries with all columns, or else the primary keys of rows.
+    pub fetched: Option<Page>,
+    pub unfetched: Vec<Key>,
+    pub intake: Intake,
+    pub pending: Option<Box<PendingRows>>,
+    /// An entry could not be decoded in place. Others are likely to have large values too.
+    has_refused_entry: bool,
+}
+
+/// Consecutive rows of a scan, at least one.
+pub(super) enum Found {
+    /// They are neither filtered nor locked.
+    Rows(Batch),
+    Entries(Page),
+}
+
+impl Running {
+    pub fn new(source: Source, limit: Option<u64>) -> Running {
+        let (fetched, unfetched, intake, pending) = Default::default();
+        Running { source, limit, fetched, unfetched, intake, pending, has_refused_entry: false }
+    }
+
+    /// Whether the end is known without a further request.
+    pub fn has_ended(&self) -> bool {
+        self.fetched.is_none() && self.unfetched.is_empty() && self.pending.is_none() && self.source.has_ended()
+    }
+
+    /// `None` at the end.
+    pub async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Found>> {
+        loop {
+            ctx.yield_if_due().await?;
+            if self.fetched.is_none() && self.unfetched.is_empty() {
+                match self.read_in_place(ctx, request)? {
+                    Some(rows) if !rows.is_empty() => return Ok(Some(Found::Rows(rows))),
+                    Some(_) => {}
+                    None => {
+                        let Some(page) = self.source.next(ctx, request).await? else { return Ok(None) };
+                        ctx.count_reads(request.node, 0, page.entries.len() as u64);
+                        self.accept(request.reader, page)?;
+                    }
+                }
+            }
+            if let Some(page) = self.fetched.take() {
+                return Ok(Some(Found::Entries(page)));
+            }
+            if !self.unfetched.is_empty() {
+                let entries = request.reader.fetch(ctx, self.next_keys(request)).await?;
+                return Ok(Some(Found::Entries(Page { entries, is_pushed: false, is_locked: false })));
+            }
+        }
+    }
+
+    /// Drops up to `request.demand` entries of a scan without a filter or a lock. Returns their number.
+    pub async fn skip(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<usize> {
+        let mut left = request.demand;
+        while left > 0 {
+            ctx.yield_if_due().await?;
+            let Some(mut page) = self.source.next(ctx, request).await? else { break };
+            ctx.count_reads(request.node, 0, page.entries.len() as u64);
+            let skipped = left.min(page.entries.len());
+            page.entries.drain(..skipped);
+            left -= skipped;
+            if !page.entries.is_empty() {
+                self.accept(request.reader, page)?;
+            }
+        }
+        Ok(request.demand - left)
+    }
+
+    fn accept(&mut self, reader: &Reader, page: Page) -> SqlResult<()> {
+        debug_assert!(self.fetched.is_none() && self.unfetched.is_empty(), "the last page has been returned");
+        match reader.is_covering() {
+            true => self.fetched = Some(page),
+            false => self.unfetched = reader.primary_keys(&page.entries)?,
+        }
+        Ok(())
+    }
+
+    /// Each key costs a read, so a page is fetched in parts that follow the demand.
+    fn next_keys(&mut self, request: &Request<'_>) -> Vec<Key> {
+        let mut count = self.unfetched.len();
+        if request.lock.is_none() {
+            count = count.min(self.intake.next_size(request.demand, 1.0));
+            self.intake.count_taken(count);
+        }
+        let later = self.unfetched.split_off(count);
+        std::mem::replace(&mut self.unfetched, later)
+    }
+
+    /// Decodes the next page where a replica on this node stores it. Returns its rows, or none if it only has their keys. `None` if
+    /// the page must be requested, which also reports a malformed entry.
+    fn read_in_place(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Batch>> {
+        if self.has_refused_entry || !ctx.fast_paths().are_enabled() {
+            return Ok(None);
+        }
+        let (reader, mut count, mut is_refused) = (request.reader, 0, false);
+        let estimate = (request.node.rows_read as usize).saturating_mul(2).clamp(1, RESERVED_ROWS_MAX);
+        let reserved = request.rows_wanted().map_or(estimate, |wanted| wanted.min(estimate));
+        let (mut values, mut keys) = (Vec::new(), Vec::new());
+        let is_read = if !reader.is_covering() {
+            let mut locator = reader.locator()?;
+            self.source.visit_page(ctx, &mut |entry, value| {
+                keys.reserve(reserved.saturating_sub(count));
+                count += 1;
+                is_refused = locator.locate(entry, value).map(|key| keys.push(key)).is_none();
+                !is_refused
+            })?
+        } else if let Some(layout) = reader.entry_layout().filter(|_| request.lock.is_none()) {
+            self.source.visit_page(ctx, &mut |key, value| {
+                if count == 0 {
+                    values.reserve(reserved * layout.width);
+                }
+                count += 1;
+                is_refused = has_references(value) || layout.append(key, value, &mut values).is_err();
+                !is_refused
+            })?
+        } else {
+            false
+        };
+        self.has_refused_entry = is_refused;
+        if !is_read {
+            return Ok(None);
+        }
+        ctx.count_reads(request.node, 0, count as u64);
+        self.unfetched = keys;
+        Ok(Some(if reader.is_covering() && count > 0 { Batch::from_values(values, count) } else { Batch::default() }))
+    }
+}
