@@ -185,6 +185,12 @@ impl CteBuffer {
         }))
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) -> bool {
+        (self.rows, self.indexes, self.is_done) = Default::default();
+        self.failure.is_none() && self.operator.reset()
+    }
+
     /// Until the guard is dropped, a reader fails if it needs more rows than are buffered. Computing them cannot be undone.
     pub fn freeze(&self) -> Arc<()> {
         self.freezers.clone()

@@ -34,7 +34,7 @@ use crate::expressions::{Evaluator, Specialised};
 use crate::operator::{BufferedInput, KeyFilters};
 use crate::plan_ref::node_part;
 use crate::spill::{Meter, Partition, WorkMemory};
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, may_reset};
 
 /// Memory is checked between batches. If little is left, a batch is shortened so that each row may add this many bytes, but not
 /// to fewer than [`ROWS_MIN`] rows.
@@ -44,8 +44,10 @@ const ROWS_MIN: usize = 64;
 pub struct Aggregation {
     plan: PlanRef,
     scope: Scope,
-    /// Taken when the operator starts.
-    input: Option<BoxOperator>,
+    /// `None` after its end, unless it can run again.
+    input: Option<BufferedInput>,
+    /// See [`may_reset`].
+    may_reset: bool,
     /// For the columns of the input.
     key_filters: KeyFilters,
     demand: Demand,
@@ -56,8 +58,8 @@ struct Running {
     keys: Specialised<Expr>,
     grouping_sets: PlanRef<Option<Vec<Vec<usize>>>>,
     evaluator: Evaluator,
-    /// `None` after its end.
-    input: Option<BufferedInput>,
+    input: Input,
+    may_reset_input: bool,
     /// The position of the first key in an input row that has its keys already.
     keys_at: Option<usize>,
     is_ordered: bool,
@@ -75,13 +77,23 @@ struct Running {
     pending: Vec<Partition>,
 }
 
+/// The source of the next rows.
+enum Input {
+    /// The input of the [`Aggregation`].
+    Planned,
+    /// Partial groups, or rows that were spilled.
+    Other(BufferedInput),
+    Ended,
+}
+
 impl Aggregation {
     pub fn over(plan: &PlanRef, input: BoxOperator, scope: &Scope) -> Aggregation {
         let (plan, scope) = (plan.clone(), scope.clone());
         Aggregation {
+            may_reset: may_reset(&plan),
             plan,
             scope,
-            input: Some(input),
+            input: Some(BufferedInput::new(input)),
             key_filters: KeyFilters::new(),
             demand: Demand::default(),
             running: None,
@@ -99,7 +111,7 @@ impl Aggregation {
         self.demand.rows() as f64 * group_rows < FastPath::Fragment.threshold() as f64
     }
 
-    async fn start(&mut self, ctx: &Context, whole: BoxOperator) -> SqlResult<Running> {
+    async fn start(&mut self, ctx: &Context) -> SqlResult<Running> {
         let plan = &self.plan;
         let partial = match self.stops_early() {
             true => None,
@@ -129,7 +141,8 @@ impl Aggregation {
                 keys: if are_columns || partial.is_some() { 0 } else { groups.key_width() },
             },
             keys_at: partial.as_ref().map(|_| 0),
-            input: Some(BufferedInput::new(partial.unwrap_or(whole))),
+            input: partial.map_or(Input::Planned, |partial| Input::Other(BufferedInput::new(partial))),
+            may_reset_input: self.may_reset,
             is_ordered: matches!(plan.node, Node::Aggregate { ordered: true, .. }),
             takes_single_rows,
             finished: Finished::default(),
@@ -152,23 +165,29 @@ fn key_in_set(key: &[Datum], number: usize, set: &[usize]) -> impl Iterator<Item
 }
 
 impl Running {
-    async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+    async fn next(&mut self, ctx: &Context, planned: &mut Option<BufferedInput>) -> SqlResult<Option<Batch>> {
         loop {
             if let Some(batch) = self.groups.output(ctx, &mut self.finished).await? {
                 return Ok(Some(batch));
             }
-            let Some(input) = &mut self.input else {
+            let input = match &mut self.input {
+                Input::Planned => planned.as_mut(),
+                Input::Other(input) => Some(input),
+                Input::Ended => None,
+            };
+            let Some(input) = input else {
                 if !self.groups.has_suspended() {
                     self.memory.release();
                 }
                 if let Some(overflow) = self.overflow.take() {
-                    self.input = Some(BufferedInput::new(Box::pin(overflow.finish(ctx, &mut self.pending)).await?));
+                    let rows = Box::pin(overflow.finish(ctx, &mut self.pending)).await?;
+                    self.input = Input::Other(BufferedInput::new(rows));
                     self.keys_at = if self.spilled.keys > 0 { Some(self.spilled.input) } else { self.keys_at };
                     self.is_ordered = true;
                 } else if let Some(rest) = self.groups.take_suspended() {
                     self.finished = rest;
                 } else if let Some(Partition { rows, level }) = self.pending.pop() {
-                    self.input = Some(BufferedInput::new(Box::new(rows)));
+                    self.input = Input::Other(BufferedInput::new(Box::new(rows)));
                     (self.level, self.is_ordered) = (level, false);
                 } else {
                     return Ok(None);
@@ -178,7 +197,11 @@ impl Running {
             let rows_max = if self.takes_single_rows { 1 } else { (self.memory.share() / ROW_BYTES).max(ROWS_MIN) };
             match input.next(ctx, rows_max).await? {
                 Some(batch) => self.add_batch(ctx, &batch).await?,
-                None => (self.input, self.finished) = (None, self.groups.take_all()),
+                None => {
+                    // Either way the input releases its memory.
+                    planned.take_if(|input| !(self.may_reset_input && input.reset()));
+                    (self.input, self.finished) = (Input::Ended, self.groups.take_all());
+                }
             }
         }
     }
@@ -227,8 +250,15 @@ impl Running {
 }
 
 impl Operator for Aggregation {
+    fn reset(&mut self) -> bool {
+        self.running = None;
+        self.key_filters.clear();
+        self.input.as_mut().is_some_and(BufferedInput::reset)
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         if let Node::Aggregate { keys, grouping_sets: None, .. } = &self.plan.node
+            && self.running.is_none()
             && let Some((input, column)) = self.input.as_mut().zip(input_column(keys, column))
         {
             input.restrict(column, filter);
@@ -238,13 +268,10 @@ impl Operator for Aggregation {
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
-            if let Some(input) = self.input.take() {
-                self.running = Some(Box::new(self.start(ctx, input).await?));
+            if self.running.is_none() {
+                self.running = Some(Box::new(self.start(ctx).await?));
             }
-            match &mut self.running {
-                Some(running) => running.next(ctx).await,
-                None => Ok(None),
-            }
+            self.running.as_mut().expect("the operator has started").next(ctx, &mut self.input).await
         })
     }
 }

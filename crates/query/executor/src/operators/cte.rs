@@ -16,6 +16,8 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, S
 
 pub struct With {
     body: BoxOperator,
+    /// All CTEs, unless one of them modifies rows.
+    reusable: Option<Vec<SharedCte>>,
     /// The data-modifying CTEs that have not run to completion.
     modifying: Vec<SharedCte>,
     /// Set in the outermost data-modifying WITH, which finishes the statement's writes.
@@ -35,7 +37,7 @@ impl With {
             scope.writes = StatementWrites::shared();
             writes = Some(scope.writes.clone());
         }
-        let mut modifying = Vec::new();
+        let (mut all, mut modifying) = (Vec::new(), Vec::new());
         for cte in ctes.each() {
             let of_readers = Demand::adjustable();
             let mut own = scope.clone();
@@ -50,9 +52,18 @@ impl With {
             if modifies_rows(&cte.plan) || scope.drives_writes(&cte.plan) {
                 scope.writing_ctes.push(cte.id);
             }
+            all.push(buffer.clone());
             scope = scope.with_cte(cte.id, buffer);
         }
-        Ok(With { body: opener(&body, &scope, demand)?, modifying, writes, demand: demand.clone(), ahead: None })
+        let reusable = modifying.is_empty().then_some(all);
+        Ok(With {
+            body: opener(&body, &scope, demand)?,
+            reusable,
+            modifying,
+            writes,
+            demand: demand.clone(),
+            ahead: None,
+        })
     }
 
     /// Completes the data-modifying CTEs, and then the statement's writes. The last CTE goes first: an earlier one
@@ -85,6 +96,12 @@ fn observes_set_config(cte: &Cte, ctes: &[Cte], body: &Plan) -> bool {
 }
 
 impl Operator for With {
+    fn reset(&mut self) -> bool {
+        let Some(ctes) = &self.reusable else { return false };
+        // A CTE may be read by the body and by the CTEs after it.
+        self.body.reset() && ctes.iter().rev().all(|cte| cte.try_lock().is_ok_and(|mut buffer| buffer.reset()))
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             // A consumer that may stop early must not leave writes undone.
@@ -116,11 +133,13 @@ pub struct CteScan {
     demand: Demand,
     position: usize,
     probe: Option<Probe>,
+    /// The probe has had no key in this run, so all rows are read.
+    reads_all: bool,
 }
 
 impl CteScan {
     pub fn new(cte: SharedCte, demand: &Demand) -> CteScan {
-        CteScan { cte, demand: demand.clone(), position: 0, probe: None }
+        CteScan { cte, demand: demand.clone(), position: 0, probe: None, reads_all: false }
     }
 
     /// The input of a filter that runs many times, if that is a CTE whose rows it can look up.
@@ -133,16 +152,22 @@ impl CteScan {
 }
 
 impl Operator for CteScan {
+    fn reset(&mut self) -> bool {
+        (self.position, self.reads_all) = (0, false);
+        true
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let mut cte = self.cte.lock().await;
             if let Some(probe) = &self.probe
+                && !self.reads_all
                 && ctx.fast_paths().are_enabled()
                 && let Some(key) = probe.wanted_key(ctx)
             {
                 return cte.find(ctx, probe, &key, &mut self.position, self.demand.rows()).await;
             }
-            self.probe = None;
+            self.reads_all = true;
             cte.read(ctx, &mut self.position, self.demand.rows()).await
         })
     }

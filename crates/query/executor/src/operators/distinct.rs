@@ -112,6 +112,13 @@ impl Distinct {
 }
 
 impl Operator for Distinct {
+    fn reset(&mut self) -> bool {
+        self.seen.clear();
+        (self.memory, self.overflow, self.overflow_rows, self.pending, self.rest) = Default::default();
+        // A partition has replaced the input of a run that has spilled.
+        self.level == 0 && self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         if self.on.is_none() {
             self.input.restrict(column, filter);

@@ -30,6 +30,11 @@ impl FunctionScan {
 }
 
 impl Operator for FunctionScan {
+    fn reset(&mut self) -> bool {
+        (self.sets, self.ordinality) = (None, self.ordinality.map(|_| 0));
+        true
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             ctx.yield_if_due().await?;

@@ -41,6 +41,12 @@ pub fn open(
 }
 
 impl Operator for Growing {
+    fn reset(&mut self) -> bool {
+        self.rows = 0;
+        self.on_input.set(usize::MAX);
+        self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.input.restrict(column, filter);
     }

@@ -56,6 +56,12 @@ impl IncrementalSort {
 }
 
 impl Operator for IncrementalSort {
+    fn reset(&mut self) -> bool {
+        (self.open_group, self.sorted, self.remaining) = Default::default();
+        self.keys.reset();
+        self.input.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let remaining = match self.remaining {

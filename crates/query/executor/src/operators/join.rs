@@ -54,6 +54,8 @@ pub struct Join {
     hashed: Loan<Hashed>,
     probe: Probe,
     error: DeferredError,
+    /// False if opening the join has set up a hint or counted a run for its kept table, or if the right input has failed.
+    is_reusable: bool,
 }
 
 /// All right rows, and the filters that their keys make for the left input.
@@ -84,7 +86,9 @@ impl Join {
         };
         let left = open_input(plan.input(0), &left_hint, demand)?;
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
-        Ok(Join { left_hint, right_hint, step, hashed, ..Join::over(plan, left, right, scope, demand) })
+        let is_reusable =
+            left_hint.is_none() && right_hint.is_none() && !(scope.is_repeated() && plan.hashes_invariant);
+        Ok(Join { left_hint, right_hint, step, hashed, is_reusable, ..Join::over(plan, left, right, scope, demand) })
     }
 
     pub fn over(plan: &PlanRef, left: BoxOperator, right: BoxOperator, scope: &Scope, demand: &Demand) -> Join {
@@ -116,6 +120,7 @@ impl Join {
             hashed: Loan::default(),
             probe: Probe::default(),
             error: DeferredError::default(),
+            is_reusable: false,
         }
     }
 
@@ -194,6 +199,7 @@ impl Join {
                         && is_caused_by_row(&error)
                         && spec.node.right.is_repeatable() =>
                 {
+                    self.is_reusable = false;
                     return if self.left.next(ctx, 1).await?.is_none() { Ok(State::Done) } else { Err(error) };
                 }
                 Err(error) => return Err(error),
@@ -287,6 +293,17 @@ async fn next_with_keys(ctx: &Context, spec: &JoinSpec, right: &mut dyn Operator
 }
 
 impl Operator for Join {
+    fn reset(&mut self) -> bool {
+        // The error may be that of an input.
+        if self.error.raise().is_err() {
+            return false;
+        }
+        self.state = State::NotStarted;
+        (self.left_memory, self.hashed, self.probe) = Default::default();
+        self.condition.reset();
+        self.is_reusable && self.left.reset() && self.right.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         // A row that is left out must not leave a row of the other input without its match.
         match (column.checked_sub(self.spec.node.left.width()), self.spec.node.kind) {

@@ -1,6 +1,7 @@
 //! Loads the large values that scans have left unread, a few rows at a time so that they fit into memory.
 
 use env::FastPath;
+use planner::plan::deeper;
 use sqlstate::SqlResult;
 
 use crate::intake::Intake;
@@ -9,6 +10,10 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator};
 
 pub struct LateColumns {
     input: BoxOperator,
+    unloaded: Unloaded,
+}
+
+struct Unloaded {
     /// The rest of the input's last batch.
     rest: Batch,
     demand: Demand,
@@ -17,9 +22,12 @@ pub struct LateColumns {
 
 impl LateColumns {
     pub fn new(input: BoxOperator, demand: &Demand) -> LateColumns {
-        LateColumns { input, rest: Batch::default(), demand: demand.clone(), intake: Intake::default() }
+        let unloaded = Unloaded { rest: Batch::default(), demand: demand.clone(), intake: Intake::default() };
+        LateColumns { input, unloaded }
     }
+}
 
+impl Unloaded {
     async fn load_next(&mut self, ctx: &Context) -> SqlResult<Batch> {
         ctx.yield_if_due().await?;
         ctx.fast_paths().count(FastPath::UnreadValue);
@@ -35,15 +43,26 @@ impl LateColumns {
 }
 
 impl Operator for LateColumns {
+    fn reset(&mut self) -> bool {
+        (self.unloaded.rest, self.unloaded.intake) = Default::default();
+        self.input.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        let LateColumns { input, unloaded } = self;
+        let next = if unloaded.rest.is_empty() { Some(deeper(move || input.next(ctx))) } else { None };
+        let next = match next {
+            Some(ready @ NextBatch::Ready(_)) if !ctx.has_met_large_values() => return ready,
+            next => next,
+        };
         NextBatch::new(async move {
-            if self.rest.is_empty() {
-                match self.input.next(ctx).await? {
-                    Some(batch) if ctx.has_met_large_values() && batch.iter().any(has_unread) => self.rest = batch,
+            if let Some(next) = next {
+                match next.await? {
+                    Some(batch) if ctx.has_met_large_values() && batch.iter().any(has_unread) => unloaded.rest = batch,
                     whole => return Ok(whole),
                 }
             }
-            Box::pin(self.load_next(ctx)).await.map(Some)
+            Box::pin(unloaded.load_next(ctx)).await.map(Some)
         })
     }
 }

@@ -16,7 +16,7 @@ use self::skip_locked::{FirstAvailable, open_locking_scan, sole_target};
 use super::limit::limit_count;
 use crate::operator::BufferedInput;
 use crate::plan_ref::node_part;
-use crate::row_locks::{Locked, RowLocks};
+use crate::row_locks::{Locked, OnNewer, RowLocks};
 use crate::scope::Opener;
 use crate::write::WritePlan;
 use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
@@ -35,10 +35,19 @@ pub struct LockRows {
     opener: Opener,
     demand: Demand,
     /// Produces locked rows, at most `locking_demand` in a batch.
-    locking: Option<BufferedInput>,
+    locking: Option<(Method, BufferedInput)>,
+    /// False while `locking` is left from an earlier run.
+    is_started: bool,
     locking_demand: Demand,
     /// The number of rows that may still be locked; `usize::MAX` without a limit.
     remaining: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Method {
+    SkippingScan,
+    FirstAvailable,
+    LockEach,
 }
 
 impl LockRows {
@@ -57,42 +66,67 @@ impl LockRows {
             opener,
             demand: demand.clone(),
             locking: None,
+            is_started: false,
             locking_demand: Demand::adjustable(),
             remaining: usize::MAX,
         })
     }
 
-    async fn open_locking(&mut self, ctx: &Context) -> SqlResult<BoxOperator> {
+    /// The operator that locks in this run. It is that of the last run if the method is the same.
+    async fn open_locking(&mut self, ctx: &Context) -> SqlResult<(Method, BufferedInput)> {
         let (input, targets, demand) = (&self.input, &self.targets, &self.locking_demand);
+        let skipping = sole_target(ctx, targets, self.scope.on_newer);
+        let suits = |method: Method| skipping.is_some() == (method != Method::LockEach);
+        let kept = match self.locking.take().filter(|(method, _)| suits(*method)) {
+            // A scan may be possible with other parameters.
+            kept @ (None | Some((Method::FirstAvailable, _))) => kept,
+            Some(kept) => return Ok(kept),
+        };
         // A function that is called for one row must not run before the earlier rows have been returned.
         let single_rows = input.may_run_statements().then(|| Demand::at_most(1));
-        let skipping = sole_target(ctx, targets, self.scope.on_newer);
         if let Some(target) = &skipping
             && let Some(scan) =
                 open_locking_scan(ctx, input, target.mode, &self.scope, demand, single_rows.as_ref()).await?
         {
-            return Ok(scan);
+            return Ok((Method::SkippingScan, BufferedInput::new(scan)));
+        }
+        if let Some(kept) = kept {
+            return Ok(kept);
         }
         let rows = (self.opener)(input, &self.scope, single_rows.as_ref().unwrap_or(&self.demand))?;
         let candidates = Candidates::new(ctx, rows, input, targets);
-        Ok(match skipping {
-            Some(target) => Box::new(FirstAvailable::new(candidates, target, demand)),
+        let (method, operator): (_, BoxOperator) = match skipping {
+            Some(target) => (Method::FirstAvailable, Box::new(FirstAvailable::new(candidates, target, demand))),
             None => {
-                let locks = RowLocks::new(input.clone(), self.scope.on_newer);
-                Box::new(LockEach { candidates, targets: targets.clone(), locks, demand: demand.clone() })
+                let (input, on_newer) = (input.clone(), self.scope.on_newer);
+                let (targets, demand) = (targets.clone(), demand.clone());
+                let locks = RowLocks::new(input.clone(), on_newer);
+                (Method::LockEach, Box::new(LockEach { candidates, targets, input, on_newer, locks, demand }))
             }
-        })
+        };
+        Ok((method, BufferedInput::new(operator)))
     }
 }
 
 impl Operator for LockRows {
+    fn reset(&mut self) -> bool {
+        (self.is_started, self.remaining) = (false, usize::MAX);
+        self.locking_demand.set(usize::MAX);
+        self.locking.take_if(|(_, locking)| !locking.reset());
+        true
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if self.remaining == 0 {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
-            if self.locking.is_none() {
+            if !self.is_started {
                 self.remaining = limit_count(ctx, &self.limit).await?;
-                self.locking = Some(BufferedInput::new(self.open_locking(ctx).await?));
+                self.locking = Some(self.open_locking(ctx).await?);
+                self.is_started = true;
             }
-            let Some(locking) = self.locking.as_mut().filter(|_| self.remaining > 0) else { return Ok(None) };
+            let Some((_, locking)) = self.locking.as_mut().filter(|_| self.remaining > 0) else { return Ok(None) };
             self.locking_demand.set(self.remaining.min(self.demand.rows()));
             // A function above this operator may change the rows that follow the one for which it is called.
             let rows_max = if self.scope.runs_statements { 1 } else { usize::MAX };
@@ -132,11 +166,18 @@ async fn remove_modified(ctx: &Context, targets: &[LockTarget], rows: &mut Batch
 struct LockEach {
     candidates: Candidates,
     targets: PlanRef<[LockTarget]>,
+    input: PlanRef,
+    on_newer: OnNewer,
     locks: RowLocks,
     demand: Demand,
 }
 
 impl Operator for LockEach {
+    fn reset(&mut self) -> bool {
+        self.locks = RowLocks::new(self.input.clone(), self.on_newer);
+        self.candidates.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             let wanted = self.demand.rows();

@@ -174,6 +174,22 @@ impl MatchTest {
 }
 
 impl Operator for LookupJoin {
+    fn reset(&mut self) -> bool {
+        // The error may be that of an input.
+        if self.error.raise().is_err() {
+            return false;
+        }
+        (self.intake, self.outer, self.position) = Default::default();
+        if let Some(lookups) = &mut self.lookups {
+            lookups.reset();
+        }
+        if let Some(filter) = &mut self.test.filter {
+            filter.reset();
+        }
+        self.test.condition.reset();
+        self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         if column < self.input_width {
             self.input.restrict(column, filter);

@@ -79,6 +79,15 @@ impl ProjectSet {
 }
 
 impl Operator for ProjectSet {
+    fn reset(&mut self) -> bool {
+        // The error may be that of an input.
+        if self.error.raise().is_err() {
+            return false;
+        }
+        self.current = None;
+        self.input.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             self.error.raise()?;

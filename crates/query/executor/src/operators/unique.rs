@@ -38,6 +38,11 @@ impl Unique {
 }
 
 impl Operator for Unique {
+    fn reset(&mut self) -> bool {
+        (self.previous, self.current) = Default::default();
+        self.input.reset()
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         if self.on.is_none() {
             self.input.restrict(column, filter);

@@ -29,6 +29,11 @@ impl SortKeys {
         SortKeys { keys: Specialised::new(keys), positions, evaluator }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        self.keys.reset();
+    }
+
     /// The order of the rows that [`SortKeys::extend`] returns.
     pub fn order(&self) -> RowOrder {
         self.order_of_first(self.keys.len())
@@ -39,6 +44,9 @@ impl SortKeys {
     }
 
     pub async fn extend(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Batch> {
+        if self.keys.iter().all(|key| matches!(key.expr, Expr::Column { .. })) {
+            return Ok(rows);
+        }
         self.keys.prepare(ctx, rows.len());
         let computed: Vec<&Expr> =
             self.keys.iter().map(|key| &key.expr).filter(|key| !matches!(key, Expr::Column { .. })).collect();

@@ -157,6 +157,9 @@ impl Sorter {
 
 impl Operator for Sorted {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if matches!(&self.source, Source::Memory { entries, .. } if entries.len() == 0) {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
             ctx.yield_if_due().await?;
             let rows_max = self.remaining.min(BATCH_ROWS);

@@ -19,6 +19,14 @@ impl JoinCondition {
         JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        self.joined.clear();
+        if let Some(predicate) = &mut self.predicate {
+            predicate.reset();
+        }
+    }
+
     pub fn is_absent(&self) -> bool {
         self.predicate.is_none()
     }

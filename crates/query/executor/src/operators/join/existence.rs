@@ -17,13 +17,14 @@ use crate::plan_ref::node_part;
 use crate::scope::Opener;
 use crate::spill::{LastBlock, Spool};
 use crate::stepping::Step;
-use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
+use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, may_reset};
 
 pub struct ExistenceJoin {
     node: PlanRef<plan::Join>,
     left: BufferedInput,
-    /// `None` after its last row.
+    /// `None` after its last row, unless it can run again.
     right: Option<BoxOperator>,
+    has_read_all: bool,
     right_demand: Demand,
     /// The right rows so far.
     read: Spool,
@@ -55,6 +56,7 @@ impl ExistenceJoin {
         Ok(ExistenceJoin {
             left: BufferedInput::new(opener(&plan.input(0), scope, demand)?),
             right: Some(opener(&plan.input(1), scope, &right_demand)?),
+            has_read_all: false,
             right_demand,
             read: Spool::new(&scope.meter(plan)),
             condition: JoinCondition::new(node.try_map(|join| join.condition.as_ref())),
@@ -70,7 +72,7 @@ impl ExistenceJoin {
     async fn fill(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<()> {
         let is_semi = matches!(self.node.kind, JoinKind::Semi);
         while output.is_empty() {
-            if is_semi && self.right.is_none() && self.read.is_empty() && self.node.left.is_repeatable() {
+            if is_semi && self.has_read_all && self.read.is_empty() && self.node.left.is_repeatable() {
                 break;
             }
             let Some(rows) = self.left.next(ctx, self.demand.rows().min(self.step.rows())).await? else { break };
@@ -102,9 +104,10 @@ impl ExistenceJoin {
 
     /// Returns false at the end. The demand doubles, so that a long input is read in full batches.
     async fn read_more(&mut self, ctx: &Context) -> SqlResult<bool> {
-        let Some(right) = &mut self.right else { return Ok(false) };
+        let Some(right) = self.right.as_mut().filter(|_| !self.has_read_all) else { return Ok(false) };
         let Some(batch) = right.next(ctx).await? else {
-            self.right = None;
+            self.has_read_all = true;
+            self.right.take_if(|right| !(may_reset(&self.node.right) && right.reset()));
             return Ok(false);
         };
         self.read.append(ctx, batch)?;
@@ -125,6 +128,18 @@ fn left_term(join: &plan::Join) -> Option<&Expr> {
 }
 
 impl Operator for ExistenceJoin {
+    fn reset(&mut self) -> bool {
+        // The error may be that of an input.
+        if self.error.raise().is_err() {
+            return false;
+        }
+        (self.has_read_all, self.read) = Default::default();
+        self.right_demand.set(1);
+        self.condition.reset();
+        self.left_term.reset();
+        self.left.reset() && self.right.as_mut().is_some_and(|right| right.reset())
+    }
+
     fn restrict(&mut self, column: usize, filter: &KeyFilter) {
         self.left.restrict(column, filter);
     }

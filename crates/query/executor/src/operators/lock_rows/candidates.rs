@@ -14,7 +14,8 @@ use sqlstate::SqlResult;
 pub(super) struct Candidates {
     input: BufferedInput,
     untracked: Vec<Span>,
-    read_at: Timestamp,
+    /// Set by the first read of a run.
+    read_at: Option<Timestamp>,
 }
 
 impl Candidates {
@@ -28,11 +29,18 @@ impl Candidates {
         // A second use of the table, in a subquery or a self-join, is an ordinary read.
         let untracked =
             tables.filter(|it| is_only_read(ctx, plan, it)).filter_map(|it| it.storage()).map(table_span).collect();
-        Candidates { input: BufferedInput::new(input), untracked, read_at: ctx.txn().timestamp().at }
+        Candidates { input: BufferedInput::new(input), untracked, read_at: None }
+    }
+
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) -> bool {
+        self.read_at = None;
+        self.input.reset()
     }
 
     /// The next rows, at least one and at most `rows_max`; `None` at the end.
     pub async fn next(&mut self, ctx: &Context, rows_max: usize) -> SqlResult<Option<Batch>> {
+        self.read_at.get_or_insert_with(|| ctx.txn().timestamp().at);
         let _untracked = ctx.txn().untracked(&self.untracked);
         self.input.next(ctx, rows_max).await
     }
@@ -41,7 +49,9 @@ impl Candidates {
     /// timestamp, untracked rows that it had read were not refreshed, and a lock would not notice that they have changed.
     pub fn check_snapshot(&self, ctx: &Context) -> SqlResult<()> {
         let txn = ctx.txn();
-        if self.untracked.is_empty() || txn.isolation() != Isolation::Serializable || txn.timestamp().at == self.read_at
+        if self.untracked.is_empty()
+            || txn.isolation() != Isolation::Serializable
+            || Some(txn.timestamp().at) == self.read_at
         {
             return Ok(());
         }

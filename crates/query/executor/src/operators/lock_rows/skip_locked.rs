@@ -81,6 +81,11 @@ impl FirstAvailable {
 }
 
 impl Operator for FirstAvailable {
+    fn reset(&mut self) -> bool {
+        self.waiting = VecDeque::new();
+        self.candidates.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             loop {

@@ -10,7 +10,7 @@ use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::scan::{KeyedRow, Reader};
-use crate::spans::{Entries, Targets, scan_targets};
+use crate::spans::{Entries, PointKey, Targets, scan_targets};
 use crate::speculation::run_ahead;
 use crate::{Batch, Context, PlanRef};
 
@@ -33,6 +33,7 @@ const GROWTH: usize = 4;
 pub struct Lookups {
     scan: PlanRef<Scan>,
     reader: Reader,
+    point: Option<PointKey>,
     /// For consecutive input rows.
     pub pending: VecDeque<Matches>,
     quota: Quota,
@@ -95,13 +96,20 @@ impl Matches {
 
 impl Lookups {
     pub fn new(ctx: &Context, scan: PlanRef<Scan>) -> SqlResult<Lookups> {
+        let reader = Reader::new(ctx, &scan)?;
         Ok(Lookups {
-            reader: Reader::new(ctx, &scan)?,
+            point: PointKey::of(&scan, reader.index()),
+            reader,
             scan,
             pending: VecDeque::new(),
             quota: Quota::InAll(0),
             has_copies: false,
         })
+    }
+
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        (self.pending, self.quota, self.has_copies) = (VecDeque::new(), Quota::InAll(0), false);
     }
 
     /// Begins the lookups for at least one row of `outer`, from `first` on.
@@ -120,7 +128,11 @@ impl Lookups {
         self.pending.reserve(outer.len() - first);
         for at in first..outer.len() {
             let mut matches = Matches::default();
-            let found = scan_targets(ctx, &self.scan, self.reader.index(), outer.row(at)).await;
+            let (index, row) = (self.reader.index(), outer.row(at));
+            let found = match self.point.as_mut().filter(|_| ctx.fast_paths().are_enabled()) {
+                Some(point) => point.evaluate(ctx, index, row).map(|key| Targets::Points(Vec::from_iter(key))),
+                None => scan_targets(ctx, &self.scan, index, row).await,
+            };
             key_bytes += found.as_ref().map_or(0, Targets::key_bytes);
             match found {
                 Ok(Targets::Points(mut keys)) if keys.len() <= POINTS_MAX => {
