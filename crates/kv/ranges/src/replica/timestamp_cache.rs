@@ -273,6 +273,12 @@ impl Segments {
         self.cut(&span.start);
         self.cut(&span.end);
         // Now every segment is either inside the span or outside it.
+        if self.0.range::<Key, _>(&span.start..&span.end).all(|(_, segment)| segment.read.merge(read) == read) {
+            // The usual case: no read of the span is as late as this one.
+            self.0.extract_if(span.start.clone()..span.end.clone(), |_, _| true).for_each(drop);
+            self.0.insert(span.start.clone(), Segment { end: span.end.clone(), read });
+            return;
+        }
         let mut gaps = Vec::new();
         let mut covered = span.start.clone();
         let inside = self.0.range_mut::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
@@ -294,8 +300,7 @@ impl Segments {
 
     /// Splits the segment that contains `key` at that key.
     fn cut(&mut self, key: &Key) {
-        let Some((_, segment)) = self.0.range_mut::<[u8], _>((Bound::Unbounded, Bound::Excluded(&**key))).next_back()
-        else {
+        let Some((_, segment)) = self.0.range_mut::<Key, _>(..key).next_back() else {
             return;
         };
         if *key < segment.end {
