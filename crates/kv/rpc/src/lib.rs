@@ -13,7 +13,7 @@
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
 //!   copying or a thread hop. [`TcpNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
 //!   process, and the simulator has its own.
-//! * [`local`]: point reads and one-range commits at a replica on this node, without a message.
+//! * [`local`]: reads and one-range commits at a replica on this node, without a message.
 //! * [`leader`]: the retry loop that finds the leader of a range.
 //! * [`codec`]: the wire encoding.
 //!

@@ -1,9 +1,9 @@
 //! Calls of the replicas on the caller's own node, which borrow their arguments and build no message.
 
 use bytes::Bytes;
-use keyspace::{Epoch, Key, RangeId, Timestamp, TxnId};
+use keyspace::{Epoch, Key, RangeId, Span, Timestamp, TxnId};
 
-use crate::range::{LockSpec, LockTableId, Writes};
+use crate::range::{LockSpec, LockTableId, ScanOp, Writes};
 use crate::{BoxFuture, KvResult};
 
 /// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
@@ -22,6 +22,27 @@ pub struct LocalValue {
     pub lock_table: LockTableId,
 }
 
+/// A [`ReadRequest`](crate::range::ReadRequest) for one scan that has no program, no lock and no base.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalScan<'s> {
+    pub scan: &'s ScanOp,
+    pub at: Timestamp,
+    pub txn: Option<TxnId>,
+}
+
+/// Takes the key and the value of a row. It returns false to abandon the page.
+pub type RowVisitor<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> bool;
+
+/// The result of a [`LocalScan`].
+#[derive(Clone, Debug)]
+pub struct LocalPage {
+    /// The number of rows that were visited, and the size of their keys and values.
+    pub rows: u64,
+    pub bytes: u64,
+    /// The part of the span that is left.
+    pub resume: Option<Span>,
+}
+
 /// The replicas of this node. Each method has the effect of the request that it names, and returns `None` if the caller must
 /// send that request instead. A read declines whenever it would wait or fail, and the request then reports the error.
 pub trait LocalRanges: Send + Sync + 'static {
@@ -30,6 +51,11 @@ pub trait LocalRanges: Send + Sync + 'static {
 
     /// [`RangeBody::LatestGet`](crate::range::RangeBody::LatestGet).
     fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>>;
+
+    /// [`RangeBody::Read`](crate::range::RangeBody::Read). If the result is `None`, the rows that were visited are invalid.
+    fn scan(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _: RowVisitor<'_>) -> Option<LocalPage> {
+        None
+    }
 
     /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
     fn commit<'a>(

@@ -126,6 +126,7 @@ pub mod fake;
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::branch::{Base, Link, TypeOid};
 pub use rpc::cluster::{IDS_PER_REQUEST_MAX, IdKind};
+pub use rpc::local::RowVisitor;
 pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,

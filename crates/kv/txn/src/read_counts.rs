@@ -27,6 +27,12 @@ impl ReadCounts {
         self.bytes += (key.len() + value.len()) as u64;
     }
 
+    pub(crate) fn add_page(&mut self, rows: u64, bytes: u64) {
+        self.requests += 1;
+        self.entries = self.entries.saturating_add(rows);
+        self.bytes += bytes;
+    }
+
     pub(crate) fn add_reply(&mut self, reply: &ReadReply, requests: u64) {
         self.requests += requests;
         for result in &reply.results {

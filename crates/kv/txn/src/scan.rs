@@ -6,6 +6,7 @@
 //! Pages start small and grow, so that a short scan reads little and a long one needs few requests.
 
 mod emptied;
+mod local;
 mod pages;
 
 use std::collections::VecDeque;

@@ -62,6 +62,13 @@ pub fn note_get(request: &Evaluation<'_>, key: &Key) {
     note_reads(request, 1, |_| Span::point(key.clone()));
 }
 
+/// Counts a scan without a program, and its rows.
+pub fn note_scan(request: &Evaluation<'_>, span: &Span, rows: u64) {
+    let of_rows = rows / ROWS_PER_MICROSECOND;
+    let cost = Cost { leader: REQUEST + KEY_READ + of_rows, follower: 0, hop: hop(1) + of_rows, keys: 1 };
+    request.replica.load.note(&request.shared.env, request.from, cost, |_| span.clone(), || None);
+}
+
 fn note_reads(request: &Evaluation<'_>, count: usize, span_at: impl Fn(usize) -> Span) {
     let keys = count as u64;
     if keys > 0 {

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Timestamp};
-use rpc::local::{LocalGet, LocalValue};
+use rpc::local::{LocalGet, LocalPage, LocalScan, LocalValue, RowVisitor};
 use rpc::range::Writes;
 use rpc::{BoxFuture, KvResult};
 
-use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, point, prefetch};
+use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, local_scan, point, prefetch};
 use crate::shared::Shared;
 
 fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
@@ -33,6 +33,19 @@ pub fn get_undated(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, key: &Key
     let value = point::undated_get(&request, key).ok()??;
     cost::note_get(&request, key);
     Some(value)
+}
+
+pub fn scan(
+    shared: &Arc<Shared>,
+    range: RangeId,
+    epoch: Epoch,
+    scan: LocalScan<'_>,
+    visit: RowVisitor<'_>,
+) -> Option<LocalPage> {
+    let request = evaluation(shared, range, epoch)?;
+    let page = local_scan::scan_at_once(&request, scan, visit).ok()??;
+    cost::note_scan(&request, &scan.scan.span, page.rows);
+    Some(page)
 }
 
 pub fn commit<'a>(

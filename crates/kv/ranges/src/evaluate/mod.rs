@@ -29,6 +29,7 @@ pub mod garbage;
 mod implicit_locks;
 mod layer;
 pub mod local;
+mod local_scan;
 mod lock;
 mod locking_read;
 mod merge;

@@ -329,7 +329,7 @@ impl From<storage::Error> for Failure {
 }
 
 /// The resume span of a scan: the unvisited part of the narrowed span, and everything beyond it.
-fn rest_of(scan: &ScanOp, narrowed: &Span, rest: Option<Span>) -> Option<Span> {
+pub fn rest_of(scan: &ScanOp, narrowed: &Span, rest: Option<Span>) -> Option<Span> {
     let rest = match (rest, scan.reverse) {
         (Some(rest), false) => Span::new(rest.start, scan.span.end.clone()),
         (Some(rest), true) => Span::new(scan.span.start.clone(), rest.end),

@@ -80,7 +80,7 @@ pub async fn date_read(shared: &Shared, key: &Key) {
 }
 
 /// A ticket that may need no confirmation by a quorum.
-fn ticket_at_once(request: &Evaluation<'_>) -> Option<Ticket> {
+pub fn ticket_at_once(request: &Evaluation<'_>) -> Option<Ticket> {
     let leadership = &request.replica.leadership;
     let ticket = leadership.ticket().filter(|ticket| ticket.epoch == request.epoch)?;
     (ticket.sole_voter || leadership.may_be_leased()).then_some(ticket)

@@ -2,7 +2,7 @@
 //! The order of the steps is that of `fence.rs`.
 
 use env::{Mono, probe};
-use keyspace::{Span, SpanSet, TxnId};
+use keyspace::{Span, SpanSet, Timestamp, TxnId};
 use mvcc::{Limits, Row, Visit};
 use rpc::range::{LockSpec, LockTableId, LockWait, ReadOp, ReadReply, ReadRequest, ScanOp, Waits};
 use rpc::{KvError, KvResult};
@@ -24,11 +24,11 @@ use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
 /// A scan with a row limit up to this is narrowed. A larger limit is just the page size of a long scan.
-const NARROWED_ROWS_MAX: u64 = 256;
+pub const NARROWED_ROWS_MAX: u64 = 256;
 /// Among this many reads, the scans of one key prefix are not narrowed. They are short, and that would double their cost.
 const LOOKUPS_MIN: usize = 16;
 /// Intents in the span of one page. The work for a page then does not grow with the size of an unresolved transaction.
-const PAGE_INTENTS_MAX: usize = 4000;
+pub const PAGE_INTENTS_MAX: usize = 4000;
 
 pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {
     if read.lock.is_some() && read.txn.is_none() {
@@ -134,7 +134,7 @@ fn within_range<'r>(
         }
         let span = match op {
             ReadOp::Scan(scan) if is_narrowed(scan) => {
-                narrow(request, ticket, scan, read, programs.at(position), &mut visited)?
+                narrow(request, ticket, scan, read.at, read.bytes_max, programs.at(position), &mut visited)?
             }
             _ => span_of(op),
         };
@@ -177,16 +177,17 @@ fn span_of(op: &ReadOp) -> Span {
 }
 
 /// Estimates where a scan or its page will end. The rows are read again for the response, within these bounds.
-fn narrow(
+pub fn narrow(
     request: &Evaluation<'_>,
     ticket: &Ticket,
     scan: &ScanOp,
-    read: &ReadRequest,
+    at: Timestamp,
+    bytes_max: usize,
     program: &mut RowFilter,
     all_visited: &mut usize,
 ) -> KvResult<Span> {
     let empty = request.replica.empty_spans.view(ticket);
-    let limits = Limits { rows: scan.rows_max, bytes: read.bytes_max };
+    let limits = Limits { rows: scan.rows_max, bytes: bytes_max };
     let mut visited = 0;
     let visit = |row: Row<'_>| {
         *all_visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
@@ -203,7 +204,7 @@ fn narrow(
             Ok(None) | Err(_) => Ok(Visit::Drop),
         }
     };
-    let rest = scan_occupied(&empty, &request.latest(), &scan.span, read.at, direction(scan), limits, visit)?;
+    let rest = scan_occupied(&empty, &request.latest(), &scan.span, at, direction(scan), limits, visit)?;
     Ok(match rest {
         None => scan.span.clone(),
         Some(rest) if scan.reverse => Span::new(rest.end, scan.span.end.clone()),

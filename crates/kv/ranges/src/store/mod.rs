@@ -18,7 +18,7 @@ use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
-use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
 use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, Writes};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
@@ -462,6 +462,10 @@ impl LocalRanges for Store {
 
     fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
         local::get_undated(&self.shared, range, epoch, key)
+    }
+
+    fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
+        local::scan(&self.shared, range, epoch, scan, visit)
     }
 
     fn commit<'a>(

@@ -8,7 +8,7 @@ use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, RangeId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
-use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
 use rpc::range::{CommitRequest, RangeBody, RangeReply, Writes};
 
 use super::{Route, Router, Sent};
@@ -24,6 +24,10 @@ pub(crate) struct LocalLeader<'r> {
 impl LocalLeader<'_> {
     pub fn get(self, get: LocalGet<'_>) -> Option<LocalValue> {
         self.ranges.get(self.range, self.epoch, get)
+    }
+
+    pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
+        self.ranges.scan(self.range, self.epoch, scan, visit)
     }
 }
 

@@ -68,7 +68,7 @@ impl Scan {
     }
 
     /// The span and the timestamp of the next request, if that does nothing but read committed rows.
-    fn plain_read(&self) -> Option<(&Span, Timestamp)> {
+    pub(super) fn plain_read(&self) -> Option<(&Span, Timestamp)> {
         let is_due = self.covered.is_none() && self.rows_left > 0 && self.ahead.last().is_none();
         let is_plain = self.spec.returns_every_row() && self.spec.lock.is_none() && !self.may_be_emptied;
         let span = self.left.as_ref().filter(|_| is_due && is_plain)?;
