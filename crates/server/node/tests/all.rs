@@ -35,6 +35,7 @@ mod prepared_transactions;
 mod privileges;
 mod processes;
 mod regions;
+mod reruns;
 mod resource_groups;
 mod retention;
 mod round_trips;
