@@ -8,7 +8,7 @@ use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, RangeId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
-use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
 use rpc::range::{Allocation, CommitRequest, RangeBody, RangeReply, SequenceRequest, Writes};
 
 use super::{Route, Router, Sent};
@@ -28,6 +28,10 @@ impl LocalLeader<'_> {
 
     pub fn allocate(self, wanted: &SequenceRequest) -> Option<Allocation> {
         self.ranges.allocate(self.range, self.epoch, wanted)
+    }
+
+    pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
+        self.ranges.scan(self.range, self.epoch, scan, visit)
     }
 }
 
