@@ -37,6 +37,7 @@ use raft::prelude::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, EntryType, HardState, Message, MessageType,
 };
 use raft::{Config, RawNode, StateRole};
+use smallvec::SmallVec;
 use storage::{Batch, Engine, RaftLog};
 use thiserror::Error;
 
@@ -115,7 +116,7 @@ pub enum Content {
 
 /// A change of raft's configuration, as stored in the log.
 #[derive(Clone, Debug, PartialEq)]
-pub struct MemberChange(ConfChangeV2);
+pub struct MemberChange(Box<ConfChangeV2>);
 
 impl Eq for MemberChange {}
 
@@ -160,7 +161,7 @@ pub struct Output {
     pub standing: Option<Standing>,
     pub messages: Vec<Message>,
     pub after_sync: Vec<Message>,
-    pub committed: Vec<Committed>,
+    pub committed: SmallVec<[Committed; 1]>,
     /// The contexts of read-index requests that a quorum has confirmed. Each also confirms all earlier ones.
     pub reads: Vec<u64>,
     pub snapshot: Option<SnapshotAt>,
@@ -216,6 +217,8 @@ struct KnownCommit {
     is_due: bool,
     /// The number of the last output.
     number: u64,
+    /// The weight of the entries that were appended since the commit index was written.
+    weight_since: usize,
 }
 
 const ENTRY_BYTES_PER_MESSAGE: u64 = 1 << 20;
@@ -224,6 +227,8 @@ const MESSAGES_IN_FLIGHT: usize = 64;
 const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
 /// The ticks between the first attempts of two followers.
 const FAILOVER_STAGGER_TICKS: u64 = 2;
+/// A sole voter writes its commit index after entries of this weight.
+const WEIGHT_PER_COMMIT_INDEX: usize = 32;
 /// Raft's own election timeout, which never expires.
 const NEVER: usize = usize::MAX / 4;
 
@@ -298,7 +303,14 @@ impl Consensus {
         let (election_timeout, elapsed, defect) = (0, 0, None);
         let refusal = Refusal::begin(timing.silence, hard_state.term, now);
         // The applied state was flushed, including the membership.
-        let known = KnownCommit { members_since: applied, kept: applied, written: None, is_due: false, number: 0 };
+        let known = KnownCommit {
+            members_since: applied,
+            kept: applied,
+            written: None,
+            is_due: false,
+            number: 0,
+            weight_since: 0,
+        };
         let mut consensus =
             Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
         consensus.draw_timeout(draw);
@@ -471,15 +483,15 @@ impl Consensus {
     }
 
     /// Appends all of the commands in order, or none if this replica is not the leader. Returns the index of the first.
-    pub fn propose(&mut self, commands: Vec<Vec<u8>>) -> Result<u64, NotProposed> {
-        assert!(!commands.is_empty(), "something is proposed");
+    pub fn propose(&mut self, commands: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, NotProposed> {
         if !self.is_leader() && !env::sabotage("forward_proposals") {
             return Err(NotProposed::NotLeader);
         }
         let first = self.last_index() + 1;
-        let count = commands.len() as u64;
         let entries = commands.into_iter().map(|data| raft::prelude::Entry { data, ..Default::default() });
         let mut message = Message { from: self.raft.raft.id, entries: entries.collect(), ..Message::default() };
+        let count = message.entries.len() as u64;
+        assert!(count > 0, "something is proposed");
         message.set_msg_type(MessageType::MsgPropose);
         self.deferred(|raft| raft.raft.step(message)).and_then(Result::ok).ok_or(NotProposed::Busy)?;
         if !self.is_leader() && env::sabotage("forward_proposals") {
@@ -600,7 +612,8 @@ impl Consensus {
         let raft = &mut self.raft;
         let mut ready = guarded(|| raft.ready())?;
         self.known.number = ready.number();
-        let must_sync = std::mem::take(&mut self.known.is_due) || ready.must_sync();
+        let is_commit_due = std::mem::take(&mut self.known.is_due);
+        let must_sync = is_commit_due || ready.must_sync();
         let mut output = Output { number: ready.number(), must_sync, ..Output::default() };
         let store = self.raft.mut_store();
         if !ready.snapshot().is_empty() {
@@ -613,13 +626,14 @@ impl Consensus {
             self.lacks_state = false;
         }
         let entries = ready.take_entries();
-        let weight = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
+        let weight: usize = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
         output.to_sync = Volume { entries: entries.len(), weight };
         store.append(entries, batch);
         // A commit index alone is not worth a write, because the next leader recovers it. It is included in every other
         // write. A log with a membership change thus records that the previous change is committed, and a restarted
         // replica never campaigns under a configuration that is two changes old.
-        if must_sync {
+        self.known.weight_since += weight;
+        if is_commit_due || must_sync && !self.may_omit_hard_state() {
             self.write_hard_state(batch);
         }
         output.messages = ready.take_messages();
@@ -637,7 +651,9 @@ impl Consensus {
         if self.lacks_state {
             committed.clear();
         }
-        output.committed = committed.into_iter().map(committed_entry).collect::<Result<_, _>>()?;
+        for entry in committed {
+            output.committed.push(committed_entry(entry)?);
+        }
         output.outgoing = self.raft.mut_store().take_outgoing();
         let raft = &mut self.raft;
         guarded(|| raft.advance_append_async(ready))?;
@@ -649,7 +665,17 @@ impl Consensus {
         Ok(Some(output))
     }
 
+    /// True for most appends of a sole voter whose term and vote are written. After a restart it commits its whole log anyway. The
+    /// stored commit index only has to be recent enough that a backlog is applied before that election.
+    fn may_omit_hard_state(&self) -> bool {
+        self.known.weight_since < WEIGHT_PER_COMMIT_INDEX
+            && self.standing.role == Role::Leader
+            && self.standing == self.current_standing()
+            && self.commits_alone(0)
+    }
+
     fn write_hard_state(&mut self, batch: &mut Batch) {
+        self.known.weight_since = 0;
         let mut state = self.raft.raft.hard_state();
         if env::sabotage("forget_the_commit_index") {
             state.commit = 0;
@@ -700,7 +726,7 @@ impl Consensus {
     /// Applies a configuration change. An invalid change, which raft rejects on every replica alike, has no effect.
     pub fn apply_members(&mut self, change: &MemberChange) -> Result<Option<Members>, Defect> {
         let raft = &mut self.raft;
-        let Ok(state) = guarded(|| raft.apply_conf_change(&change.0))? else { return Ok(None) };
+        let Ok(state) = guarded(|| raft.apply_conf_change(&*change.0))? else { return Ok(None) };
         let members = from_conf_state(&state);
         self.raft.mut_store().set_members(members.clone());
         self.known.members_since = self.committed_index();
@@ -938,7 +964,7 @@ fn committed_entry(entry: raft::prelude::Entry) -> Result<Committed, Defect> {
         EntryType::EntryNormal => Content::Command(entry.data.into()),
         EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => {
             let change = messages::decode_change(&entry.data).map_err(|error| Defect::Unreadable(error.to_string()))?;
-            Content::Members { change: MemberChange(change), command: entry.context.into() }
+            Content::Members { change: MemberChange(Box::new(change)), command: entry.context.into() }
         }
     };
     Ok(Committed { index, term, content })
