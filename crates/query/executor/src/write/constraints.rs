@@ -7,6 +7,7 @@ use types::{Datum, Row, SqlType};
 use super::column_mask::ColumnMask;
 use super::plan::WritePlan;
 use crate::Context;
+use crate::expressions::Evaluator;
 use crate::large_values::is_unread;
 use crate::representation::{apply_modifiers, has_known_labels, has_modifiers, has_representation};
 
@@ -24,9 +25,15 @@ fn suits_modifiers(ctx: &Context, value: &Datum, ty: SqlType) -> bool {
 }
 
 impl WritePlan {
+    /// The evaluator of the checks and the generated columns.
+    #[inline]
+    fn evaluator(&self) -> Evaluator {
+        if self.may_wait { Evaluator::Asynchronous } else { Evaluator::Synchronous }
+    }
+
     pub(super) async fn compute_generated(&self, ctx: &Context, row: &mut Row) -> SqlResult<()> {
         for (position, expr) in &self.generated {
-            row[*position] = self.evaluator.value(ctx, expr, row).await?;
+            row[*position] = self.evaluator().value(ctx, expr, row).await?;
         }
         Ok(())
     }
@@ -44,7 +51,7 @@ impl WritePlan {
             let column = self.column(*position);
             let is_computed = column.is_virtual || self.is_updated(column.id, assigned);
             new[*position] =
-                if is_computed { self.evaluator.value(ctx, expr, new).await? } else { old[*position].clone() };
+                if is_computed { self.evaluator().value(ctx, expr, new).await? } else { old[*position].clone() };
         }
         Ok(())
     }
@@ -163,7 +170,7 @@ impl WritePlan {
             return Err(self.null_violation(ctx, row, position));
         }
         for check in self.checks.iter().filter(|check| check.is_validated || !only_validated) {
-            if let Datum::Bool(false) = self.evaluator.value(ctx, &check.condition, row).await? {
+            if let Datum::Bool(false) = self.evaluator().value(ctx, &check.condition, row).await? {
                 if let Some(position) = check.not_null {
                     return Err(self.null_violation(ctx, row, position));
                 }

@@ -16,7 +16,6 @@ use types::{Datum, Oid, SqlType};
 
 use super::column_mask::ColumnMask;
 use super::stages::{Stage, Stages};
-use crate::expressions::Evaluator;
 use crate::row_format::TableFormat;
 use crate::vector_index::VectorFormat;
 
@@ -36,8 +35,8 @@ pub(crate) struct WritePlan {
     /// In the order of their names, in which PostgreSQL checks them.
     pub checks: Vec<Check>,
     pub generated: Vec<(usize, Expr)>,
-    /// For the checks and the generated columns.
-    pub(super) evaluator: Evaluator,
+    /// A check or a generated column may wait, for example because it calls a user function.
+    pub(super) may_wait: bool,
     /// The columns that a foreign key from or to the table may depend on.
     pub(super) key_columns: ColumnMask,
     /// `None` for a view or a partitioned table.

@@ -18,7 +18,6 @@ use super::plan::{Check, WritePlan, missing, position_of};
 use super::plan::{ParentLink, Partitioning, RewritePlan};
 use super::stages::{Stage, Stages};
 use crate::Context;
-use crate::expressions::Evaluator;
 
 /// The keys under which the catalog keeps facts about all partitions of a table.
 #[derive(PartialEq)]
@@ -53,7 +52,7 @@ impl WritePlan {
         let rewrite = rewrite.map(|(format, rewrite)| RewritePlan::new(ctx, format, rewrite)).transpose()?;
         let (checks, generated) = (checks_of(ctx, table)?, generated_columns(ctx, table)?);
         let conditions = checks.iter().map(|check| &check.condition);
-        let evaluator = Evaluator::for_exprs(conditions.chain(generated.iter().map(|(_, expr)| expr)));
+        let may_wait = conditions.chain(generated.iter().map(|(_, expr)| expr)).any(crate::may_wait);
         let indexes = indexes.unwrap_or_default();
         let triggers = Triggers::of(ctx, table)?;
         let is_row_at_a_time = *ctx.shared.catalog.derived(table, TreeProperty::RunsStatements, |catalog| {
@@ -74,7 +73,7 @@ impl WritePlan {
             checks,
             generated,
             format,
-            evaluator,
+            may_wait,
             key_columns: key_columns(table, &indexes)?,
             indexes,
             rewrite: rewrite.map(Box::new),
