@@ -147,6 +147,20 @@ impl IndexFormat {
         Ok(())
     }
 
+    /// [`IndexFormat::put_key`] of an inverted index, for the index row that consists of the table row and `term`.
+    pub fn put_term_key(&self, out: &mut Vec<u8>, term: &[u8], row: &[Datum]) -> SqlResult<()> {
+        debug_assert!(self.key.len() == 1 && !self.unique);
+        out.extend_from_slice(&self.prefix);
+        let (after_prefix, part) = (out.len(), &self.key[0]);
+        // The term has the position of the first key expression, and so is subject to its rule.
+        match rule_at(&self.part_rules, part.1) {
+            None => keys::put_ascending_bytes(out, term),
+            Some(_) => put_part(out, &Datum::Bytea(term.to_vec().into()), part, &self.part_rules)?,
+        }
+        self.put_shard(out, after_prefix);
+        self.suffix.iter().try_for_each(|part| put_part(out, &row[part.1], part, &self.suffix_rules))
+    }
+
     /// Inserts the shard number at `at`. The rest of `out` must be the whole index key.
     #[inline]
     fn put_shard(&self, out: &mut Vec<u8>, at: usize) {
@@ -165,7 +179,7 @@ impl IndexFormat {
     }
 
     /// Replaces `out` with the bytes of [`IndexFormat::point`]. Returns false if there is none.
-    pub(super) fn put_point(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<bool> {
+    pub(crate) fn put_point(&self, values: &[Datum], out: &mut Vec<u8>) -> SqlResult<bool> {
         if !self.unique || values.len() < self.key.len() || values.iter().any(Datum::is_null) {
             return Ok(false);
         }
@@ -263,6 +277,25 @@ impl IndexFormat {
             let _shard = encoding::take_int(&mut rest);
         }
         rest
+    }
+
+    /// Whether each key ends with the bytes that follow the prefix in the key of its row.
+    pub(super) fn ends_with_key_of(&self, primary: &IndexFormat) -> bool {
+        !self.unique
+            && self.suffix == primary.key
+            && self.suffix_rules.is_empty()
+            && primary.part_rules.is_empty()
+            && primary.shards.is_none()
+    }
+
+    /// The part of a key after the index key. `None` if the key is malformed.
+    pub(super) fn suffix_of<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+        let mut rest = key.get(self.prefix.len()..)?;
+        if self.shards.is_some() {
+            encoding::take_int(&mut rest)?;
+        }
+        self.key.iter().try_for_each(|(column, _)| keys::skip(&mut rest, column))?;
+        Some(rest).filter(|rest| !rest.is_empty())
     }
 
     /// The value of a row's entry.
