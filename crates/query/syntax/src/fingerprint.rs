@@ -60,12 +60,16 @@ pub fn fingerprint(source: &str) -> Option<Fingerprint<'_>> {
     else {
         return None;
     };
+    lexer.ignore_keywords();
+    let is_word = |token: Token, word: &str| {
+        (token.end - token.start) as usize == word.len() && token.text(source).eq_ignore_ascii_case(word)
+    };
     let key = String::with_capacity(source.len() + source.len() / 2);
     let mut fingerprint = Fingerprint { key, literals: Vec::new(), has_parameters: false };
     while !matches!(token.kind, TokenKind::Semicolon | TokenKind::End) {
         fingerprint.push(token, source)?;
         let next = lexer.next_token().ok()?;
-        if next.kind == TokenKind::Keyword(Kw::Into) && token.kind != TokenKind::Keyword(Kw::Insert) {
+        if is_word(next, "into") && !is_word(token, "insert") {
             return None;
         }
         token = next;
@@ -88,7 +92,8 @@ impl<'a> Fingerprint<'a> {
             _ if token.is_string() => (LiteralKind::String, token.string(source).ok()??),
             other => {
                 self.has_parameters |= other == TokenKind::Param;
-                self.key.extend([text, " "]);
+                self.key.push_str(text);
+                self.key.push(' ');
                 return Some(());
             }
         };
@@ -134,7 +139,9 @@ mod tests {
 
     #[test]
     fn other_statements_have_no_fingerprint() {
-        for source in ["", "begin", "select 1; select 2", "select 1 into t", "select 'a", "explain select 1"] {
+        for source in
+            ["", "begin", "select 1; select 2", "select 1 into t", "SELECT 1 INTO t", "select 'a", "explain select 1"]
+        {
             assert_eq!(key(source), None, "{source}");
         }
     }

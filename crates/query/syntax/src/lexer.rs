@@ -200,6 +200,7 @@ pub struct Lexer<'a> {
     source: &'a str,
     bytes: &'a [u8],
     at: usize,
+    finds_keywords: bool,
 }
 
 /// The radix of a number that begins with `0x`, `0o` or `0b`.
@@ -248,7 +249,12 @@ fn is_space(byte: u8) -> bool {
 
 impl<'a> Lexer<'a> {
     pub fn new(source: &'a str) -> Lexer<'a> {
-        Lexer { source, bytes: source.as_bytes(), at: 0 }
+        Lexer { source, bytes: source.as_bytes(), at: 0, finds_keywords: true }
+    }
+
+    /// Returns keywords as [`TokenKind::Word`] from now on, which saves a lookup for each word.
+    pub fn ignore_keywords(&mut self) {
+        self.finds_keywords = false;
     }
 
     fn peek(&self, ahead: usize) -> Option<u8> {
@@ -499,8 +505,9 @@ impl<'a> Lexer<'a> {
     }
 
     fn word(&mut self, start: usize) -> TokenKind {
-        while self.peek(0).is_some_and(is_identifier) {
-            self.at += 1;
+        self.at += self.bytes[self.at..].iter().take_while(|byte| is_identifier(**byte)).count();
+        if !self.finds_keywords {
+            return TokenKind::Word;
         }
         keyword::lookup(&self.source[start..self.at]).map_or(TokenKind::Word, TokenKind::Keyword)
     }
