@@ -93,7 +93,7 @@ impl Environment for Functions {
     }
 
     fn client_encoding(&self) -> types::encoding::Converter {
-        self.state.active().client_encoding
+        self.state.settings(|settings| settings.active().client_encoding)
     }
 
     fn array_nulls(&self) -> bool {

@@ -165,8 +165,8 @@ impl Converter {
 
 /// The bytes as text; 22021 if they are not UTF-8 or include a zero byte.
 pub fn utf8_text(bytes: &[u8]) -> SqlResult<&str> {
-    let text = valid_utf8_prefix(bytes);
-    if text.len() == bytes.len() { Ok(text) } else { Err(invalid_utf8(&bytes[text.len()..])) }
+    let text = std::str::from_utf8(bytes).ok().filter(|_| !bytes.contains(&0));
+    text.ok_or_else(|| invalid_utf8(&bytes[valid_utf8_prefix(bytes).len()..]))
 }
 
 fn valid_utf8_prefix(bytes: &[u8]) -> &str {
