@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
 use txn::{Scratch, ScratchFile};
-use types::Row;
 use types::spilled::{put_row, take_row};
 
-use crate::row_bytes;
+use crate::batch::{Batch, datum_bytes};
 
 /// The bytes of rows that are kept in memory.
 const BYTES_MAX: usize = 4 << 20;
@@ -20,7 +19,7 @@ pub struct RowBuffer {
     file: Option<Box<dyn ScratchFile>>,
     /// The spilled rows, which precede `rows`.
     blocks: VecDeque<Block>,
-    rows: Vec<Row>,
+    rows: Batch,
     bytes: usize,
 }
 
@@ -39,9 +38,10 @@ impl RowBuffer {
 
     /// # Errors
     /// 53200 if there are too many rows and no `scratch`; 53100 or 58030 if the file cannot be written.
-    pub fn push(&mut self, rows: Vec<Row>, scratch: Option<&Arc<dyn Scratch>>) -> SqlResult<()> {
-        self.bytes += rows.iter().map(row_bytes).sum::<usize>();
-        self.rows.extend(rows);
+    pub fn push(&mut self, rows: Batch, scratch: Option<&Arc<dyn Scratch>>) -> SqlResult<()> {
+        // A value that rows share is written once for each of them.
+        self.bytes += rows.iter().flatten().map(datum_bytes).sum::<usize>();
+        self.rows.append(rows);
         if self.bytes <= BYTES_MAX {
             return Ok(());
         }
@@ -58,25 +58,25 @@ impl RowBuffer {
         let mut encoded = Vec::new();
         self.rows.iter().for_each(|row| put_row(&mut encoded, row.iter()));
         let offset = file.append(&encoded).map_err(file_error)?;
-        self.blocks.push_back(Block { offset, bytes: encoded.len(), rows: self.rows.len(), width: self.rows[0].len() });
-        self.rows.clear();
+        self.blocks.push_back(Block { offset, bytes: encoded.len(), rows: self.rows.len(), width: self.rows.width() });
+        self.rows.truncate(0);
         self.bytes = 0;
         Ok(())
     }
 
     /// The next rows; empty at the end.
-    pub fn pop(&mut self) -> SqlResult<Vec<Row>> {
+    pub fn pop(&mut self) -> SqlResult<Batch> {
         let (Some(block), Some(file)) = (self.blocks.pop_front(), &self.file) else {
             self.bytes = 0;
             return Ok(std::mem::take(&mut self.rows));
         };
         let encoded = file.read(block.offset, block.bytes).map_err(file_error)?;
-        let (mut rows, mut rest) = (vec![Row::new(); block.rows], &encoded[..]);
-        for row in &mut rows {
-            take_row(&mut rest, block.width, row)
+        let (mut values, mut rest) = (Vec::with_capacity(block.rows * block.width), &encoded[..]);
+        for _ in 0..block.rows {
+            take_row(&mut rest, block.width, &mut values)
                 .map_err(|_| SqlError::new(sqlstate::DATA_CORRUPTED, "a temporary file is damaged"))?;
         }
-        Ok(rows)
+        Ok(Batch::from_values(values, block.rows))
     }
 }
 

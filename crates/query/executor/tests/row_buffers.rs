@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use executor::RowBuffer;
+use executor::{Batch, RowBuffer};
 use txn::{Scratch, ScratchFile};
 use types::Datum;
 
@@ -34,7 +34,7 @@ impl ScratchFile for Broken {
 
 #[test]
 fn rows_that_cannot_be_kept_are_an_error_and_not_fewer_rows() {
-    let too_many = || vec![vec![Datum::text("x".repeat(LARGE_BYTES))]];
+    let too_many = || Batch::from(vec![vec![Datum::text("x".repeat(LARGE_BYTES))]]);
     let disk = |room| Some(Arc::new(Broken(room)) as Arc<dyn Scratch>);
     assert_eq!(RowBuffer::default().push(too_many(), None).unwrap_err().state(), "53200");
     assert_eq!(RowBuffer::default().push(too_many(), disk(0).as_ref()).unwrap_err().state(), "53100");

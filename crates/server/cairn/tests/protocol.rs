@@ -314,6 +314,25 @@ fn a_cursor_does_not_inherit_the_formats_of_a_closed_portal() {
 }
 
 #[test]
+fn each_portal_has_its_own_formats() {
+    let (_folder, node) = temporary_node(&[]);
+    let mut wire = Wire::session(&node.sql);
+    wire.query("begin");
+    let (describe, named) = (message(b'D', b"P\0"), message(b'B', b"c\0\0\0\0\0\0\0\x01\0\x01"));
+    assert_eq!(wire.exchange(&[parse("select 1094861636", &[]), named, sync()]), "1 2 Z:T");
+    // The plan keeps its description for the text format, which must not serve the binary one.
+    for (format, row) in [(0, "1094861636"), (1, "ABCD"), (0, "1094861636")] {
+        wire.send(&[bind(&[], &[], &[format]), describe.clone(), sync()].concat());
+        let (_, description) = std::iter::from_fn(|| wire.next()).find(|(kind, _)| *kind == b'T').unwrap();
+        assert!(description.ends_with(&format.to_be_bytes()));
+        wire.until_ready();
+        assert_eq!(wire.exchange(&[execute(), sync()]), format!("D:{row} C:SELECT 1 Z:T"));
+    }
+    assert_eq!(wire.exchange(&[message(b'E', b"c\0\0\0\0\0"), sync()]), "D:ABCD C:SELECT 1 Z:T");
+    assert_eq!(wire.exchange(&[bind(&[], &[], &[1, 1]), sync()]), "E:08P01 Z:E");
+}
+
+#[test]
 fn the_name_of_a_statement_is_truncated_like_an_identifier() {
     let (_folder, node) = temporary_node(&[]);
     let (mut wire, name) = (Wire::session(&node.sql), "s".repeat(70));

@@ -35,6 +35,10 @@ impl Listener {
         names(&self.subscribed.lock().channels)
     }
 
+    pub fn is_listening(&self) -> bool {
+        !self.subscribed.lock().channels.is_empty()
+    }
+
     /// `None` while the session listens on no channel.
     fn mailbox(&self) -> Option<Arc<Mailbox>> {
         let subscribed = self.subscribed.lock();

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use bytes::BytesMut;
 use pgwire::messages::startup::Authentication;
 use security::{Login, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
@@ -27,7 +26,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     front: &Front,
     gateway: &Gateway,
     wire: &Wire<S>,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
     client: &Client<'_>,
 ) -> SqlResult<&'static str> {
     let Client { user, database, address, tls, system_user } = *client;
@@ -65,7 +64,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
 async fn exchange_token<S: AsyncRead + AsyncWrite + Unpin>(
     front: &Front,
     wire: &Wire<S>,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
     login: &Login<'_>,
 ) -> SqlResult<()> {
     let response = scram::request(wire, out, Authentication::CleartextPassword).await?;

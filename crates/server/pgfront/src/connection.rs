@@ -4,25 +4,24 @@
 //! Sync cost few writes. When a message of the extended protocol fails, its error is sent at once and messages up to the next Sync
 //! are skipped.
 
-use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use env::Env;
 use futures::FutureExt;
-use pgwire::messages::data::{NoData, ParameterDescription};
-use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
 use sql::session::replication::Replication;
-use sql::session::{ResultShape, Session, TransactionStatus};
+use sql::session::{self, Formats, Output, ResultShape, Session, TransactionStatus};
 use sql::{Severity, SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use types::Oid;
 
-use crate::backend::{self, Formats, fatal};
+use crate::backend::{self, Signal, fatal};
 use crate::front::Front;
-use crate::frontend::{self, Bind, FunctionCall, Message};
+use crate::frontend::{Bind, FunctionCall, List, Message, Received};
 use crate::output::SocketOutput;
 use crate::replication;
 use crate::wire::{Wire, WireError};
@@ -39,10 +38,6 @@ struct Connection<'a, S> {
     /// On a connection with `replication=database`.
     replication: Option<Replication>,
     out: SocketOutput<S>,
-    /// Result formats of open portals by name, each with the portal's serial number, unless they are all text.
-    formats: BTreeMap<String, (u64, Formats)>,
-    /// The length of `formats` after the last removal of closed portals.
-    formats_kept: usize,
     /// An extended-protocol message failed: skip until Sync.
     skipping: bool,
 }
@@ -56,27 +51,25 @@ enum Next {
     End,
 }
 
+/// What ends the wait for a message.
+enum Wakeup {
+    Input(Result<(), WireError>),
+    Notified,
+    End(SqlError),
+}
+
 pub(crate) async fn run<S>(
     front: &Arc<Front>,
     wire: &Wire<S>,
     session: Session,
     replication: Option<Replication>,
-    greeting: bytes::BytesMut,
+    greeting: Vec<u8>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut out = SocketOutput::new(wire.clone());
     out.greet(&session.parameters(), &greeting);
-    let mut connection = Connection {
-        front,
-        wire,
-        session,
-        replication,
-        out,
-        formats: BTreeMap::new(),
-        formats_kept: 0,
-        skipping: false,
-    };
+    let mut connection = Connection { front, wire, session, replication, out, skipping: false };
     backend::ready_for_query(connection.out.buffer(), TransactionStatus::Idle);
     // A statement that panics ends its session, not the node.
     let ended = AssertUnwindSafe(connection.serve()).catch_unwind().await;
@@ -97,22 +90,24 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     async fn serve(&mut self) {
+        // It stays registered, so that a wait for the client only has to poll it.
+        let mut terminated = pin!(self.session.terminated());
+        let mut received = Received::default();
         loop {
-            let frame = match self.next_frame().await {
-                Ok(Some(frame)) => frame,
-                Ok(None) => continue,
+            let arrival = match self.wire.take_buffered(&mut received) {
+                Ok(false) => self.receive(&mut received, terminated.as_mut()).await,
+                arrival => arrival,
+            };
+            match arrival {
+                Ok(true) => {}
+                Ok(false) => continue,
                 Err(WireError::Gone) => return,
                 Err(WireError::Violation(violation)) => return self.die(violation.into()).await,
-            };
-            let kind = frame.kind;
-            if self.skipping && !matches!(kind, b'S' | b'X') {
+            }
+            if self.skipping && !matches!(received.kind, b'S' | b'X') {
                 continue;
             }
-            let next = match self.out.transcoder.decode(frame) {
-                Ok(message) => self.handle(message).await,
-                Err(error) => self.malformed(kind, error).await,
-            };
-            match next {
+            match self.handle(received.kind, received.body()).await {
                 Next::Go if !self.out.is_large() => {}
                 Next::Go | Next::Write => {
                     if self.flush().await.is_err() {
@@ -127,48 +122,52 @@ where
         }
     }
 
-    /// The next message. Buffered responses are written before it waits for one. `None` means that the caller must poll
-    /// again.
-    async fn next_frame(&mut self) -> Result<Option<frontend::Frame>, WireError> {
-        if let Some(frame) = self.wire.buffered_frame()? {
-            return Ok(Some(frame));
-        }
+    /// Writes the buffered responses and waits for the next message. Returns false if it has buffered notifications instead.
+    async fn receive(
+        &mut self,
+        received: &mut Received,
+        mut terminated: Pin<&mut impl Future<Output = SqlError>>,
+    ) -> Result<bool, WireError> {
         self.flush().await?;
-        let env = &self.front.env;
-        let (limit, too_long) = self.session.idle_limit().unzip();
-        let over = async {
-            match limit {
-                Some(limit) => env.sleep(limit).await,
-                None => std::future::pending().await,
-            }
-        };
+        let (wire, session) = (self.wire, &self.session);
+        let mut timeout = session.idle_limit().map(|(limit, error)| (self.front.env.sleep(limit), error));
         // Inside a transaction block, notifications wait for its end.
-        let is_idle = self.session.status() == TransactionStatus::Idle;
-        let (terminated, notified) = (self.session.terminated(), self.session.notified());
-        let error = tokio::select! {
-            biased;
-            frame = self.wire.frame() => return frame.map(Some),
-            error = terminated => Some(error),
-            () = notified, if is_idle => match self.send_notifications() {
-                Ok(()) => return Ok(None),
-                Err(error) => Some(error),
+        let is_notifiable = session.is_listening() && session.status() == TransactionStatus::Idle;
+        let mut notified = is_notifiable.then(|| Box::pin(session.notified()));
+        let wakeup = poll_fn(|cx| {
+            if let Poll::Ready(input) = wire.poll_receive(cx, received) {
+                return Poll::Ready(Wakeup::Input(input));
+            }
+            if let Poll::Ready(error) = terminated.as_mut().poll(cx) {
+                return Poll::Ready(Wakeup::End(error));
+            }
+            if notified.as_mut().is_some_and(|notified| notified.poll_unpin(cx).is_ready()) {
+                return Poll::Ready(Wakeup::Notified);
+            }
+            let Some((timer, error)) = &mut timeout else { return Poll::Pending };
+            timer.poll_unpin(cx).map(|()| Wakeup::End(error.clone()))
+        })
+        .await;
+        let error = match wakeup {
+            Wakeup::Input(input) => return input.map(|()| true),
+            Wakeup::Notified => match self.send_notifications() {
+                Ok(()) => return Ok(false),
+                Err(error) => error,
             },
-            () = over => too_long,
+            Wakeup::End(error) => error,
         };
-        if let Some(error) = error {
-            self.die(error).await;
-        }
+        self.die(error).await;
         Err(WireError::Gone)
     }
 
     /// Writes the buffered responses. A client that does not read cannot keep a terminated session alive.
     async fn flush(&mut self) -> Result<(), WireError> {
         let session = &self.session;
-        tokio::select! {
-            biased;
-            written = self.out.write() => written,
-            _ = async { session.terminated().await } => Err(WireError::Gone),
-        }
+        let terminated = pin!(async {
+            session.terminated().await;
+            Err(WireError::Gone)
+        });
+        first_of(pin!(self.out.write()), terminated).await
     }
 
     /// Fails a message whose body cannot be decoded. Its length was valid, so the next message can be read.
@@ -181,51 +180,51 @@ where
         }
     }
 
-    async fn handle(&mut self, message: Message) -> Next {
-        match message {
-            Message::Query { text } => self.query(text).await,
-            Message::Sync => self.sync().await,
-            Message::Terminate => Next::End,
-            Message::Flush => Next::Write,
+    async fn handle(&mut self, kind: u8, body: &[u8]) -> Next {
+        let mut converted = Vec::new();
+        let message = match self.out.transcoder.decode(kind, body, &mut converted) {
+            Ok(message) => message,
+            Err(error) => return self.malformed(kind, error).await,
+        };
+        let result = match message {
+            Message::Query { text } => return self.query(text).await,
+            Message::Sync => return self.sync().await,
+            Message::Terminate => return Next::End,
+            Message::Flush => return Next::Write,
             // What is left of a COPY that failed before its end.
-            Message::CopyData(_) | Message::CopyDone | Message::CopyFail { .. } => Next::Go,
-            Message::Password(_) => {
-                self.end(SqlError::new(sqlstate::PROTOCOL_VIOLATION, "unexpected password message"))
+            Message::CopyData | Message::CopyDone | Message::CopyFail { .. } => Ok(()),
+            Message::Password => {
+                return self.end(SqlError::new(sqlstate::PROTOCOL_VIOLATION, "unexpected password message"));
             }
-            Message::FunctionCall(call) => Box::pin(self.call_function(call)).await,
-            Message::Parse { name, text, types } => {
-                let types: Vec<Oid> = types.into_iter().map(Oid).collect();
-                if self.wire.execute_is_next() {
-                    self.session.execute_follows();
-                }
-                let result = watch(&self.front.env, self.wire, pin!(self.session.parse(&name, &text, &types))).await;
-                self.acknowledge(result, ParseComplete::new()).await
+            Message::FunctionCall(call) => return Box::pin(self.call_function(call)).await,
+            Message::Parse { name, text, types } => self.parse(name, text, types).await,
+            Message::Bind(bind) => self.bind(&bind).await,
+            Message::Describe { portal: false, name } => self.describe_statement(name).await,
+            Message::Describe { portal: true, name } => {
+                self.session.describe_portal(name).await.map(|(shape, formats)| self.describe(&shape, &formats))
             }
-            Message::Bind(bind) => {
-                let result = self.bind(bind).await;
-                self.acknowledge(result, BindComplete::new()).await
-            }
-            Message::Describe { portal: false, name } => self.describe_statement(&name).await,
-            Message::Describe { portal: true, name } => self.describe_portal(&name).await,
-            Message::Execute { portal, rows_max } => self.execute(&portal, rows_max).await,
+            Message::Execute { portal, rows_max } => self.execute(portal, rows_max).await,
             Message::Close { portal, name } => {
                 if portal {
-                    self.formats.remove(&name);
-                    self.session.close_portal(&name);
+                    self.session.close_portal(name);
                 } else {
-                    self.session.close_statement(&name);
+                    self.session.close_statement(name);
                 }
-                self.acknowledge(Ok(()), CloseComplete::new()).await
+                backend::signal(self.out.buffer(), Signal::CloseComplete);
+                Ok(())
             }
+        };
+        match result {
+            Ok(()) => Next::Go,
+            Err(error) => self.fail(error).await,
         }
     }
 
-    async fn query(&mut self, text: String) -> Next {
-        self.out.formats = Formats::default();
+    async fn query(&mut self, text: &str) -> Next {
         let Connection { front, wire, session, out, .. } = self;
         let result = match &mut self.replication {
-            None => watch(&front.env, wire, pin!(session.simple(&text, out))).await,
-            Some(state) => Box::pin(replication_query(&front.env, wire, session, state, out, &text)).await,
+            None => watch(&front.env, wire, session.simple(text, out)).await,
+            Some(state) => Box::pin(replication_query(&front.env, wire, session, state, out, text)).await,
         };
         if let Err(error) = result {
             backend::error(self.out.buffer(), &error);
@@ -236,11 +235,12 @@ where
         self.ready().await
     }
 
-    async fn call_function(&mut self, call: FunctionCall) -> Next {
-        let FunctionCall { function, argument_formats, arguments, result_format } = call;
-        (self.out.formats, self.out.is_function_call) = (Formats(vec![result_format]), true);
-        let work = self.session.call_function(Oid(function), &arguments, &argument_formats, &mut self.out);
-        let result = watch(&self.front.env, self.wire, pin!(work)).await;
+    async fn call_function(&mut self, call: FunctionCall<'_>) -> Next {
+        let (arguments, formats) = (call.arguments.to_list(), call.argument_formats.to_list());
+        self.out.set_formats(Formats::All(call.result_format));
+        self.out.is_function_call = true;
+        let work = self.session.call_function(Oid(call.function), &arguments, &formats, &mut self.out);
+        let result = watch(&self.front.env, self.wire, work).await;
         self.out.is_function_call = false;
         match result {
             Ok(()) => self.sync().await,
@@ -249,82 +249,57 @@ where
         }
     }
 
-    async fn bind(&mut self, bind: Bind) -> SqlResult<()> {
-        let Bind { portal, statement, parameter_formats, parameters, result_formats } = bind;
-        self.session.bind(&portal, &statement, parameters, &parameter_formats).await?;
-        if result_formats.len() > 1 {
-            let columns = self.session.describe_portal(&portal).await?.fields().map_or(0, <[_]>::len);
-            if result_formats.len() != columns {
-                self.session.close_portal(&portal);
-                let message =
-                    format!("bind message has {} result formats but query has {columns} columns", result_formats.len());
-                return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
-            }
+    async fn parse(&mut self, name: &str, text: &str, types: &[[u8; 4]]) -> SqlResult<()> {
+        let types: List<Oid> = types.iter().map(|oid| Oid(u32::from_be_bytes(*oid))).collect();
+        if self.wire.execute_is_next() {
+            self.session.execute_follows();
         }
-        if result_formats.iter().all(|format| *format == 0) {
-            self.formats.remove(&portal);
-        } else if let Some(serial) = self.session.portal_serial(&portal) {
-            // Portals also end without a Close message, as in a rollback to a savepoint.
-            if self.formats.len() > 2 * self.formats_kept {
-                self.forget_closed_portals();
-            }
-            self.formats.insert(portal, (serial, Formats(result_formats)));
-        }
+        watch(&self.front.env, self.wire, self.session.parse(name, text, &types)).await?;
+        backend::signal(self.out.buffer(), Signal::ParseComplete);
         Ok(())
     }
 
-    /// A cursor may have taken the name of a portal that has ended without a Close message.
-    fn formats_of(&self, portal: &str) -> Formats {
-        match self.formats.get(portal) {
-            Some((serial, formats)) if self.session.portal_serial(portal) == Some(*serial) => formats.clone(),
-            _ => Formats::default(),
-        }
+    async fn bind(&mut self, bind: &Bind<'_>) -> SqlResult<()> {
+        let params = bind.parameters.to_list();
+        let (param_formats, result_formats) = (bind.parameter_formats.to_list(), bind.result_formats.to_list());
+        let bind = session::Bind {
+            portal: bind.portal,
+            statement: bind.statement,
+            params: &params,
+            param_formats: &param_formats,
+            result_formats: &result_formats,
+        };
+        self.session.bind_message(&bind).await?;
+        backend::signal(self.out.buffer(), Signal::BindComplete);
+        Ok(())
     }
 
-    fn forget_closed_portals(&mut self) {
-        self.formats.retain(|name, (serial, _)| self.session.portal_serial(name) == Some(*serial));
-        self.formats_kept = self.formats.len();
+    async fn describe_statement(&mut self, name: &str) -> SqlResult<()> {
+        let (types, shape) = self.session.describe_statement(name).await?;
+        backend::parameter_description(self.out.buffer(), &types);
+        self.describe(&shape, &Formats::default());
+        Ok(())
     }
 
-    async fn describe_statement(&mut self, name: &str) -> Next {
-        match self.session.describe_statement(name).await {
-            Ok((types, shape)) => {
-                let types: Vec<u32> = types.iter().map(|oid| oid.0).collect();
-                backend::put(self.out.buffer(), &ParameterDescription::new(types));
-                self.describe(&shape, &Formats::default())
+    fn describe(&mut self, shape: &ResultShape, formats: &Formats) {
+        let out = self.out.buffer();
+        match (shape.fields(), shape) {
+            (Some(fields), ResultShape::Planned(planned)) => {
+                backend::kept_row_description(out, fields, formats, &planned.row_description);
             }
-            Err(error) => self.fail(error).await,
+            (Some(fields), ResultShape::Command { .. }) => backend::row_description(out, fields, formats),
+            (None, _) => backend::signal(out, Signal::NoData),
         }
     }
 
-    async fn describe_portal(&mut self, name: &str) -> Next {
-        match self.session.describe_portal(name).await {
-            Ok(shape) => self.describe(&shape, &self.formats_of(name)),
-            Err(error) => self.fail(error).await,
-        }
-    }
-
-    fn describe(&mut self, shape: &ResultShape, formats: &Formats) -> Next {
-        match shape.fields() {
-            Some(fields) => backend::row_description(self.out.buffer(), fields, formats),
-            None => backend::put(self.out.buffer(), &NoData::new()),
-        }
-        Next::Go
-    }
-
-    async fn execute(&mut self, portal: &str, rows_max: u32) -> Next {
-        self.out.formats = self.formats_of(portal);
+    async fn execute(&mut self, portal: &str, rows_max: u32) -> SqlResult<()> {
         self.out.expects_sync = self.wire.sync_is_next();
         if self.out.expects_sync {
             self.session.sync_follows();
         }
-        let result =
-            watch(&self.front.env, self.wire, pin!(self.session.execute(portal, rows_max, &mut self.out))).await;
+        let result = watch(&self.front.env, self.wire, self.session.execute(portal, rows_max, &mut self.out)).await;
         self.out.expects_sync = false;
-        match result {
-            Ok(()) => Next::Go,
-            Err(error) => self.fail(error).await,
-        }
+        result
     }
 
     async fn sync(&mut self) -> Next {
@@ -338,16 +313,6 @@ where
             }
         }
         self.ready().await
-    }
-
-    async fn acknowledge(&mut self, result: SqlResult<()>, message: impl pgwire::messages::Message) -> Next {
-        match result {
-            Ok(()) => {
-                backend::put(self.out.buffer(), &message);
-                Next::Go
-            }
-            Err(error) => self.fail(error).await,
-        }
     }
 
     /// A message of the extended protocol failed: its error is written at once, the rest up to Sync is skipped.
@@ -378,8 +343,7 @@ where
     /// because the next statement of a pipeline may run for long.
     async fn ready(&mut self) -> Next {
         let status = self.session.status();
-        if status == TransactionStatus::Idle {
-            self.forget_closed_portals();
+        if status == TransactionStatus::Idle && self.session.is_listening() {
             self.session.wait_for_delivery().await;
             if let Err(error) = self.send_notifications() {
                 return self.end(error);
@@ -405,24 +369,33 @@ async fn replication_query<S: AsyncRead + AsyncWrite + Unpin + Send>(
     out: &mut SocketOutput<S>,
     text: &str,
 ) -> SqlResult<()> {
+    out.set_formats(Formats::default());
     let streaming = watch(env, wire, pin!(session.replication_query(state, text, out))).await?;
     let Some(streaming) = streaming else { return Ok(()) };
     replication::stream(env, wire, session, out, streaming, text).await
 }
 
 /// Runs a statement while watching for the client to disconnect. The statement is polled first, so that one that finishes
-/// at once never touches the socket here. It is pinned by the caller, because moving it would copy kilobytes.
-async fn watch<S, T>(env: &Env, wire: &Wire<S>, statement: Pin<&mut impl Future<Output = SqlResult<T>>>) -> SqlResult<T>
+/// at once never touches the socket here. It is pinned by the caller, because moving it could copy kilobytes.
+async fn watch<S, T>(env: &Env, wire: &Wire<S>, statement: impl Future<Output = SqlResult<T>> + Unpin) -> SqlResult<T>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let abandoned = async {
+    let abandoned = pin!(async {
         wire.gone().await;
         env.sleep(DISCONNECT_GRACE).await;
-    };
-    tokio::select! {
-        biased;
-        result = statement => result,
-        () = abandoned => Err(fatal(SqlError::new(sqlstate::CONNECTION_FAILURE, "connection to client lost"))),
-    }
+        Err(fatal(SqlError::new(sqlstate::CONNECTION_FAILURE, "connection to client lost")))
+    });
+    first_of(statement, abandoned).await
+}
+
+/// The output of the future that completes first. `other` starts only once `work` has to wait.
+fn first_of<T>(
+    mut work: impl Future<Output = T> + Unpin,
+    mut other: impl Future<Output = T> + Unpin,
+) -> impl Future<Output = T> {
+    poll_fn(move |cx| match work.poll_unpin(cx) {
+        Poll::Pending => other.poll_unpin(cx),
+        done => done,
+    })
 }

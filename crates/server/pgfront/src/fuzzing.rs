@@ -2,6 +2,7 @@
 
 use bytes::BytesMut;
 
+use crate::frontend::{Message, Received};
 use crate::startup::StartupPacket;
 use crate::transcode::Transcoder;
 use crate::{frontend, scram};
@@ -21,9 +22,12 @@ pub fn messages(input: &[u8]) {
     frontend::execute_is_next(input);
     for encoding in ["UTF8", "WIN1252"] {
         let (mut buffer, mut transcoder) = (BytesMut::from(input), Transcoder::default());
-        transcoder.observe("client_encoding", encoding, &mut BytesMut::new());
-        while let Ok(Some(frame)) = frontend::take_frame(&mut buffer, input.len()) {
-            let _ = transcoder.decode(frame);
+        transcoder.observe("client_encoding", encoding, &mut Vec::new());
+        let mut received = Received::default();
+        while let Ok(true) = received.take_from(&mut buffer, input.len()) {
+            if let Ok(Message::Bind(bind)) = transcoder.decode(received.kind, received.body(), &mut Vec::new()) {
+                bind.parameters.to_list();
+            }
         }
     }
 }

@@ -11,12 +11,13 @@
 //!
 //! ## What the loop guarantees
 //! * Responses are buffered and written once per turn: a prepared point select is one read and one write.
+//! * A message is decoded into references to its bytes, and the response is encoded in the buffer that is written.
 //! * Rows are sent as they are produced. A slow client blocks its statement, and does not fill the node's memory.
 //! * A statement whose client has disconnected gets a few seconds to finish, and is then cancelled.
 //! * A message is decoded only inside its own length, every count and string is checked, and memory is taken
 //!   for bytes that have arrived, never for bytes that a length field promises.
 //!
-//! `pgwire` encodes the server's messages. The decoder of client messages is our own, because pgwire's reads past the
+//! `pgwire` encodes the server's less frequent messages. The decoder of client messages is our own, because pgwire's reads past the
 //! end of a message and accepts invalid UTF-8.
 
 // The future of a client's session nests the futures of everything that it may run.

@@ -102,7 +102,7 @@ where
             return violation("received unencrypted data after SSL request");
         }
         let is_accepted = code == SSL && front.security.has_tls();
-        wire.write(&mut BytesMut::from(if is_accepted { "S" } else { "N" })).await?;
+        wire.write(&mut vec![if is_accepted { b'S' } else { b'N' }]).await?;
         if is_accepted {
             return Ok(Some(Request::Tls));
         }
@@ -120,7 +120,7 @@ async fn cancel(front: &Front, mut keys: &[u8]) {
 
 /// Sends a fatal error and closes the connection.
 pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(wire: &Wire<S>, error: SqlError) {
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     backend::error(&mut out, &fatal(error));
     if wire.write(&mut out).await.is_ok() {
         wire.shutdown().await;

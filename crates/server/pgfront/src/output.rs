@@ -1,17 +1,16 @@
 //! Encodes results into the connection's buffer as they are produced.
 
-use bytes::{Bytes, BytesMut};
+use std::sync::OnceLock;
+
+use bytes::Bytes;
 use env::BoxFuture;
-use pgwire::messages::copy::CopyDone;
-use pgwire::messages::extendedquery::PortalSuspended;
-use pgwire::messages::response::EmptyQueryResponse;
 use planner::plan::Field;
-use sql::session::{CopyFormat, Mark, Notice, Output};
+use sql::session::{CopyFormat, Formats, Mark, Notice, Output, ResultRows};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
-use types::{EvalContext, Row};
+use types::EvalContext;
 
-use crate::backend::{self, Formats};
+use crate::backend::{self, Signal};
 use crate::frontend::Message;
 use crate::rows::RowEncoder;
 use crate::transcode::Transcoder;
@@ -22,13 +21,11 @@ const WRITE_BYTES: usize = 32 << 10;
 
 pub(crate) struct SocketOutput<S> {
     wire: Wire<S>,
-    buffer: BytesMut,
-    /// Empty between two calls. It is reused, so that sending a row allocates nothing.
-    encoded_rows: Vec<u8>,
+    buffer: Vec<u8>,
     /// The number of writes and changes of the encoding so far. Neither can be rewound.
     writes: u64,
     /// The result formats of the running portal. A simple query uses text, or binary for a BINARY cursor.
-    pub formats: Formats,
+    formats: Formats,
     /// The one value of the result is sent as a FunctionCallResponse, without a command tag.
     pub is_function_call: bool,
     /// The running Execute has been told that Sync is the next message.
@@ -40,8 +37,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     pub fn new(wire: Wire<S>) -> SocketOutput<S> {
         SocketOutput {
             wire,
-            buffer: BytesMut::with_capacity(1024),
-            encoded_rows: Vec::new(),
+            buffer: Vec::with_capacity(1024),
             writes: 0,
             formats: Formats::default(),
             is_function_call: false,
@@ -58,7 +54,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
         self.buffer.extend_from_slice(greeting);
     }
 
-    pub fn buffer(&mut self) -> &mut BytesMut {
+    pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
     }
 
@@ -79,29 +75,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     async fn write_if_large(&mut self) -> SqlResult<()> {
         if self.is_large() { self.write().await.map_err(client_gone) } else { Ok(()) }
     }
-
-    /// Moves the leading rows into the buffer, until it is large. The rows before one that fails are sent too.
-    fn put_rows(&mut self, fields: &[Field], rows: &mut &[Row], ctx: &EvalContext<'_>) -> SqlResult<()> {
-        let encoder = RowEncoder::new(fields, &self.formats, ctx);
-        // It is taken out, because a checkpoint may unwind in the middle of a row.
-        let (mut encoded, mut outcome) = (std::mem::take(&mut self.encoded_rows), Ok(()));
-        while outcome.is_ok()
-            && self.buffer.len() + encoded.len() < WRITE_BYTES
-            && let Some(row) = rows.split_off_first()
-        {
-            outcome = match self.is_function_call {
-                true => encoder.function_call_response(row, &mut encoded),
-                false => encoder.data_row(row, &mut encoded),
-            };
-        }
-        self.buffer.extend_from_slice(&encoded);
-        // A large row must not pin its memory for the life of the connection.
-        if encoded.capacity() <= 2 * WRITE_BYTES {
-            encoded.clear();
-            self.encoded_rows = encoded;
-        }
-        outcome
-    }
 }
 
 pub(crate) fn client_gone(_: WireError) -> SqlError {
@@ -109,8 +82,8 @@ pub(crate) fn client_gone(_: WireError) -> SqlError {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
-    fn set_binary(&mut self, is_binary: bool) {
-        self.formats = if is_binary { Formats(vec![1]) } else { Formats::default() };
+    fn set_formats(&mut self, formats: Formats) {
+        self.formats = formats;
     }
 
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
@@ -118,19 +91,27 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
         Ok(())
     }
 
-    fn rows<'a>(
-        &'a mut self,
-        fields: &'a [Field],
-        mut rows: &'a [Row],
-        ctx: &'a EvalContext<'a>,
-    ) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(async move {
-            while !rows.is_empty() {
-                self.put_rows(fields, &mut rows, ctx)?;
-                self.write_if_large().await?;
+    fn plan_fields(&mut self, fields: &[Field], encoded: &OnceLock<Box<[u8]>>) -> SqlResult<()> {
+        backend::kept_row_description(&mut self.buffer, fields, &self.formats, encoded);
+        Ok(())
+    }
+
+    /// The rows before one that fails are sent too.
+    fn rows(&mut self, fields: &[Field], rows: &mut ResultRows<'_>, ctx: &EvalContext<'_>) -> SqlResult<()> {
+        let encoder = RowEncoder::new(fields, &self.formats, ctx);
+        while self.buffer.len() < WRITE_BYTES
+            && let Some(row) = rows.next()
+        {
+            match self.is_function_call {
+                true => encoder.function_call_response(row, &mut self.buffer)?,
+                false => encoder.data_row(row, &mut self.buffer)?,
             }
-            Ok(())
-        })
+        }
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_large()
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
@@ -141,12 +122,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn empty_query(&mut self) -> SqlResult<()> {
-        backend::put(&mut self.buffer, &EmptyQueryResponse::new());
+        backend::signal(&mut self.buffer, Signal::EmptyQueryResponse);
         Ok(())
     }
 
     fn suspended(&mut self) -> SqlResult<()> {
-        backend::put(&mut self.buffer, &PortalSuspended::new());
+        backend::signal(&mut self.buffer, Signal::PortalSuspended);
         Ok(())
     }
 
@@ -178,8 +159,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                     Err(WireError::Gone) => return Err(client_gone(WireError::Gone)),
                     Err(WireError::Violation(violation)) => return Err(violation.into()),
                 };
-                match self.transcoder.decode(frame)? {
-                    Message::CopyData(data) => return Ok(Some(data)),
+                match self.transcoder.decode(frame.kind, &frame.body, &mut Vec::new())? {
+                    Message::CopyData => return Ok(Some(frame.body.clone())),
                     Message::CopyDone => return Ok(None),
                     Message::CopyFail { message } => {
                         return Err(SqlError::new(
@@ -224,7 +205,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     }
 
     fn copy_out_done(&mut self) -> SqlResult<()> {
-        backend::put(&mut self.buffer, &CopyDone::new());
+        backend::signal(&mut self.buffer, Signal::CopyDone);
         Ok(())
     }
 

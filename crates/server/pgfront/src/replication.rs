@@ -3,10 +3,10 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut};
 use env::Env;
 use futures::StreamExt;
-use pgwire::messages::copy::{CopyBothResponse, CopyData};
+use pgwire::messages::copy::CopyBothResponse;
 use sql::session::replication::{Decoder, Lsn, SlotHold, Streaming};
 use sql::session::{Output, Session};
 use sql::{SqlError, SqlResult};
@@ -93,13 +93,13 @@ impl Sender<'_> {
     }
 
     /// Both kinds of message have positions, the time, and a body.
-    fn put(&self, out: &mut BytesMut, kind: u8, positions: &[Lsn], body: &[u8]) {
+    fn put(&self, out: &mut Vec<u8>, kind: u8, positions: &[Lsn], body: &[u8]) {
         let mut data = Vec::with_capacity(1 + size_of::<u64>() * (positions.len() + 1) + body.len());
         data.put_u8(kind);
         positions.iter().for_each(|position| data.put_u64(position.0));
         data.put_i64(self.session.now_micros());
         data.put_slice(body);
-        backend::put(out, &CopyData::new(data.into()));
+        backend::copy_data(out, &data);
     }
 
     async fn receive<S: AsyncRead + AsyncWrite + Unpin>(&self, wire: &Wire<S>) -> SqlResult<()> {
@@ -108,8 +108,9 @@ impl Sender<'_> {
                 Some(timeout) => self.env.timeout(timeout, wire.frame()).await.ok_or_else(timed_out)?,
                 None => wire.frame().await,
             };
-            match frontend::decode(frame.map_err(lost)?).map_err(|violation| fatal(violation.into()))? {
-                Message::CopyData(data) => self.take_status(data)?,
+            let frame = frame.map_err(lost)?;
+            match frontend::decode(frame.kind, &frame.body).map_err(|violation| fatal(violation.into()))? {
+                Message::CopyData => self.take_status(&frame.body)?,
                 Message::CopyDone => return Ok(()),
                 Message::Terminate => return Err(lost(WireError::Gone)),
                 _ => return Err(unexpected()),
@@ -117,8 +118,8 @@ impl Sender<'_> {
         }
     }
 
-    fn take_status(&self, data: Bytes) -> SqlResult<()> {
-        match data[..] {
+    fn take_status(&self, data: &[u8]) -> SqlResult<()> {
+        match *data {
             [b'r', .., asks] if data.len() == STATUS_BYTES => {
                 let flushed = (&data[1 + size_of::<u64>()..]).get_u64();
                 self.hold.acknowledge(Lsn(flushed));

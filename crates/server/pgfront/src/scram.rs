@@ -1,6 +1,6 @@
 //! The SCRAM-SHA-256 exchange, with channel binding where there is TLS. `pgwire` does the cryptography.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use gateway::Verifier;
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, ScramServerAuth, gen_salted_password};
 use pgwire::error::PgWireError;
@@ -36,7 +36,7 @@ pub fn password_matches(verifier: Option<Verifier>, password: &str) -> bool {
 /// Returns the server's final message, or `None` if the password is wrong.
 pub(crate) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     wire: &Wire<S>,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
     verifier: Verifier,
     tls: Option<&TlsSession>,
 ) -> SqlResult<Option<Authentication>> {
@@ -62,7 +62,7 @@ pub(crate) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// Sends a request, and returns the body of the client's response.
-pub(crate) async fn request<S>(wire: &Wire<S>, out: &mut BytesMut, request: Authentication) -> SqlResult<Bytes>
+pub(crate) async fn request<S>(wire: &Wire<S>, out: &mut Vec<u8>, request: Authentication) -> SqlResult<Bytes>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {

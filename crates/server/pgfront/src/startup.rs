@@ -91,12 +91,12 @@ async fn serve(front: &Arc<Front>, socket: Box<dyn Socket>, origin: Origin) {
 }
 
 /// Returns the session with its greeting, which is not sent yet. `None` if the connection has ended.
-async fn start<S>(front: &Front, socket: S, origin: Origin) -> Option<(Wire<Stream<S>>, Admitted<'_>, BytesMut)>
+async fn start<S>(front: &Front, socket: S, origin: Origin) -> Option<(Wire<Stream<S>>, Admitted<'_>, Vec<u8>)>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
     let Negotiated { wire, tls, packet } = negotiate(front, socket, origin.address).await?;
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     match open(front, &wire, packet, origin, tls.as_ref(), &mut out).await {
         Ok(admitted) => Some((wire, admitted, out)),
         Err(error) => {
@@ -113,7 +113,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     packet: BytesMut,
     origin: Origin,
     tls: Option<&TlsSession>,
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
 ) -> SqlResult<Admitted<'f>> {
     let request = StartupPacket::decode(packet)?;
     if request.major != 3 {

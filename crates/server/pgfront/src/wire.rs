@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use env::sync::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::frontend::{self, Frame, ProtocolViolation};
+use crate::frontend::{self, Frame, ProtocolViolation, Received};
 
 /// The size of one read from the socket.
 const READ_BYTES: usize = 8 << 10;
@@ -80,11 +80,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         poll_fn(|cx| self.0.lock().poll_frame(cx)).await
     }
 
-    /// The next message if it has arrived whole.
-    pub fn buffered_frame(&self) -> Result<Option<Frame>, WireError> {
+    /// Replaces `received` by the next message. Returns false if that has not arrived whole.
+    pub fn take_buffered(&self, received: &mut Received) -> Result<bool, WireError> {
+        self.0.lock().take_buffered(received)
+    }
+
+    /// [`Wire::take_buffered`], which reads until the message has arrived.
+    pub fn poll_receive(&self, cx: &mut Context<'_>, received: &mut Received) -> Poll<Result<(), WireError>> {
         let mut shared = self.0.lock();
-        let max = shared.message_bytes_max;
-        frontend::take_frame(&mut shared.input, max).map_err(WireError::Violation)
+        while !shared.take_buffered(received)? {
+            ready!(shared.poll_fill(cx))?;
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// The body of the next message of the startup phase, which has no type byte.
@@ -137,23 +144,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
 
     /// Writes all of `output` and empties it. If the future is dropped, as on cancellation, `output` keeps the unsent
     /// bytes, so the error message follows them and the stream stays well-formed.
-    pub async fn write(&self, output: &mut BytesMut) -> io::Result<()> {
-        let is_large = output.capacity() > KEEP_BYTES;
-        let mut sending = Sending { output: &mut *output, sent: 0 };
-        while sending.sent < sending.output.len() {
-            let rest = &sending.output[sending.sent..];
-            let written = poll_fn(|cx| Pin::new(&mut self.0.lock().stream).poll_write(cx, rest)).await?;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
-            sending.sent += written;
-        }
-        drop(sending);
-        // A large response must not pin its buffer for the life of the connection.
-        if is_large {
-            *output = BytesMut::new();
-        }
-        poll_fn(|cx| Pin::new(&mut self.0.lock().stream).poll_flush(cx)).await
+    pub async fn write(&self, output: &mut Vec<u8>) -> io::Result<()> {
+        let mut sending = Sending { output, sent: 0 };
+        poll_fn(|cx| sending.poll(&mut self.0.lock().stream, cx)).await
     }
 
     pub async fn shutdown(&self) {
@@ -163,17 +156,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
 
 /// Removes the bytes that have been sent from the buffer when it is dropped.
 struct Sending<'o> {
-    output: &'o mut BytesMut,
+    output: &'o mut Vec<u8>,
     sent: usize,
+}
+
+impl Sending<'_> {
+    fn poll(&mut self, stream: &mut (impl AsyncWrite + Unpin), cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.sent < self.output.len() {
+            match ready!(Pin::new(&mut *stream).poll_write(cx, &self.output[self.sent..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.sent += written,
+            }
+        }
+        Pin::new(stream).poll_flush(cx)
+    }
 }
 
 impl Drop for Sending<'_> {
     fn drop(&mut self) {
-        bytes::Buf::advance(self.output, self.sent);
+        if self.sent < self.output.len() {
+            self.output.drain(..self.sent);
+        } else if self.output.capacity() > KEEP_BYTES {
+            // A large response must not pin its buffer for the life of the connection.
+            *self.output = Vec::new();
+        } else {
+            self.output.clear();
+        }
     }
 }
 
 impl<S: AsyncRead + Unpin> Shared<S> {
+    fn take_buffered(&mut self, received: &mut Received) -> Result<bool, WireError> {
+        received.take_from(&mut self.input, self.message_bytes_max).map_err(WireError::Violation)
+    }
+
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<Frame, WireError>> {
         loop {
             if let Some(frame) =
@@ -233,7 +249,7 @@ mod tests {
     async fn a_cancelled_write_keeps_the_unsent_bytes() {
         let (client, server) = tokio::io::duplex(10);
         let wire = Wire::new(server, 1000);
-        let mut output: BytesMut = (0..25_u8).collect();
+        let mut output: Vec<u8> = (0..25_u8).collect();
         assert!(wire.write(&mut output).now_or_never().is_none(), "the pipe takes ten bytes");
         assert_eq!(output, (10..25).collect::<Vec<u8>>());
         output.extend_from_slice(&[25]);

@@ -21,6 +21,7 @@ mod newer_catalog;
 mod newer_relations;
 mod notifications;
 mod pair;
+mod parameters;
 mod planning_work;
 mod plans;
 mod privileges;

@@ -28,6 +28,8 @@ pub struct Planned {
     pub tables: TableUses,
     /// The command tag without its row count.
     pub tag: &'static str,
+    /// The RowDescription message for the text format, once it has been sent.
+    pub row_description: OnceLock<Box<[u8]>>,
     /// The statement itself is an INSERT, UPDATE, DELETE or MERGE.
     pub changes_rows: bool,
     /// It or one of its CTEs changes rows.
@@ -123,6 +125,7 @@ impl Planned {
             needs_client: AtomicBool::new(calls_volatile_routine),
             bytes: 0,
             tag: tag(prepared.statement.as_ref()),
+            row_description: OnceLock::new(),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
             writes,
             locks,

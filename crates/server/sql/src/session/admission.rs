@@ -50,8 +50,16 @@ impl Admission {
 
     /// Precedes each statement and each fetch from a portal.
     pub async fn admit(&mut self, cx: &StatementContext, prepared: &Prepared) -> SqlResult<()> {
+        let stays_without_group = self.slot.is_none()
+            && self.missing.is_none()
+            && TaskPriority::current() == TaskPriority::Normal
+            && cx.state().settings(|settings| settings.active().resource_group.is_none());
+        if stays_without_group || self.is_job { Ok(()) } else { Box::pin(self.admit_to_group(cx, prepared)).await }
+    }
+
+    async fn admit_to_group(&mut self, cx: &StatementContext, prepared: &Prepared) -> SqlResult<()> {
         match self.follow_group(cx.session()).await {
-            Some(group) => Box::pin(self.enter(cx, prepared, group)).await,
+            Some(group) => self.enter(cx, prepared, group).await,
             None => {
                 self.slot = None;
                 Ok(())

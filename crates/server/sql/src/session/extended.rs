@@ -4,23 +4,35 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::BoxFuture;
+use executor::Batch;
 use gateway::{Effect, Phase};
+use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
+use syntax::ast::Utility;
 use types::Oid;
 
 use super::record::Produced;
-use super::run::end_statement;
-use super::{Output, Session};
+use super::run::{check_in_failed_block, end_statement};
+use super::{Formats, Output, Session};
 use crate::commands;
 use crate::statement::describe::refresh_labels;
 use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
-use crate::statement::portal::Progress;
+use crate::statement::portal::{Portal, Progress};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{
     BoundParameters, Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext,
     commit, runner, transaction,
 };
+
+/// The contents of a Bind message. Each list of formats is empty for all text, has one code for all, or one for each value.
+pub struct Bind<'a> {
+    pub portal: &'a str,
+    pub statement: &'a str,
+    pub params: &'a [Option<&'a [u8]>],
+    pub param_formats: &'a [i16],
+    pub result_formats: &'a [i16],
+}
 
 impl Session {
     /// Parse. `param_types` may be shorter than the statement's parameters, and holds 0 for a type to infer.
@@ -64,10 +76,12 @@ impl Session {
         Ok((statement.param_types().iter().map(|ty| ty.oid).collect(), shape))
     }
 
-    /// Describe for a portal.
-    pub async fn describe_portal(&mut self, name: &str) -> SqlResult<ResultShape> {
-        let (prepared, described) = self.statement_of(name)?;
-        self.shape_of(&prepared, described).await
+    /// Describe for a portal: its result columns and their formats.
+    pub async fn describe_portal(&mut self, name: &str) -> SqlResult<(ResultShape, Formats)> {
+        let parts = |portal: &mut Portal| (portal.prepared.clone(), portal.described.clone(), portal.formats.clone());
+        let (prepared, described, formats) =
+            self.context.portals.with(name, parts).ok_or_else(|| no_such_portal(name))?;
+        Ok((self.shape_of(&prepared, described).await?, formats))
     }
 
     /// A command has no tag until it has run.
@@ -76,11 +90,14 @@ impl Session {
         if let Some(planned) = described {
             return Ok(ResultShape::Planned(planned));
         }
-        let fields = commands::result_fields(&self.statement_context(Placement::default()), prepared).await?;
+        let fields = match prepared.utility() {
+            Some(Utility::Begin { .. } | Utility::Commit { .. }) => None,
+            _ => commands::result_fields(&self.statement_context(Placement::default()), prepared).await?,
+        };
         Ok(ResultShape::Command { tag: "".into(), fields })
     }
 
-    /// Bind. `param_formats` is as in the message: empty for all text, one code for all, or one for each parameter.
+    /// [`Session::bind_message`] for results in the text format.
     pub async fn bind(
         &mut self,
         portal: &str,
@@ -88,8 +105,37 @@ impl Session {
         params: Vec<Option<Bytes>>,
         param_formats: &[i16],
     ) -> SqlResult<()> {
-        let context = &self.context;
-        context.state.begin_message();
+        let params: SmallVec<[Option<&[u8]>; 8]> = params.iter().map(Option::as_deref).collect();
+        self.bind_message(&Bind { portal, statement, params: &params, param_formats, result_formats: &[] }).await
+    }
+
+    /// Bind.
+    pub async fn bind_message(&mut self, bind: &Bind<'_>) -> SqlResult<()> {
+        self.context.state.begin_message();
+        // The session's catalog is that of its last statement, so it may have outdated types and names.
+        if self.create_portal(bind)?.is_err() {
+            self.refresh_names().await?;
+            self.create_portal(bind)??;
+        }
+        let formats = bind.result_formats.len();
+        if formats > 1 {
+            let columns = self.describe_portal(bind.portal).await?.0.fields().map_or(0, <[_]>::len);
+            if formats != columns {
+                self.close_portal(bind.portal);
+                let message = format!("bind message has {formats} result formats but query has {columns} columns");
+                return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn refresh_names(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        Box::pin(async move { refresh_labels(&self.statement_context(Placement::default())).await })
+    }
+
+    /// The inner error is that of a parameter value, which another catalog may accept.
+    fn create_portal(&self, bind: &Bind<'_>) -> SqlResult<SqlResult<()>> {
+        let (context, &Bind { portal, statement, .. }) = (&self.context, bind);
         let mut named = context.statements.get(statement)?;
         // Parse may have left the unnamed statement shared, which is right only until the settings change.
         if statement.is_empty()
@@ -101,27 +147,23 @@ impl Session {
             named = named.fixing_literals();
             context.statements.insert(statement, named.clone(), &context.state.memory)?;
         }
-        self.check_block(&named.prepared)?;
+        let (has_failed, depth) = context.block(|block| (block.failed, block.depth())).unwrap_or_default();
+        if has_failed {
+            check_in_failed_block(&named.prepared)?;
+        }
         context.portals.check_unused(portal)?;
-        let read = || BoundParameters::read(context, statement, named.param_types(), &params, param_formats);
-        let values = match read() {
-            // The session's catalog is that of its last statement, so it may have outdated types and names.
-            Err(error) if error.state() != sqlstate::PROTOCOL_VIOLATION => {
-                let cx = self.statement_context(Placement::default());
-                Box::pin(refresh_labels(&cx)).await?;
-                read()?
-            }
-            values => values?,
+        let values = BoundParameters::read(context, statement, named.param_types(), bind.params, bind.param_formats);
+        let progress = match values {
+            Ok(values) => Progress::Bound(values),
+            Err(error) if error.state() == sqlstate::PROTOCOL_VIOLATION => return Err(error),
+            Err(error) => return Ok(Err(error)),
         };
-        let depth = context.block(|block| block.depth()).unwrap_or(0);
-        context.portals.create(
-            portal,
-            named.prepared,
-            named.described,
-            depth,
-            Progress::Bound(values),
-            &context.state.memory,
-        )
+        context.portals.create(portal, named.prepared, named.described, depth, progress, &context.state.memory)?;
+        let formats = Formats::new(bind.result_formats);
+        if !formats.are_text() {
+            context.portals.with(portal, |portal| portal.formats = formats);
+        }
+        Ok(Ok(()))
     }
 
     /// Execute: sends rows, then CommandComplete, EmptyQueryResponse or PortalSuspended. `max_rows` 0 means all.
@@ -145,32 +187,44 @@ impl Session {
     }
 
     async fn execute_portal(&mut self, name: &str, rows_max: usize, out: &mut dyn Output) -> SqlResult<()> {
-        let (prepared, described) = self.statement_of(name)?;
+        let has_failed = self.context.block(|block| block.failed);
+        let has_block = has_failed.is_some();
+        let start = |portal: &mut Portal| -> SqlResult<_> {
+            let is_empty = portal.prepared.statement.is_none();
+            if has_failed == Some(true) && !is_empty {
+                check_in_failed_block(&portal.prepared)?;
+            }
+            out.set_formats(portal.formats.clone());
+            // A statement with one row at most gains nothing from being suspended.
+            let runs_whole = rows_max == usize::MAX
+                || portal.described.as_ref().is_none_or(|planned| planned.writes || planned.has_one_row_at_most);
+            let params = match &mut portal.progress {
+                Progress::Bound(params) if runs_whole && !is_empty => Some(std::mem::take(params)),
+                _ => None,
+            };
+            if params.is_some() {
+                portal.progress = Progress::Done;
+            }
+            Ok((portal.prepared.clone(), portal.described.clone(), params))
+        };
+        let (prepared, described, params) =
+            self.context.portals.with(name, start).ok_or_else(|| no_such_portal(name))??;
         if prepared.statement.is_none() {
             return out.empty_query();
         }
-        self.check_block(&prepared)?;
         // COPY may consume the Sync, so `sync_follows` is valid only for this Execute.
-        let commits = std::mem::take(&mut self.sync_follows) || prepared.commits_at_once() && !self.context.has_block();
-        let placement = Placement { is_alone: commits && !self.context.has_block(), commits, in_message: false };
-        // A point read has one row at most, so it gains nothing from being suspended.
-        let runs_whole = rows_max == usize::MAX
-            || described.as_ref().is_none_or(|planned| planned.writes || planned.point().is_some());
-        let take = |progress: &mut Progress| match progress {
-            Progress::Bound(params) if runs_whole => {
-                let params = std::mem::take(params);
-                *progress = Progress::Done;
-                Some(params)
-            }
-            _ => None,
-        };
-        if let Some(params) = self.context.portals.with(name, |portal| take(&mut portal.progress)).flatten() {
-            let request = Request::bound(&prepared, &params, described.as_deref());
-            let results = match rows_max {
-                usize::MAX => ResultWriter::new(out, false),
-                _ => ResultWriter::storing(out, self.context.server.config.txn.scratch()),
+        let commits = std::mem::take(&mut self.sync_follows) || !has_block && prepared.commits_at_once();
+        let placement = Placement { is_alone: commits && !has_block, commits, in_message: false };
+        if let Some(params) = &params {
+            let request = Request::bound(&prepared, params, described.as_deref());
+            let stored = {
+                let mut results = match rows_max {
+                    usize::MAX => ResultWriter::new(out, false),
+                    _ => ResultWriter::storing(out, self.context.server.config.txn.scratch()),
+                };
+                self.run(request, &mut results, placement).await?
             };
-            let Some(mut stored) = self.run(request, results, placement).await? else { return Ok(()) };
+            let Some(mut stored) = stored else { return Ok(()) };
             stored.fetch(rows_max, &self.context.eval_scope().eval(), out).await?;
             self.context.portals.with(name, |portal| portal.progress = Progress::Stored(stored));
             return Ok(());
@@ -225,6 +279,7 @@ impl Session {
         while sent < rows_max
             && let Some(rows) = cx.guard(execution.resume((rows_max - sent).min(executor::BATCH_ROWS))).await?
         {
+            let rows = Batch::from(rows);
             sent += rows.len();
             scope.refresh();
             cx.guard(styles.send(out, execution.fields().unwrap_or_default(), &rows, &scope.eval())).await?;
@@ -242,11 +297,6 @@ impl Session {
         self.context.statements.remove(name);
     }
 
-    /// A number that distinguishes an open portal from earlier and later ones with its name.
-    pub fn portal_serial(&self, name: &str) -> Option<u64> {
-        self.context.portals.serial(name)
-    }
-
     /// Close for a portal.
     pub fn close_portal(&mut self, name: &str) {
         self.context.portals.close(name);
@@ -258,21 +308,23 @@ impl Session {
         match self.context.block(|block| block.explicit) {
             None => self.context.portals.close_in_block(),
             Some(true) => {}
-            Some(false) => {
-                let committed = commit_pipeline(&self.statement_context(Placement::default())).await;
-                self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
-                self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
-                self.admission.release(&self.context);
-                if let Err(error) = committed {
-                    let error = self.failed(error, "COMMIT");
-                    // The rollback has restored settings, such as the encoding in which the next message is read.
-                    self.report(out)?;
-                    return Err(error);
-                }
-            }
+            Some(false) => return self.commit_pipeline(out).await,
         }
         self.admission.release(&self.context);
         self.report(out)
+    }
+
+    /// Returns a boxed future, so that the code of a commit is not generated again in each crate that awaits [`Session::sync`].
+    fn commit_pipeline<'a>(&'a mut self, out: &'a mut dyn Output) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let committed = commit::commit(&self.statement_context(Placement::default())).await;
+            self.context.state.totals(|totals| totals.count_transaction(committed.is_ok()));
+            self.context.state.set_phase(Phase::Idle, None, self.context.server.now_micros());
+            self.admission.release(&self.context);
+            let committed = committed.map_err(|error| self.failed(error, "COMMIT"));
+            // A rollback has restored settings, such as the encoding in which the next message is read.
+            self.report(out).and(committed)
+        })
     }
 
     /// A message has failed: aborts the implicit transaction, or marks the explicit one as failed.
@@ -287,11 +339,6 @@ impl Session {
     fn forget_lookahead(&mut self) {
         (self.sync_follows, self.execute_follows) = (false, false);
         self.context.transaction().prefetched = None;
-    }
-
-    fn statement_of(&self, portal: &str) -> SqlResult<(Arc<Prepared>, Option<Arc<Planned>>)> {
-        let found = self.context.portals.with(portal, |portal| (portal.prepared.clone(), portal.described.clone()));
-        found.ok_or_else(|| no_such_portal(portal))
     }
 }
 
@@ -310,9 +357,4 @@ impl Attempt for OpenPortal<'_> {
 
 fn no_such_portal(name: &str) -> SqlError {
     SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
-}
-
-/// Returns a boxed future, so that the code of a commit is not generated again in each crate that awaits [`Session::sync`].
-fn commit_pipeline(cx: &StatementContext) -> BoxFuture<'_, SqlResult<()>> {
-    Box::pin(commit::commit(cx))
 }

@@ -1,6 +1,5 @@
 //! The protocol's fast-path function call. It runs as the query `SELECT f($1, …)`, with the same privileges and retries.
 
-use bytes::Bytes;
 use catalog::quote::quote_ident;
 use catalog::{Catalog, RoutineKind};
 use env::BoxFuture;
@@ -27,7 +26,7 @@ impl Session {
     pub fn call_function<'a>(
         &'a mut self,
         function: Oid,
-        args: &'a [Option<Bytes>],
+        args: &'a [Option<&'a [u8]>],
         formats: &'a [i16],
         out: &'a mut dyn Output,
     ) -> BoxFuture<'a, SqlResult<()>> {
@@ -42,7 +41,7 @@ impl Session {
     async fn run_function(
         &mut self,
         function: Oid,
-        args: &[Option<Bytes>],
+        args: &[Option<&[u8]>],
         formats: &[i16],
         out: &mut dyn Output,
     ) -> SqlResult<()> {
@@ -55,7 +54,7 @@ impl Session {
         drop(cx);
         let params = BoundParameters::read(&self.context, "", statement.param_types(), args, formats)?;
         let placement = Placement { is_alone: !self.context.has_block(), commits: true, in_message: false };
-        self.run(Request::bound(&statement.prepared, &params, None), ResultWriter::new(out, false), placement)
+        self.run(Request::bound(&statement.prepared, &params, None), &mut ResultWriter::new(out, false), placement)
             .await
             .map(drop)
     }

@@ -13,9 +13,9 @@ use jobs::Job;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use txn::Transaction;
-use types::{EvalContext, Oid, Row};
+use types::{EvalContext, Oid};
 
-use super::{CopyFormat, Mark, Notice, Output, Session, Startup};
+use super::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup};
 use crate::commands::{self, vector_merge};
 use crate::statement::table_reads::TableReadBan;
 use crate::statement::{Placement, StatementContext, locks, snapshot};
@@ -207,19 +207,11 @@ fn no_client<T>() -> SqlResult<T> {
 }
 
 impl Output for Client<'_> {
-    fn rows<'a>(
-        &'a mut self,
-        fields: &'a [Field],
-        rows: &'a [Row],
-        ctx: &'a EvalContext<'a>,
-    ) -> BoxFuture<'a, SqlResult<()>> {
+    fn rows(&mut self, fields: &[Field], rows: &mut ResultRows<'_>, ctx: &EvalContext<'_>) -> SqlResult<()> {
         if let Some((field, value)) = fields.first().zip(rows.last().and_then(|row| row.first())) {
-            match (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose() {
-                Ok(text) => self.outcome.value = text,
-                Err(error) => return Box::pin(std::future::ready(Err(error))),
-            }
+            self.outcome.value = (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose()?;
         }
-        self.flush()
+        Ok(())
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {

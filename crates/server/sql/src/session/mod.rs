@@ -30,11 +30,12 @@ use sqlstate::{Severity, SqlError, SqlResult};
 pub use syntax::ast::CopyFormat;
 
 use self::admission::Admission;
+pub use self::extended::Bind;
 pub use self::forwarded::proxy_for;
 pub use self::job::{JobSession, Outcome};
 pub use self::login::{MAX_CONNECTIONS_LIMIT, Startup};
 pub use crate::statement::owner_settings::view_settings;
-pub use crate::statement::{Mark, Output, ResultShape, TransactionStatus};
+pub use crate::statement::{Formats, Mark, Output, ResultRows, ResultShape, TransactionStatus};
 use crate::statement::{Placement, SessionContext, StatementContext, audit, transaction};
 
 /// One connection. One task uses it at a time; others can only cancel its statement or terminate it.
@@ -120,6 +121,11 @@ impl Session {
         self.execute_follows = true;
     }
 
+    /// False if the session can have no notifications, because it listens on no channel.
+    pub fn is_listening(&self) -> bool {
+        self.context.listener.is_listening()
+    }
+
     /// Completes when [`Session::take_notifications`] may have something to return.
     pub fn notified(&self) -> impl Future<Output = ()> + Send + use<> {
         self.context.listener.notified()
@@ -161,10 +167,12 @@ impl Session {
 
     /// Sends pending notices, and the reported settings that have changed.
     fn report(&mut self, out: &mut dyn Output) -> SqlResult<()> {
+        if self.context.state.has_news(self.reported.generation) { self.report_news(out) } else { Ok(()) }
+    }
+
+    #[cold]
+    fn report_news(&mut self, out: &mut dyn Output) -> SqlResult<()> {
         let (state, reported) = (&self.context.state, &mut self.reported);
-        if !state.has_news(reported.generation) {
-            return Ok(());
-        }
         transaction::update_timer(&self.context);
         for notice in state.take_notices() {
             out.notice(&notice)?;

@@ -19,7 +19,7 @@ use types::{Datum, SqlType};
 use super::{Output, Session};
 use crate::statement::block::Block;
 use crate::statement::replication::{end_statement, may_use_slots, slot_session, text_style};
-use crate::statement::{Placement, StatementContext, snapshot, transaction};
+use crate::statement::{Placement, StatementContext, send_rows, snapshot, transaction};
 
 /// What a replication connection keeps between commands.
 #[derive(Default)]
@@ -134,7 +134,7 @@ async fn run(
         let column = |(name, ty, value): Column| (Field { name: name.to_owned(), ty, origin: None }, value);
         let (fields, row): (Vec<Field>, Vec<Datum>) = columns.into_iter().map(column).unzip();
         out.fields(&fields)?;
-        out.rows(&fields, &[row], &cx.eval_scope().eval()).await?;
+        send_rows(out, &fields, &executor::Batch::from_values(row, 1), 0..1, &cx.eval_scope().eval()).await?;
     }
     out.complete(tag).map(|()| None)
 }

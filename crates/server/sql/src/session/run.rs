@@ -16,19 +16,18 @@ use crate::statement::{
 
 impl Session {
     /// Sends everything up to CommandComplete, or returns the rows if `results` [stores](ResultWriter::storing) them.
-    /// After an error the caller fails the transaction block.
+    /// The caller has [checked](Session::check_block) the transaction block, and fails it after an error.
     pub(super) async fn run(
         &mut self,
         request: Request<'_>,
-        mut results: ResultWriter<'_>,
+        results: &mut ResultWriter<'_>,
         placement: Placement,
     ) -> SqlResult<Option<Box<StoredResult>>> {
-        self.check_block(request.prepared)?;
         let cx = self.statement_context(placement);
         let source = &request.prepared.source;
         cx.state().begin_statement(request.literals.map_or(source, |it| it.text()), source, cx.started_at());
         let (mut stored, mut failed_plan) = (None, None);
-        let result = self.run_and_send(&cx, request, &mut results, &mut stored, &mut failed_plan).await;
+        let result = self.run_and_send(&cx, request, results, &mut stored, &mut failed_plan).await;
         if result.is_err() {
             results.fail()?;
         }
@@ -49,10 +48,12 @@ impl Session {
         let mut scope = None;
         let mut execution =
             retry(cx, Unit::Statement, &mut Drain { request, results, scope: &mut scope, failed_plan }).await?;
-        let styles = execution.take_styles();
-        if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {
+        if execution.fields().is_some() {
             *stored = results.take_stored(execution.shape()).map(Box::new);
-            if stored.is_none() {
+        }
+        if results.needs_flush() {
+            let styles = execution.take_styles();
+            if let (Some(fields), Some(scope)) = (execution.fields(), &scope) {
                 results.flush(fields, styles, &scope.eval()).await?;
             }
         }
@@ -66,12 +67,16 @@ impl Session {
 
     /// A failed transaction block accepts only the statements that end it.
     pub(super) fn check_block(&self, prepared: &Prepared) -> SqlResult<()> {
-        if self.context.block_is(|block| block.failed) && !prepared.ends_failed_block() {
-            let message = "current transaction is aborted, commands ignored until end of transaction block";
-            return Err(SqlError::new(sqlstate::IN_FAILED_SQL_TRANSACTION, message));
-        }
-        Ok(())
+        if self.context.block_is(|block| block.failed) { check_in_failed_block(prepared) } else { Ok(()) }
     }
+}
+
+pub(super) fn check_in_failed_block(prepared: &Prepared) -> SqlResult<()> {
+    if prepared.ends_failed_block() {
+        return Ok(());
+    }
+    let message = "current transaction is aborted, commands ignored until end of transaction block";
+    Err(SqlError::new(sqlstate::IN_FAILED_SQL_TRANSACTION, message))
 }
 
 /// Follows every statement and every fetch from a portal. A later retry no longer undoes the statement's side effects.

@@ -8,7 +8,7 @@ use sqlstate::{Retry, SqlError, SqlResult};
 use statement_cache::{Lookup, Prepared};
 use syntax::ast::Utility;
 
-use super::{Mark, Output, Reported, Session};
+use super::{Formats, Mark, Output, Reported, Session};
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Placement, Request, ResultWriter, StatementContext, transaction};
 
@@ -69,12 +69,12 @@ impl Session {
 
     async fn run_simple(&mut self, request: Request<'_>, out: &mut dyn Output, placement: Placement) -> SqlResult<()> {
         self.context.state.cancel.check()?;
+        self.check_block(request.prepared)?;
         if request.prepared.parameter.is_some() {
-            self.check_block(request.prepared)?;
             request.prepared.check_has_no_parameters()?;
         }
-        out.set_binary(self.fetches_binary(request.prepared));
-        self.run(request, ResultWriter::new(out, true), placement).await.map(drop)
+        out.set_formats(Formats::All(self.fetches_binary(request.prepared).into()));
+        self.run(request, &mut ResultWriter::new(out, true), placement).await.map(drop)
     }
 
     /// True for a FETCH from a BINARY cursor. In the extended protocol, Bind chooses the formats instead.

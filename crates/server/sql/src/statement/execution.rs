@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::fmt::Write;
 use std::sync::Arc;
 
 use executor::{BoxOperator, Context, Demand, HeldRows, Profile};
@@ -98,7 +97,9 @@ impl ResultShape {
             ResultShape::Command { tag, .. } => return tag,
         };
         buffer.clear();
-        write!(buffer, "{verb} {rows}").expect("writing to a string does not fail");
+        buffer.push_str(verb);
+        buffer.push(' ');
+        types::io::write_int(buffer, rows.cast_signed());
         buffer
     }
 }

@@ -16,6 +16,7 @@
 mod after_commit;
 pub mod audit;
 pub mod block;
+mod by_name;
 mod caches;
 pub mod commit;
 mod context;
@@ -70,7 +71,7 @@ pub use self::error_context::name_location;
 pub use self::execution::{Execution, ResultShape};
 pub use self::loops::{PinnedCursor, SuspendedQuery};
 pub use self::nested::Subtransaction;
-pub use self::output::{Mark, Output, TransactionStatus};
+pub use self::output::{Formats, Mark, Output, ResultRows, TransactionStatus, send_rows};
 pub use self::parameters::BoundParameters;
 pub use self::planning::Request;
 pub use self::results::{ResultWriter, StoredResult};

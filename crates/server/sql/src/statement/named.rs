@@ -10,10 +10,11 @@ use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
 use types::SqlType;
 
+use super::by_name::ByName;
 use super::{Planned, Prepared};
 
 #[derive(Default)]
-pub struct NamedStatements(Mutex<BTreeMap<String, NamedStatement>>);
+pub struct NamedStatements(Mutex<ByName<NamedStatement>>);
 
 #[derive(Clone)]
 pub struct NamedStatement {
@@ -48,7 +49,7 @@ impl NamedStatement {
 impl NamedStatements {
     /// Fails if the name is taken. The unnamed statement is simply replaced.
     pub fn check_unused(&self, name: &str) -> SqlResult<()> {
-        if !name.is_empty() && self.0.lock().contains_key(name) {
+        if !name.is_empty() && self.0.lock().named.contains_key(name) {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(SqlError::new(sqlstate::DUPLICATE_PREPARED_STATEMENT, message));
         }
@@ -60,12 +61,12 @@ impl NamedStatements {
             let bytes = name.len() + statement.prepared.bytes_with(statement.described.as_deref());
             statement.charge = Some(Arc::new(memory.charge(bytes, "prepared statement")?));
         }
-        self.0.lock().insert(name.to_owned(), statement);
+        self.0.lock().insert(name, statement);
         Ok(())
     }
 
     pub fn get(&self, name: &str) -> SqlResult<NamedStatement> {
-        self.0.lock().get(name).cloned().ok_or_else(|| {
+        self.0.lock().get_mut(name).cloned().ok_or_else(|| {
             let message = match name {
                 "" => "unnamed prepared statement does not exist".to_owned(),
                 name => format!("prepared statement \"{name}\" does not exist"),
@@ -80,19 +81,19 @@ impl NamedStatements {
 
     /// Removes all but the unnamed statement, which SQL cannot refer to.
     pub fn clear(&self) {
-        self.0.lock().retain(|name, _| name.is_empty());
+        self.0.lock().named.clear();
     }
 
     pub(super) fn mark(&self) -> BTreeMap<String, NamedStatement> {
-        self.0.lock().clone()
+        self.0.lock().named.clone()
     }
 
     pub(super) fn restore(&self, mark: BTreeMap<String, NamedStatement>) {
-        *self.0.lock() = mark;
+        self.0.lock().named = mark;
     }
 
     pub fn forget_plans(&self) {
-        self.0.lock().values().for_each(|statement| statement.prepared.forget_plans());
+        self.0.lock().values_mut().for_each(|statement| statement.prepared.forget_plans());
     }
 
     pub(super) fn rows(&self) -> Vec<PreparedRow> {
@@ -103,6 +104,6 @@ impl NamedStatements {
             parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
             from_sql: statement.from_sql,
         };
-        self.0.lock().iter().filter(|(name, _)| !name.is_empty()).map(row).collect()
+        self.0.lock().named.iter().map(row).collect()
     }
 }

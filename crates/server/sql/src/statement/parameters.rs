@@ -1,7 +1,8 @@
 //! Parameter values as Bind brings them.
 //!
 //! Bind has no transaction. It reads the values under the catalog of the session's last statement, and cannot call a routine.
-//! The statement reads them again if its catalog is another one, or if the check of a domain needs a routine.
+//! The statement reads them again if its catalog is another one, or if the check of a domain needs a routine. Values of the
+//! common scalar types need neither a catalog nor a clock.
 
 use std::sync::{Arc, Weak};
 
@@ -13,6 +14,9 @@ use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
 
 use super::SessionContext;
+
+const TEXT: i16 = 0;
+const BINARY: i16 = 1;
 
 #[derive(Default)]
 pub struct BoundParameters {
@@ -36,7 +40,7 @@ impl BoundParameters {
         session: &SessionContext,
         statement: &str,
         types: &[SqlType],
-        params: &[Option<Bytes>],
+        params: &[Option<&[u8]>],
         formats: &[i16],
     ) -> SqlResult<BoundParameters> {
         let violation = |message| Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
@@ -52,6 +56,12 @@ impl BoundParameters {
         if params.is_empty() {
             return Ok(BoundParameters::default());
         }
+        if types.iter().enumerate().all(|(at, ty)| is_plain(*ty, format_of(formats, at)))
+            && session.state.fast_paths.are_enabled()
+            && session.state.settings(|settings| settings.active().client_encoding.is_identity())
+        {
+            return read_plain(types, params, formats).map(|values| BoundParameters { values, input: None });
+        }
         // The input of an array or a row runs the checks of the domains in it.
         if let Some(timeout) = session.state.active().statement_timeout {
             let env = &session.server.config.env;
@@ -64,7 +74,7 @@ impl BoundParameters {
             let checked_under = if checks.is_empty() { Arc::downgrade(&catalog) } else { Weak::new() };
             Box::new(ParameterInput {
                 types: types.to_vec(),
-                params: params.to_vec(),
+                params: params.iter().map(|param| param.map(Bytes::copy_from_slice)).collect(),
                 formats: formats.to_vec(),
                 checked_under,
             })
@@ -86,37 +96,72 @@ impl ParameterInput {
 
     /// The values under `catalog`, with the checks that they have yet to pass.
     pub fn read(&self, session: &SessionContext, catalog: &Arc<Catalog>) -> SqlResult<(Vec<Datum>, PostponedChecks)> {
-        read_all(session, catalog, &self.types, &self.params, &self.formats)
+        let params: Vec<Option<&[u8]>> = self.params.iter().map(Option::as_deref).collect();
+        read_all(session, catalog, &self.types, &params, &self.formats)
     }
+}
+
+fn format_of(formats: &[i16], at: usize) -> i16 {
+    formats.get(at).or(formats.first()).copied().unwrap_or(TEXT)
+}
+
+/// True if the input function of the type depends on nothing but the client's encoding.
+fn is_plain(ty: SqlType, format: i16) -> bool {
+    use SqlType as T;
+    match ty.base() {
+        T::BOOL | T::INT2 | T::INT4 | T::INT8 | T::FLOAT4 | T::FLOAT8 | T::NUMERIC | T::OID => true,
+        T::TEXT | T::VARCHAR | T::BPCHAR | T::NAME | T::BYTEA | T::UUID | T::JSON | T::JSONB => true,
+        T::DATE | T::TIME | T::TIMETZ | T::TIMESTAMP | T::TIMESTAMPTZ | T::INTERVAL => format == BINARY,
+        _ => false,
+    }
+}
+
+/// Reads values of [plain](is_plain) types that are sent in UTF-8.
+fn read_plain(types: &[SqlType], params: &[Option<&[u8]>], formats: &[i16]) -> SqlResult<Vec<Datum>> {
+    let mut values = Vec::with_capacity(params.len());
+    for (at, (param, ty)) in params.iter().zip(types).enumerate() {
+        let format = format_of(formats, at);
+        values.push(match (*param, ty.base()) {
+            (None, _) => Datum::Null,
+            (Some(bytes), SqlType::INT4) if let Some(value) = small_integer(bytes, format) => Datum::Int4(value),
+            (Some(bytes), SqlType::INT8) if let Some(value) = small_integer(bytes, format) => Datum::Int8(value.into()),
+            (Some(bytes), _) => read_parameter(at, bytes, format, *ty, &EvalContext::detached())?,
+        });
+    }
+    Ok(values)
+}
+
+/// The value of a text of one to nine digits.
+fn small_integer(bytes: &[u8], format: i16) -> Option<i32> {
+    if format != TEXT || !(1..=9).contains(&bytes.len()) {
+        return None;
+    }
+    bytes.iter().try_fold(0, |value, byte| byte.is_ascii_digit().then(|| value * 10 + i32::from(byte - b'0')))
 }
 
 fn read_all(
     session: &SessionContext,
     catalog: &Arc<Catalog>,
     types: &[SqlType],
-    params: &[Option<Bytes>],
+    params: &[Option<&[u8]>],
     formats: &[i16],
 ) -> SqlResult<(Vec<Datum>, PostponedChecks)> {
     let (functions, now) =
         (Functions::new(session.server.clone(), session.state.clone(), catalog.clone()), session.server.now_micros());
     let scope = EvalScope::new(functions, session.block(|block| block.began_at).unwrap_or(now), now);
-    let read = |(at, (param, ty)): (usize, (&Option<Bytes>, &SqlType))| {
-        let format = formats.get(at).or(formats.first()).copied().unwrap_or(0);
-        match param {
-            Some(bytes) => read_parameter(at, bytes, format, *ty, &scope.eval()),
-            None => scope.eval().check_domain(Datum::Null, *ty),
-        }
+    let read = |at: usize| match params[at] {
+        Some(bytes) => read_parameter(at, bytes, format_of(formats, at), types[at], &scope.eval()),
+        None => scope.eval().check_domain(Datum::Null, types[at]),
     };
     let mut checks = PostponedChecks::default();
-    let values = checks.collect(|| params.iter().zip(types).enumerate().map(read).collect::<SqlResult<_>>())?;
+    let values = checks.collect(|| (0..params.len()).map(read).collect::<SqlResult<_>>())?;
     Ok((values, checks))
 }
 
-/// Format 0 is text, 1 is binary.
-fn read_parameter(at: usize, bytes: &Bytes, format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
+fn read_parameter(at: usize, bytes: &[u8], format: i16, ty: SqlType, eval: &EvalContext<'_>) -> SqlResult<Datum> {
     let value = match format {
-        0 => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
-        1 => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error, at))?,
+        TEXT => Datum::parse(&eval.environment.client_encoding().text(bytes)?, ty.base(), eval)?,
+        BINARY => Datum::from_binary(bytes, ty.base(), eval).map_err(|error| with_parameter(error, at))?,
         other => {
             return Err(SqlError::invalid_parameter(format!("unsupported format code: {other}")));
         }

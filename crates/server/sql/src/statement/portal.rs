@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use env::Reservation;
 use env::sync::Mutex;
@@ -14,15 +16,18 @@ use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
 use types::Row;
 
+use super::by_name::ByName;
 use super::cursor::state::Cursor;
 use super::results::StoredResult;
-use super::{BoundParameters, Execution, Planned, Prepared};
+use super::{BoundParameters, Execution, Formats, Planned, Prepared};
 
 pub struct Portal {
     pub prepared: Arc<Prepared>,
     /// See [`NamedStatement::described`](super::named::NamedStatement::described).
     pub described: Option<Arc<Planned>>,
     pub progress: Progress,
+    /// The formats in which Execute sends its rows.
+    pub formats: Formats,
     pub cursor: Option<Box<Cursor>>,
     /// The rows that Execute messages have taken.
     pub(super) rows_sent: u64,
@@ -124,12 +129,12 @@ pub(super) struct CursorMark {
 }
 
 #[derive(Default)]
-pub struct Portals(Mutex<Table>);
-
-#[derive(Default)]
-struct Table {
-    by_name: BTreeMap<String, Portal>,
-    created: u64,
+pub struct Portals {
+    table: Mutex<ByName<Portal>>,
+    /// These two summarise the table, so that a transaction without cursors does not have to search it.
+    has_any: AtomicBool,
+    may_have_running: AtomicBool,
+    created: AtomicU64,
 }
 
 /// A portal that is taken out of the table while it runs. Dropping this puts it back.
@@ -148,15 +153,21 @@ impl Portals {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.lock().by_name.is_empty()
+        !self.has_any.load(Relaxed)
     }
 
     pub fn contains(&self, name: &str) -> bool {
-        self.0.lock().by_name.contains_key(name)
+        self.table.lock().get_mut(name).is_some()
     }
 
-    pub fn serial(&self, name: &str) -> Option<u64> {
-        self.with(name, |portal| portal.serial)
+    /// Every change of the table or of a portal in it goes through this function.
+    fn change<T>(&self, action: impl FnOnce(&mut ByName<Portal>) -> T) -> T {
+        let table = &mut *self.table.lock();
+        let result = action(table);
+        let has_named = !table.named.is_empty();
+        self.has_any.store(has_named || table.unnamed.is_some(), Relaxed);
+        self.may_have_running.store(has_named || table.unnamed.as_ref().is_some_and(Portal::is_running), Relaxed);
+        result
     }
 
     /// Creates a portal under `depth` savepoints.
@@ -174,59 +185,61 @@ impl Portals {
             name.len() + prepared.bytes_with(described.as_deref()) + params
         };
         let _charge = if name.is_empty() { None } else { Some(memory.charge(bytes(), "cursor")?) };
-        let table = &mut *self.0.lock();
         let portal = Portal {
             prepared,
             described,
             progress,
+            formats: Formats::default(),
             cursor: None,
             rows_sent: 0,
             depth: Some(depth),
             is_pinned: false,
-            serial: table.created,
+            serial: self.created.fetch_add(1, Relaxed),
             _charge,
         };
-        table.created += 1;
-        table.by_name.insert(name.to_owned(), portal);
+        self.change(|table| table.insert(name, portal));
         Ok(())
     }
 
     pub fn with<T>(&self, name: &str, action: impl FnOnce(&mut Portal) -> T) -> Option<T> {
-        self.0.lock().by_name.get_mut(name).map(action)
+        self.change(|table| table.get_mut(name).map(action))
     }
 
     pub fn borrow(&self, name: &str) -> Option<Borrowed<'_>> {
-        let entry = self.0.lock().by_name.remove_entry(name)?;
-        Some(Borrowed { portals: self, entry: Some(entry) })
+        let portal = self.remove(name)?;
+        Some(Borrowed { portals: self, entry: Some((name.to_owned(), portal)) })
     }
 
     /// Returns false if there is no such portal.
     pub fn close(&self, name: &str) -> bool {
-        self.0.lock().by_name.remove(name).is_some()
+        !self.is_empty() && self.remove(name).is_some()
     }
 
     pub fn close_all(&self) {
-        self.retain(|_| false);
+        self.change(|table| *table = ByName::default());
     }
 
     pub(super) fn remove(&self, name: &str) -> Option<Portal> {
-        self.0.lock().by_name.remove(name)
+        self.change(|table| table.remove(name))
     }
 
     pub(super) fn cursor_names(&self) -> Vec<String> {
-        self.0.lock().by_name.iter().filter(|(_, it)| it.cursor.is_some()).map(|(name, _)| name.clone()).collect()
+        self.names(|portal| portal.cursor.is_some())
     }
 
     pub(super) fn pinned_names(&self) -> Vec<String> {
-        self.0.lock().by_name.iter().filter(|(_, it)| it.is_pinned).map(|(name, _)| name.clone()).collect()
+        self.names(|portal| portal.is_pinned)
+    }
+
+    fn names(&self, is_wanted: impl Fn(&Portal) -> bool) -> Vec<String> {
+        self.table.lock().iter().filter(|(_, portal)| is_wanted(portal)).map(|(name, _)| name.to_owned()).collect()
     }
 
     /// Reopens the portals that were closed, and moves cursors back to where they were.
     pub(super) fn undo(&self, changes: PortalChanges) {
         let PortalChanges { mut moved, closed } = changes;
-        let table = &mut *self.0.lock();
-        table.by_name.extend(closed);
-        for portal in table.by_name.values_mut() {
+        closed.into_iter().for_each(|(name, portal)| self.change(|table| table.insert(&name, portal)));
+        self.for_each(|portal| {
             if let (Some(mark), Some(cursor), Progress::Running(execution)) =
                 (moved.remove(&portal.serial), &mut portal.cursor, &mut portal.progress)
             {
@@ -235,7 +248,7 @@ impl Portals {
                 cursor.is_past_end = mark.is_past_end;
                 execution.put_back(mark.passed);
             }
-        }
+        });
     }
 
     /// Closes all but the cursors of earlier transactions.
@@ -245,7 +258,7 @@ impl Portals {
 
     /// True if the block has declared a cursor WITH HOLD.
     pub(super) fn has_new_holdable(&self) -> bool {
-        self.0.lock().by_name.values().any(|portal| portal.is_holdable() && portal.depth.is_some())
+        self.table.lock().iter().any(|(_, portal)| portal.is_holdable() && portal.depth.is_some())
     }
 
     pub(super) fn close_before_commit(&self) {
@@ -253,7 +266,7 @@ impl Portals {
     }
 
     pub(super) fn keep_after_commit(&self) {
-        self.0.lock().by_name.values_mut().for_each(|portal| portal.depth = None);
+        self.for_each(|portal| portal.depth = None);
     }
 
     pub(super) fn close_after_savepoint(&self, position: usize) {
@@ -262,11 +275,11 @@ impl Portals {
 
     /// Savepoints have been released, and `depth` are left.
     pub(super) fn release(&self, depth: usize) {
-        self.0.lock().by_name.values_mut().for_each(|portal| portal.depth = portal.depth.map(|own| own.min(depth)));
+        self.for_each(|portal| portal.depth = portal.depth.map(|own| own.min(depth)));
     }
 
     pub(super) fn mark(&self) -> u64 {
-        self.0.lock().created
+        self.created.load(Relaxed)
     }
 
     pub(super) fn close_since(&self, mark: u64) {
@@ -274,20 +287,30 @@ impl Portals {
     }
 
     fn retain(&self, keep: impl Fn(&Portal) -> bool) {
-        self.0.lock().by_name.retain(|_, portal| keep(portal));
+        if !self.is_empty() {
+            self.change(|table| table.retain(keep));
+        }
+    }
+
+    fn for_each(&self, action: impl FnMut(&mut Portal)) {
+        if !self.is_empty() {
+            self.change(|table| table.values_mut().for_each(action));
+        }
     }
 
     /// The names of the portals that still need their transaction.
     pub(super) fn running(&self, is_wanted: fn(&Portal) -> bool) -> Vec<String> {
-        let is_meant = |portal: &Portal| portal.is_running() && is_wanted(portal);
-        self.0.lock().by_name.iter().filter(|(_, portal)| is_meant(portal)).map(|(name, _)| name.clone()).collect()
+        if !self.may_have_running.load(Relaxed) {
+            return Vec::new();
+        }
+        self.names(|portal| portal.is_running() && is_wanted(portal))
     }
 
     pub(super) fn cursor_rows(&self) -> Vec<CursorRow> {
-        let row = |(name, portal): (&String, &Portal)| {
+        let row = |(name, portal): (&str, &Portal)| {
             let cursor = portal.cursor.as_ref()?;
             Some(CursorRow {
-                name: name.clone(),
+                name: name.to_owned(),
                 statement: portal.prepared.source.to_string(),
                 is_holdable: cursor.options.hold,
                 is_binary: cursor.options.binary,
@@ -295,7 +318,7 @@ impl Portals {
                 created_at: cursor.declared_at,
             })
         };
-        self.0.lock().by_name.iter().filter_map(row).collect()
+        self.table.lock().iter().filter_map(row).collect()
     }
 }
 
@@ -315,6 +338,8 @@ impl DerefMut for Borrowed<'_> {
 
 impl Drop for Borrowed<'_> {
     fn drop(&mut self) {
-        self.portals.0.lock().by_name.extend(self.entry.take());
+        if let Some((name, portal)) = self.entry.take() {
+            self.portals.change(|table| table.insert(&name, portal));
+        }
     }
 }

@@ -3,17 +3,16 @@
 //! The rows of a statement that may have to restart, because it locks or writes, are buffered until it has ended. The
 //! server can retry a statement only while the client has received nothing of it (protocol.md, rule 21).
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use executor::RowBuffer;
+use executor::{Batch, RowBuffer};
 use planner::plan::Field;
 use sqlstate::SqlResult;
 use txn::Scratch;
-use types::{EvalContext, Row};
+use types::EvalContext;
 
 use super::row_styles::RowStyles;
-use super::{Output, Planned, ResultShape};
+use super::{Output, Planned, ResultShape, send_rows};
 
 pub struct ResultWriter<'a> {
     out: &'a mut dyn Output,
@@ -49,8 +48,12 @@ impl<'a> ResultWriter<'a> {
     }
 
     pub fn take_stored(&mut self, shape: &ResultShape) -> Option<StoredResult> {
-        let stored =
-            || StoredResult { shape: shape.clone(), buffer: std::mem::take(&mut self.buffer), ready: VecDeque::new() };
+        let stored = || StoredResult {
+            shape: shape.clone(),
+            buffer: std::mem::take(&mut self.buffer),
+            ready: Batch::default(),
+            position: 0,
+        };
         self.stores.then(stored)
     }
 
@@ -63,7 +66,7 @@ impl<'a> ResultWriter<'a> {
 
     /// Sends the RowDescription that a failed query still owes.
     pub fn fail(&mut self) -> SqlResult<()> {
-        self.running.take().map_or(Ok(()), |planned| self.describe(&planned.plan.fields))
+        if self.running.is_some() { self.describe(&[]) } else { Ok(()) }
     }
 
     /// Buffers rows from now on, in `scratch` if there are many.
@@ -89,8 +92,18 @@ impl<'a> ResultWriter<'a> {
         !self.has_sent
     }
 
-    pub async fn rows(&mut self, fields: &[Field], rows: Vec<Row>, eval: &EvalContext<'_>) -> SqlResult<()> {
-        if self.buffers { self.buffer.push(rows, self.scratch.as_ref()) } else { self.send(fields, &rows, eval).await }
+    pub async fn rows(&mut self, fields: &[Field], rows: Batch, eval: &EvalContext<'_>) -> SqlResult<()> {
+        if self.buffers {
+            return self.buffer.push(rows, self.scratch.as_ref());
+        }
+        self.describe(fields)?;
+        self.has_sent = true;
+        send_rows(&mut *self.out, fields, &rows, 0..rows.len(), eval).await
+    }
+
+    /// True if [`ResultWriter::flush`] has anything to send.
+    pub fn needs_flush(&self) -> bool {
+        self.owes_description || !self.buffer.is_empty()
     }
 
     /// Sends the buffered rows of a statement that has succeeded.
@@ -104,14 +117,15 @@ impl<'a> ResultWriter<'a> {
         Ok(())
     }
 
+    /// Sends the RowDescription if it is owed: that of the running query, or else one of `fields`.
     fn describe(&mut self, fields: &[Field]) -> SqlResult<()> {
-        if std::mem::take(&mut self.owes_description) { self.out.fields(fields) } else { Ok(()) }
-    }
-
-    async fn send(&mut self, fields: &[Field], rows: &[Row], eval: &EvalContext<'_>) -> SqlResult<()> {
-        self.describe(fields)?;
-        self.has_sent = true;
-        self.out.rows(fields, rows, eval).await
+        if !std::mem::take(&mut self.owes_description) {
+            return Ok(());
+        }
+        match self.running.take() {
+            Some(planned) => self.out.plan_fields(planned.fields().unwrap_or_default(), &planned.row_description),
+            None => self.out.fields(fields),
+        }
     }
 }
 
@@ -119,8 +133,9 @@ impl<'a> ResultWriter<'a> {
 pub struct StoredResult {
     shape: ResultShape,
     buffer: RowBuffer,
-    /// Taken from `buffer` and not yet sent.
-    ready: VecDeque<Row>,
+    /// Taken from `buffer`. The rows before `position` have been sent.
+    ready: Batch,
+    position: usize,
 }
 
 impl StoredResult {
@@ -129,16 +144,17 @@ impl StoredResult {
         let fields = self.shape.fields().unwrap_or_default();
         let mut sent = 0;
         while sent < rows_max {
-            if self.ready.is_empty() {
-                self.ready = self.buffer.pop()?.into();
+            if self.position == self.ready.len() {
+                (self.ready, self.position) = (self.buffer.pop()?, 0);
             }
-            let rows: Vec<Row> = self.ready.drain(..self.ready.len().min(rows_max - sent)).collect();
-            if rows.is_empty() {
+            let (first, count) = (self.position, (self.ready.len() - self.position).min(rows_max - sent));
+            if count == 0 {
                 // As in PostgreSQL, the tag counts the rows of the last Execute only.
                 return out.complete(&self.shape.tag(sent as u64));
             }
-            sent += rows.len();
-            out.rows(fields, &rows, eval).await?;
+            sent += count;
+            self.position += count;
+            send_rows(out, fields, &self.ready, first..first + count, eval).await?;
         }
         out.suspended()
     }

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 
 use env::Reservation;
-use executor::Context;
+use executor::{Batch, Context};
 use planner::plan::Field;
 use sqlstate::SqlResult;
-use types::{EvalContext, Row, Settings};
+use types::{EvalContext, Settings};
 
-use super::Output;
+use super::{Output, send_rows};
 
 #[derive(Default)]
 pub struct RowStyles {
@@ -49,13 +49,14 @@ impl RowStyles {
         &mut self,
         out: &mut dyn Output,
         fields: &[Field],
-        mut rows: &[Row],
+        rows: &Batch,
         present: &EvalContext<'_>,
     ) -> SqlResult<()> {
-        while !rows.is_empty() {
-            let (count, eval) = self.take(rows.len(), *present);
-            out.rows(fields, &rows[..count], &eval).await?;
-            rows = &rows[count..];
+        let mut sent = 0;
+        while sent < rows.len() {
+            let (count, eval) = self.take(rows.len() - sent, *present);
+            send_rows(out, fields, rows, sent..sent + count, &eval).await?;
+            sent += count;
         }
         Ok(())
     }

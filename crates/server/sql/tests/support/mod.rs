@@ -8,10 +8,10 @@ use env::{BoxFuture, Budget, Env};
 use gateway::{Server, ServerConfig};
 use keyspace::{Key, NodeId};
 use planner::plan::Field;
-use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup};
+use sql::session::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup};
 use sql::{SqlError, SqlResult};
 use txn::{KeyValue, TxnClient, fake};
-use types::{EvalContext, Row};
+use types::EvalContext;
 
 /// A new cluster whose ranges begin at `split_keys`, with the catalog's first rows.
 pub async fn server(split_keys: Vec<Key>) -> Arc<Server> {
@@ -136,12 +136,7 @@ impl Output for Answer {
         Ok(())
     }
 
-    fn rows<'a>(
-        &'a mut self,
-        fields: &'a [Field],
-        rows: &'a [Row],
-        ctx: &'a EvalContext<'a>,
-    ) -> BoxFuture<'a, SqlResult<()>> {
+    fn rows(&mut self, fields: &[Field], rows: &mut ResultRows<'_>, ctx: &EvalContext<'_>) -> SqlResult<()> {
         for row in rows {
             assert_eq!(row.len(), fields.len(), "a row has the columns it was described with");
             let text = |(field, value): (&Field, &types::Datum)| {
@@ -149,7 +144,7 @@ impl Output for Answer {
             };
             self.rows.push(fields.iter().zip(row).map(text).collect());
         }
-        Box::pin(async { Ok(()) })
+        Ok(())
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {

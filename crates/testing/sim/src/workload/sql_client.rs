@@ -8,7 +8,7 @@ use gateway::Server;
 use planner::plan::Field;
 use sql::SqlResult;
 use sql::session::replication::Decoder;
-use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup};
+use sql::session::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup};
 use txn::IdKind;
 use types::{Datum, EvalContext, Row};
 
@@ -190,9 +190,9 @@ impl Output for Response {
         Ok(())
     }
 
-    fn rows<'a>(&'a mut self, _: &'a [Field], rows: &'a [Row], _: &'a EvalContext<'a>) -> BoxFuture<'a, SqlResult<()>> {
-        self.rows.extend_from_slice(rows);
-        done(())
+    fn rows(&mut self, _: &[Field], rows: &mut ResultRows<'_>, _: &EvalContext<'_>) -> SqlResult<()> {
+        self.rows.extend(rows.map(<[Datum]>::to_vec));
+        Ok(())
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {

@@ -21,7 +21,7 @@ pub(crate) use crate::float_text::{write_f32, write_f64};
 pub use array::{DIMENSIONS_MAX, ELEMENTS_MAX, check_dimensions, too_large, too_many_dimensions};
 pub use bytea::{parse as parse_bytea, parse_hex, write_escaped, write_hex};
 pub use character::{apply_length, byte_of_char, char_count, char_end, char_of_byte};
-pub use number::{parse_bool, parse_i32};
+pub use number::{parse_bool, parse_i32, write_int};
 pub(crate) use number::{parse_f32, parse_f64, parse_i16, parse_i64};
 
 use crate::datetime::*;

@@ -139,6 +139,7 @@ pub(super) fn append_int(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(int_digits(&mut [0; 20], value));
 }
 
-pub(super) fn write_int(out: &mut String, value: i64) {
+/// Appends an integer in decimal.
+pub fn write_int(out: &mut String, value: i64) {
     out.extend(int_digits(&mut [0; 20], value).iter().map(|b| char::from(*b)));
 }

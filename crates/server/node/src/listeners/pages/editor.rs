@@ -9,10 +9,10 @@ use env::BoxFuture;
 use gateway::Server;
 use planner::plan::Field;
 use serde_json::{Value, json};
-use sql::session::{CopyFormat, Mark, Notice, Output, Session, Startup, TransactionStatus};
+use sql::session::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup, TransactionStatus};
 use sql::{SqlError, SqlResult};
 use tokio::sync::oneshot;
-use types::{Datum, EvalContext, Row, TypeCategory};
+use types::{Datum, EvalContext, TypeCategory};
 
 use crate::Node;
 
@@ -134,12 +134,7 @@ impl Output for Results {
         Ok(())
     }
 
-    fn rows<'a>(
-        &'a mut self,
-        fields: &'a [Field],
-        rows: &'a [Row],
-        ctx: &'a EvalContext<'a>,
-    ) -> BoxFuture<'a, SqlResult<()>> {
+    fn rows(&mut self, fields: &[Field], rows: &mut ResultRows<'_>, ctx: &EvalContext<'_>) -> SqlResult<()> {
         self.row_count += rows.len();
         let bytes_max = VALUE_BYTES_MAX.min(BYTES_MAX / fields.len().max(1));
         for row in rows {
@@ -149,15 +144,12 @@ impl Output for Results {
             let text = |(field, value): (&Field, &Datum)| {
                 (!value.is_null()).then(|| value.text_form(field.ty, ctx).map(|text| cut(&text, bytes_max))).transpose()
             };
-            let row: Vec<Option<String>> = match fields.iter().zip(row).map(text).collect::<SqlResult<_>>() {
-                Ok(row) => row,
-                Err(error) => return Box::pin(std::future::ready(Err(error))),
-            };
+            let row: Vec<Option<String>> = fields.iter().zip(row).map(text).collect::<SqlResult<_>>()?;
             self.bytes +=
                 row.iter().map(|text| size_of_val(text) + text.as_ref().map_or(0, String::len)).sum::<usize>();
             self.rows.push(row);
         }
-        self.flush()
+        Ok(())
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
