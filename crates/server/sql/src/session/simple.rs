@@ -10,7 +10,7 @@ use syntax::ast::Utility;
 
 use super::{Formats, Mark, Output, Reported, Session};
 use crate::statement::retry::{Attempt, Unit, retry};
-use crate::statement::{Placement, Request, ResultWriter, StatementContext, transaction};
+use crate::statement::{Placement, Request, ResultWriter, StatementContext};
 
 /// How long a transaction within one message is retried, unless `statement_timeout` is shorter.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,8 +30,7 @@ impl Session {
             self.context.portals.close("");
             let result = self.run_text(text, out).await.map_err(|error| self.failed(error, text));
             if result.is_err() {
-                transaction::fail(&self.context).await;
-                self.admission.release(&self.context);
+                self.fail().await;
                 self.report(out)?;
             }
             result
