@@ -130,6 +130,7 @@ pub const PROBES: &[&str] = &[
     "recovered_as_committed",
     "repeated_one_range_commit",
     "repeated_prewrite",
+    "run_resolved_by_name",
     "wait_die_aborted",
     // the oracle, the catalog, garbage
     "catalog_change_committed",

@@ -36,7 +36,8 @@ pub struct Intent {
 }
 
 pub fn get_intent(snapshot: &dyn Snapshot, key: &[u8]) -> Result<Option<Intent>> {
-    snapshot.get(Family::Intents, key)?.map(|stored| Intent::decode(&stored)).transpose()
+    let decode = |stored: Bytes| Intent::decode_with(&stored, |value| stored.slice_ref(value));
+    snapshot.get(Family::Intents, key)?.map(decode).transpose()
 }
 
 pub fn put_intent(batch: &mut Batch, key: &Key, intent: &Intent) {
@@ -136,7 +137,7 @@ impl Intent {
         Intent::decode_with(stored, |_| Bytes::new())
     }
 
-    fn decode_with(stored: &[u8], take_value: fn(&[u8]) -> Bytes) -> Result<Intent> {
+    fn decode_with(stored: &[u8], take_value: impl FnOnce(&[u8]) -> Bytes) -> Result<Intent> {
         let mut reader = Reader::new("an intent", stored);
         reader.expect_version(FORMAT)?;
         let flags = reader.flags(DELETES | CHANGES_KEY | IS_RUN | IS_LOCK)?;

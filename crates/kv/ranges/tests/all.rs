@@ -22,6 +22,7 @@ mod raft_threads;
 mod recovery;
 mod replication;
 mod room;
+mod runs;
 mod slow_nodes;
 mod snapshots;
 mod span_sets;

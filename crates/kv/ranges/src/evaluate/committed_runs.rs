@@ -1,6 +1,6 @@
 //! Reading the runs of a committed transaction before they are resolved (rules 12 and 49).
 //!
-//! Resolving a run sends all of its rows through the log. A small read takes its rows from the run's intent instead. The
+//! Resolving a run writes all of its rows on every replica. A small read takes its rows from the run's intent instead. The
 //! writes of a committed transaction are final, so they can be loaded before the fence. They are used only if the run is
 //! still in the intent index after the fence, which shows that no later write has replaced one.
 

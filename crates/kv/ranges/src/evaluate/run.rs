@@ -8,6 +8,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use env::{hesitate, probe};
 use keyspace::branch::INHERITED;
+use keyspace::cluster_version::V9;
 use keyspace::{Block, BlockBuilder, PackedWrite, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
@@ -15,7 +16,7 @@ use rpc::{KvError, KvResult};
 use storage::{Batch, Snapshot};
 
 use super::{Evaluation, engine_error};
-use crate::format::command::{Body, Run, expanded_len};
+use crate::format::command::{Body, Run};
 use crate::input::Input;
 use crate::proposal::{Held, PreparedRun};
 use crate::replica::in_flight::InFlightWrite;
@@ -151,22 +152,30 @@ async fn is_uncontended(request: &Evaluation<'_>, prewrite: &PrewriteRunRequest,
     Ok(is_admitted && replica.check_gc_threshold(prewrite.txn.start()).is_ok())
 }
 
-/// Sends the versions of a run through the log, and waits until they are applied.
+/// Proposes the versions of a run, and waits until they are applied. The entry only names a run that an intent holds.
 pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: Run, held: Held) -> KvResult<()> {
     let shared = request.shared;
     hesitate!(&shared.env, "hesitated_before_proposing", 0.002);
     let pending = Some(request.replica.empty_spans.begin_run(run.rows.clone()));
     let (term, epoch, engine) = (ticket.term, ticket.epoch, shared.engine.clone());
     let permit = shared.admission.may_prepare_run();
+    let (bytes, is_named) = (run.rows.bytes().len(), run.resolves_intent && shared.cluster_version() >= V9);
+    if is_named {
+        probe!("run_resolved_by_name");
+    }
     let encode = move || {
         let prepared = permit.map(|permit| {
             let versions = engine.prepare(mvcc::run_versions(&run.rows, run.at, run.writer));
             Box::new(PreparedRun { run: run.clone(), versions, _permit: permit })
         });
-        (Body::Run(run).encode(term, epoch), prepared)
+        let body = match is_named {
+            true => Body::NamedRun { at: run.at, writer: run.writer, first: run.rows.first_key() },
+            false => Body::Run(run),
+        };
+        (body.encode(term, epoch), prepared)
     };
     let (encoded, prepared) = shared.env.blocking(encode).await;
-    let (bytes, held) = (expanded_len(&encoded), Held { pending, prepared, ..held });
+    let held = Held { pending, prepared, ..held };
     request.when_admitted(bytes, pin!(request.send_proposal(ticket, encoded, held, Input::propose))).await
 }
 

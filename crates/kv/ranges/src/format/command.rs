@@ -7,6 +7,7 @@
 //!            or, from cluster version 9: the spans that are split off │ …
 //!   run:     timestamp 8 │ writer 8 │ resolves an intent 1 │ block
 //!            or, compressed: … │ length of the block 8 │ the block in LZ4
+//!   named run, from cluster version 9:  timestamp 8 │ writer 8 │ the first key
 //! ```
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
@@ -66,6 +67,12 @@ pub enum Body {
     },
     Merge(Step),
     Run(Run),
+    /// Resolves the run that the intent of `writer` at `first` holds. Each replica reads the rows from its own copy.
+    NamedRun {
+        at: Timestamp,
+        writer: TxnId,
+        first: Key,
+    },
 }
 
 /// A sorted run of writes, which become versions at one timestamp.
@@ -96,9 +103,8 @@ const MERGE: u8 = 7;
 const RUN: u8 = 8;
 const COMPRESSED_RUN: u8 = 9;
 const SPLIT_OFF: u8 = 10;
+const NAMED_RUN: u8 = 11;
 
-/// The offset of the block's length in a compressed run.
-const BLOCK_LEN_AT: usize = HEADER_LEN + 8 + 8 + 1;
 /// LZ4 shrinks nothing by more than this factor.
 const COMPRESSION_MAX: usize = 256;
 
@@ -165,6 +171,12 @@ impl Body {
                 put_u64(&mut out, run.rows.bytes().len() as u64);
                 put_bytes(&mut out, &lz4_flex::block::compress(run.rows.bytes()));
             }
+            Body::NamedRun { at, writer, first } => {
+                out.push(NAMED_RUN);
+                put_u64(&mut out, at.0);
+                put_u64(&mut out, writer.0);
+                put_bytes(&mut out, first);
+            }
         }
         out
     }
@@ -205,20 +217,12 @@ pub fn term_of(encoded: &[u8]) -> Option<u64> {
     header(encoded).ok().map(|(term, ..)| term)
 }
 
-/// The size of an encoded command without compression, which is a measure of the work of applying it.
-pub fn expanded_len(encoded: &[u8]) -> usize {
-    match (encoded.get(HEADER_LEN - 1), encoded.get(BLOCK_LEN_AT..).and_then(<[u8]>::first_chunk)) {
-        (Some(&COMPRESSED_RUN), Some(len)) => (u64::from_be_bytes(*len) as usize).min(encoded.len() * COMPRESSION_MAX),
-        _ => encoded.len(),
-    }
-}
-
 pub fn is_writes(encoded: &[u8]) -> bool {
     encoded.get(HEADER_LEN - 1) == Some(&WRITES)
 }
 
 pub fn is_run(encoded: &[u8]) -> bool {
-    matches!(encoded.get(HEADER_LEN - 1), Some(&(RUN | COMPRESSED_RUN)))
+    matches!(encoded.get(HEADER_LEN - 1), Some(&(RUN | COMPRESSED_RUN | NAMED_RUN)))
 }
 
 /// The range that the encoded command splits off or subsumes.
@@ -256,6 +260,9 @@ impl Command {
             MEMBERS => Body::Members { descriptor: reader.descriptor()? },
             MERGE => Body::Merge(Step::read(&mut reader)?),
             kind @ (RUN | COMPRESSED_RUN) => Body::Run(read_run(&mut reader, kind == COMPRESSED_RUN)?),
+            NAMED_RUN => {
+                Body::NamedRun { at: Timestamp(reader.u64()?), writer: TxnId(reader.u64()?), first: reader.key()? }
+            }
             _ => return Err(reader.malformed("has an unknown kind")),
         };
         reader.end()?;
@@ -340,6 +347,9 @@ mod tests {
 
     use super::*;
 
+    /// The offset of the block's length in a compressed run.
+    const BLOCK_LEN_AT: usize = HEADER_LEN + 8 + 8 + 1;
+
     fn examples() -> Vec<Body> {
         let mut batch = Batch::new();
         batch.put(Family::Data, &b"key"[..], &b"value"[..]);
@@ -364,6 +374,7 @@ mod tests {
             Body::Members { descriptor },
             Body::Merge(Step::Cancel { attempt: 5 }),
             run(),
+            Body::NamedRun { at: Timestamp(8), writer: TxnId(7), first: "m".into() },
         ]
     }
 
@@ -384,9 +395,9 @@ mod tests {
     }
 
     #[test]
-    fn a_compressed_run_counts_with_its_full_size() {
+    fn a_run_is_compressed() {
         let mut encoded = run().encode(4, Epoch { config: 5, span: 6 });
-        assert!(encoded.len() < 200 && expanded_len(&encoded) > 2000);
+        assert!(encoded.len() < 200);
         encoded[BLOCK_LEN_AT] = 0x7f;
         assert!(Command::decode(encoded.into()).is_err(), "an absurd length allocates nothing");
     }

@@ -477,7 +477,7 @@ fn apply_entry(
     }
     match command.body {
         Body::Writes(writes) => apply_writes(peer, writes, changes)?,
-        Body::Run(_) => unreachable!("a run that takes effect is ingested first"),
+        Body::Run(_) | Body::NamedRun { .. } => unreachable!("a run that takes effect is ingested first"),
         Body::Locks(part) => peer.note_left_locks(entry.index, part),
         Body::Metadata { name, change } => apply_metadata(engine, peer, &name, change, changes)?,
         Body::Split { spans, right, right_replicas } => {

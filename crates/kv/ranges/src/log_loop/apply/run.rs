@@ -3,12 +3,16 @@
 //! Once all earlier entries of the range are applied, the [state writer](crate::log_loop::state_writer) decodes and ingests the
 //! versions. Only then is the entry itself applied. In between, the engine has versions of one committed entry beyond its applied
 //! index. A crash or a snapshot may preserve that state, which is harmless because ingesting them again changes nothing.
+//!
+//! An entry may only name the intent that holds its run (rule 49). That intent is removed in the batch that advances the applied
+//! index, so a replay or a snapshot that lacks the entry still has the intent.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use keyspace::{Key, SpanSet};
+use keyspace::{Block, Key, SpanSet};
+use storage::Engine;
 
 use crate::consensus::{Committed, Defect};
 use crate::format::command::{Body, Command, Run};
@@ -33,7 +37,7 @@ pub(super) fn begin(
     move || {
         let (run, versions, _permit) = match prepared.map(|prepared| *prepared) {
             Some(PreparedRun { run, versions, _permit: permit }) => (Ok(run), Some(versions), Some(permit)),
-            None => (decode(command), None, None),
+            None => (load(&*shared.engine, command), None, None),
         };
         let outcome = match run.and_then(|run| check_inside(run, &spans)) {
             Ok(run) => {
@@ -52,9 +56,17 @@ pub(super) fn begin(
     }
 }
 
-fn decode(command: Bytes) -> Result<Run, Defect> {
+fn load(engine: &dyn Engine, command: Bytes) -> Result<Run, Defect> {
     match Command::decode(command).map_err(|error| Defect::Unreadable(error.to_string()))?.body {
         Body::Run(run) => Ok(run),
+        Body::NamedRun { at, writer, first } => {
+            let stored = mvcc::get_intent(&*engine.snapshot(), &first);
+            let intent = stored.map_err(|error| Defect::Damaged(error.to_string()))?;
+            let run = intent.filter(|intent| intent.txn == writer && intent.run_last.is_some());
+            let rows = run.and_then(|intent| intent.value).and_then(Block::decode);
+            let rows = rows.ok_or_else(|| Defect::Damaged(format!("the run of {writer} at {first} is missing")))?;
+            Ok(Run { at, writer, rows, resolves_intent: true })
+        }
         _ => unreachable!("the command has the kind of a run"),
     }
 }
