@@ -55,6 +55,7 @@ fast_paths! {
     SubqueryMemo: "subquery memo", 20;
     CallMemo: "call memo", 1;
     SubqueryBatch: "subquery batch", 1;
+    LocalCall: "local call", 1;
     SharedRequest: "shared request", 1;
     BaseScan: "base scan", 1;
     OffsetSkip: "offset skip", 1;
@@ -67,7 +68,6 @@ fast_paths! {
     ForwardedWrite: "forwarded write", 1;
     BeginWithLock: "begin with lock", 1;
     RowIdSlice: "row id slice", 1;
-    PlainRow: "plain row", 1;
     // Rows in the batch. Fewer gain nothing, and their keys mostly need locks.
     DirectInsert: "direct insert", 64;
     DirectDelete: "direct delete", 1;
