@@ -77,6 +77,8 @@ fast_paths! {
     PostponedClaim: "postponed claim", 5;
     // The locks that would be held otherwise.
     UnlockedInsert: "unlocked insert", 1001;
+    // The locks that the transaction holds.
+    UnlockedDelete: "unlocked delete", 1001;
     BatchedCounter: "batched counter", 1;
     AdjacentRanges: "adjacent ranges", 1;
     // Keys in the write buffer.

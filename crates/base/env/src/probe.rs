@@ -128,6 +128,7 @@ pub const PROBES: &[&str] = &[
     "recovered_below_gc_threshold",
     "recovered_as_aborted",
     "recovered_as_committed",
+    "lock_of_a_deleted_key_made_explicit",
     "repeated_one_range_commit",
     "repeated_prewrite",
     "run_resolved_by_name",

@@ -109,6 +109,11 @@ pub enum RangeBody {
         txn: TxnId,
         keys: Vec<Key>,
     },
+    /// The same for deletions, from cluster version 9. Their implicit locks also exclude KEY SHARE.
+    IntendDeletes {
+        txn: TxnId,
+        keys: Vec<Key>,
+    },
 }
 
 impl RangeBody {
@@ -262,7 +267,7 @@ pub struct Reread {
     pub second: ReadReply,
 }
 
-/// The response to a [`RangeBody::IntendInserts`].
+/// The response to a [`RangeBody::IntendInserts`] or a [`RangeBody::IntendDeletes`].
 #[derive(Clone, Debug)]
 pub struct Intention {
     /// The range's part of the index.

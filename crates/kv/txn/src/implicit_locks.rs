@@ -1,17 +1,19 @@
 //! The gateway's side of implicit locks (protocol.md, rule 50).
 //!
-//! A key that a large transaction inserts is locked by being in its write buffer, which costs no further memory. The
-//! transaction only announces to each range that it inserts into the index. That range's leader then asks here about the
+//! A key that a large transaction inserts or frees is locked by being in its write buffer, which costs no further memory. The
+//! transaction only announces to each range that it writes the index. That range's leader then asks here about the
 //! keys that other transactions claim.
 
 use std::sync::Arc;
 
 use env::BoxFuture;
+use keyspace::cluster_version::V9;
 use keyspace::{Key, TxnId, index_prefix};
 use rpc::range::{LockMode, RangeBody, RangeReply};
 
 use crate::error::unexpected;
 use crate::hull::hull;
+use crate::inserts::WriteKind;
 use crate::lock_set::Undone;
 use crate::state::{Phase, State};
 use crate::{CommandId, Transaction, TxnClient, TxnResult};
@@ -20,13 +22,36 @@ impl Transaction {
     /// Makes other transactions wait for `keys`, which ascend, from the moment at which they are written. Returns false if
     /// another transaction has locked one of them.
     pub fn lock_implicitly<'a>(&'a self, keys: &'a [&'a [u8]]) -> BoxFuture<'a, TxnResult<bool>> {
+        self.lock_for(WriteKind::Insert, keys)
+    }
+
+    /// The same for the entries of one index that are about to be deleted, in any order. Their rows must be locked, so that no
+    /// other transaction can change them.
+    pub async fn lock_freed_implicitly(&self, keys: &mut [&[u8]]) -> TxnResult<bool> {
+        if self.core().client.router.cluster_version() < V9 {
+            return Ok(false);
+        }
+        let Some((first, last)) = keys.iter().min().zip(keys.iter().max()) else { return Ok(true) };
+        if self.core().state.lock().inserts.free_until(WriteKind::Delete, first).is_some_and(|end| **last < **end) {
+            return Ok(true);
+        }
+        keys.sort_unstable();
+        self.lock_for(WriteKind::Delete, keys).await
+    }
+
+    /// The count of keys that the transaction has locked explicitly.
+    pub fn locked_keys(&self) -> usize {
+        self.core().state.lock().locks.len()
+    }
+
+    fn lock_for<'a>(&'a self, kind: WriteKind, keys: &'a [&'a [u8]]) -> BoxFuture<'a, TxnResult<bool>> {
         Box::pin(async move {
             let mut rest = keys;
             while let Some(first) = rest.first() {
                 let of_index;
                 (of_index, rest) = rest.split_at(rest.partition_point(|key| index_prefix(key) == index_prefix(first)));
-                let unknown = self.core().state.lock().maybe_locked(of_index);
-                if !self.intend_inserts(unknown).await? {
+                let unknown = self.core().state.lock().maybe_locked(kind, of_index);
+                if !self.intend(kind, unknown).await? {
                     return Ok(false);
                 }
             }
@@ -34,7 +59,7 @@ impl Transaction {
         })
     }
 
-    async fn intend_inserts(&self, keys: Vec<Key>) -> TxnResult<bool> {
+    async fn intend(&self, kind: WriteKind, keys: Vec<Key>) -> TxnResult<bool> {
         let (core, Some(span)) = (self.core(), hull(keys.iter())) else { return Ok(true) };
         {
             let state = &mut *core.state.lock();
@@ -43,7 +68,10 @@ impl Transaction {
             state.inserts.is_registered = true;
         }
         core.client.inserters.lock().insert(core.id, Arc::downgrade(core));
-        let request = |keys: &[Key]| RangeBody::IntendInserts { txn: core.id, keys: keys.to_vec() };
+        let request = |keys: &[Key]| match kind {
+            WriteKind::Insert => RangeBody::IntendInserts { txn: core.id, keys: keys.to_vec() },
+            WriteKind::Delete => RangeBody::IntendDeletes { txn: core.id, keys: keys.to_vec() },
+        };
         let mut are_free = true;
         for (_, response) in core.client.router.scatter(keys, request).await {
             let intention = match response? {
@@ -55,7 +83,7 @@ impl Transaction {
             // A split copies the intention, so the release must reach the whole span.
             state.locks.ask(intention.span.clone());
             if intention.is_span_free {
-                state.inserts.note_free(intention.span);
+                state.inserts.note_free(kind, intention.span);
             }
         }
         Ok(are_free)
@@ -83,10 +111,10 @@ impl TxnClient {
 
 impl State {
     /// Those of the ascending keys of one index that another transaction may have locked.
-    fn maybe_locked(&self, mut keys: &[&[u8]]) -> Vec<Key> {
+    fn maybe_locked(&self, kind: WriteKind, mut keys: &[&[u8]]) -> Vec<Key> {
         let mut unknown = Vec::new();
         while let Some(first) = keys.first() {
-            let free_until = self.inserts.free_until(first);
+            let free_until = self.inserts.free_until(kind, first);
             if free_until.is_none() && !self.owned.contains(first) {
                 unknown.push(Key::from(*first));
             }

@@ -24,6 +24,7 @@ const SEVERAL_RANGES: [(&str, &str); 26] = [
     ("table_locks", "ALTER TABLE account SPLIT AT VALUES (2)"),
     ("lock_upgrades", ""),
     ("queue_order", "ALTER TABLE stock SPLIT AT VALUES (1)"),
+    ("large_deletes", "ALTER TABLE item SPLIT AT VALUES (1000)"),
     ("large_inserts", "ALTER TABLE item SPLIT AT VALUES (1000)"),
     ("routine_waits", "ALTER TABLE account SPLIT AT VALUES (2)"),
     ("weak_locks", "ALTER TABLE parent SPLIT AT VALUES (2)"),

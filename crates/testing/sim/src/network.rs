@@ -474,6 +474,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::KeepLocks(_) => "KeepLocks",
             RangeBody::StoreLocks(_) => "StoreLocks",
             RangeBody::IntendInserts { .. } => "IntendInserts",
+            RangeBody::IntendDeletes { .. } => "IntendDeletes",
             RangeBody::CommitOneRange(_) => "CommitOneRange",
             RangeBody::CommitColocated(_) => "CommitColocated",
             RangeBody::Prewrite(_) => "Prewrite",

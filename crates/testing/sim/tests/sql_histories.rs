@@ -53,3 +53,27 @@ fn histories_through_sql_take_the_paths_of_sessions() {
         assert!(hits(probe) > before, "{probe} was not reached");
     }
 }
+
+#[test]
+fn the_bulk_workload_reaches_named_runs_and_implicit_locks_of_deletions() {
+    let probes = ["run_resolved_by_name", "lock_of_a_deleted_key_made_explicit"];
+    let before = probes.map(hits);
+    World::run(1, move |world| async move {
+        let cluster = form(&world, Knobs::default()).await;
+        let (workload, shift) = (Kind::Bulk.prepare(&world, &mut world.split_random()), Shift::default());
+        (0..6).for_each(|_| workload.start_client(cluster.gateways(), &shift));
+        for _ in 0..60 {
+            if probes.into_iter().zip(before).any(|(probe, before)| hits(probe) == before) {
+                world.sleep(Duration::from_secs(1)).await;
+            }
+        }
+        shift.end();
+        world.sleep(Duration::from_secs(5)).await;
+        assert!(workload.read_all(&gateway(&cluster, 0)).await);
+        assert_eq!(world.violations(), []);
+        cluster.end();
+    });
+    for (probe, before) in probes.into_iter().zip(before) {
+        assert!(hits(probe) > before, "{probe} was not reached");
+    }
+}

@@ -177,7 +177,10 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Ingest(ingest) => run::ingest(&request, ingest).await.map(|()| RangeReply::Ingested),
         RangeBody::PrewriteRun(prewrite) => run::prewrite(&request, prewrite).await.map(RangeReply::RunPrewritten),
         RangeBody::IntendInserts { txn, keys } => {
-            implicit_locks::intend(&request, txn, keys).await.map(RangeReply::Intended)
+            implicit_locks::intend(&request, txn, keys, false).await.map(RangeReply::Intended)
+        }
+        RangeBody::IntendDeletes { txn, keys } => {
+            implicit_locks::intend(&request, txn, keys, true).await.map(RangeReply::Intended)
         }
         RangeBody::Export(export) => export::export(&request, export).await.map(RangeReply::Exported),
         RangeBody::Changes(wanted) => changes::changes(&request, wanted).await.map(RangeReply::Changed),

@@ -41,6 +41,7 @@ wire_enum!(RangeBody {
     26 => IntendInserts { txn, keys },
     27 => ResolveLater(request),
     28 => LatestGet { key },
+    29 => IntendDeletes { txn, keys },
 });
 wire_enum!(RangeReply {
     1 => Read(reply),

@@ -441,7 +441,9 @@ impl Fake {
             RangeBody::Ingest(ingest) => Ok(store.ingest(ingest)),
             // The coordinator then prewrites the keys one by one.
             RangeBody::PrewriteRun(_) => Ok(RangeReply::RunPrewritten(RunOutcome::Declined)),
-            RangeBody::IntendInserts { txn, keys } => Ok(store.intend_inserts(*txn, keys)),
+            RangeBody::IntendInserts { txn, keys } | RangeBody::IntendDeletes { txn, keys } => {
+                Ok(store.intend(*txn, keys))
+            }
             RangeBody::Close(_) => {
                 let what = "closing a range of the fake, whose followers have all that its leader has".to_owned();
                 Err(Stop::from(KvError::NotSupported { what }))

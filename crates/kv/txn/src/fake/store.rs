@@ -289,7 +289,7 @@ impl Store {
     }
 
     /// The keys stay unlocked, so a conflict with them shows only at the commit.
-    pub fn intend_inserts(&self, txn: TxnId, keys: &[Key]) -> RangeReply {
+    pub fn intend(&self, txn: TxnId, keys: &[Key]) -> RangeReply {
         let are_keys_free = keys.iter().all(|key| self.locks.in_the_way(key, txn, LockMode::NoKeyUpdate).is_none());
         let span = crate::hull::hull(keys.iter()).expect("a request has keys");
         RangeReply::Intended(Intention { span, are_keys_free, is_span_free: false })

@@ -72,6 +72,7 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         | RangeBody::KeepLocks(_)
         | RangeBody::StoreLocks(_)
         | RangeBody::IntendInserts { .. }
+        | RangeBody::IntendDeletes { .. }
         | RangeBody::Record(_)
         | RangeBody::Resolve(_)
         | RangeBody::ResolveLater(_)

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use catalog::IndexState;
 use env::FastPath;
 use keyspace::{Key, PackedWrite, compare_keys};
 use planner::plan::write::Operation;
@@ -19,9 +20,13 @@ use crate::large_values::ValueWriter;
 use crate::{Batch, Context, may_wait};
 
 /// The direct path for a batch of this many rows of a statement that needs `stages`.
-pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, rows: usize) -> Option<FastPath> {
+pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, mut rows: usize) -> Option<FastPath> {
     let path = match node.operation {
         Operation::Insert(_) | Operation::Load => FastPath::DirectInsert,
+        Operation::Delete if stages.has_any(Stage::UniqueEntries) => {
+            rows = rows.max(ctx.txn().locked_keys());
+            FastPath::UnlockedDelete
+        }
         Operation::Delete => FastPath::DirectDelete,
         Operation::BuildIndex(_) => FastPath::DirectIndexBuild,
         Operation::Update(_) | Operation::Merge(_) => return None,
@@ -55,8 +60,7 @@ pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, row
     match node.operation {
         Operation::Insert(_) | Operation::Load => return try_insert(ctx, writer, rows).await,
         Operation::Delete if !writer.has_nested_commands(ctx) && !ctx.has_met_large_values() => {
-            plan.indexes.iter().try_for_each(|index| delete_entries(ctx, index, &rows))?;
-            ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
+            return try_delete(ctx, plan, rows).await;
         }
         Operation::BuildIndex(id) => {
             let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
@@ -113,11 +117,28 @@ async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResul
     Ok(None)
 }
 
-fn delete_entries(ctx: &Context, index: &IndexPlan, rows: &Batch) -> SqlResult<()> {
-    let mut bytes = Encoded::for_rows(rows.len());
-    let keys = rows.iter().map(|row| bytes.add_key(index.format(), row)).collect::<SqlResult<Vec<_>>>()?;
+/// Returns the rows if the unique keys that they free need explicit locks.
+async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<Option<Batch>> {
+    let (mut bytes, mut keys) = (Encoded::for_rows(rows.len()), Vec::with_capacity(rows.len() * plan.indexes.len()));
+    for index in &plan.indexes {
+        let first = keys.len();
+        for row in rows.iter() {
+            keys.push(bytes.add_key(index.format(), row)?);
+        }
+        if !index.stages.has_any(Stage::UniqueEntries) {
+            continue;
+        }
+        let unique = keys[first..].iter().zip(rows.iter()).filter(|(_, row)| index.format().identifies(row));
+        let mut freed: Vec<&[u8]> = unique.map(|(key, _)| bytes.get(key)).collect();
+        // In an index that is being built, the key may have the entry of another row (protocol rule 36).
+        if index.descriptor().state != IndexState::Public || !ctx.txn().lock_freed_implicitly(&mut freed).await? {
+            return Ok(Some(rows));
+        }
+    }
     let deletion = PackedWrite { changes_key: true, ..PackedWrite::default() };
-    Ok(ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?)
+    ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
+    ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
+    Ok(None)
 }
 
 fn add_entries(ctx: &Context, index: &IndexPlan, rows: &Batch) -> SqlResult<()> {

@@ -73,6 +73,7 @@ impl Stages {
             }
             FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
             FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
+            FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | References | UniqueEntries,
             FastPath::DirectIndexBuild => Entries.into(),
             FastPath::CheckAtCommit => {
                 storage

@@ -1,6 +1,7 @@
 //! Inserts, updates and deletes batches of rows that are large enough for sorted runs, beside small transactions on the same
 //! rows and in the gaps between them. Other clients copy, index and split the table. Each batch must be whole and balanced
-//! or absent, and `CHECK TABLE` must pass.
+//! or absent, and `CHECK TABLE` must pass. A small table takes the same paths under `cairn.fast_paths = eager`, while others claim
+//! the unique keys that are being freed.
 
 use super::scripted::Script;
 use crate::Random;
@@ -17,6 +18,8 @@ const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATIO
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS loaded (id int PRIMARY KEY, batch int, amount int, padding text);
     CREATE INDEX IF NOT EXISTS loaded_batch ON loaded (batch);
+    CREATE UNIQUE INDEX IF NOT EXISTS loaded_place ON loaded (batch, id);
+    CREATE TABLE IF NOT EXISTS token (id int PRIMARY KEY, code int UNIQUE);
     CREATE TABLE IF NOT EXISTS copied (LIKE loaded)";
 
 const AUDIT: &str = "
@@ -25,13 +28,16 @@ const AUDIT: &str = "
         ASSERT NOT EXISTS (SELECT FROM loaded GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'a batch is torn';
         ASSERT NOT EXISTS (SELECT FROM copied GROUP BY batch HAVING count(*) <> 1100 OR sum(amount) <> 0), 'the copy is torn';
     END $$;
-    CHECK TABLE loaded, copied";
+    CHECK TABLE loaded, copied, token";
 
 /// The rows of the two batches alternate.
 fn next_statement(random: &mut Random) -> String {
     let (batch, row) = (random.below(2), random.below(ROWS));
     let [one, other] = [row, (row + ROWS / 2) % ROWS].map(|row| 2 * row + batch);
     let any_level = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
+    let ending = if random.chance(0.3) { "ROLLBACK TO s" } else { "RELEASE s" };
+    let on_conflict =
+        ["", "ON CONFLICT DO NOTHING", "ON CONFLICT (code) DO UPDATE SET id = excluded.id"][random.below(3) as usize];
     match random.below(50) {
         0..4 => format!(
             "BEGIN ISOLATION LEVEL {any_level};
@@ -50,6 +56,15 @@ fn next_statement(random: &mut Random) -> String {
         15 => "DROP INDEX IF EXISTS loaded_wide; CREATE INDEX loaded_wide ON loaded (amount) INCLUDE (padding)".to_owned(),
         16 => format!("ALTER TABLE loaded SPLIT AT VALUES ({one})"),
         17..20 => AUDIT.to_owned(),
+        20..24 => format!(
+            "SET cairn.fast_paths = eager;
+             INSERT INTO token SELECT n, (n + {row}) * 5 % 12 FROM generate_series(0, 11) n ON CONFLICT DO NOTHING"
+        ),
+        24..28 => format!(
+            "BEGIN ISOLATION LEVEL {any_level}; SET cairn.fast_paths = eager;
+             SAVEPOINT s; DELETE FROM token WHERE id % 2 = {batch}; SELECT pg_sleep(0.5); {ending}; COMMIT"
+        ),
+        28..34 => format!("INSERT INTO token VALUES ({row} % 24, {row} % 13) {on_conflict}"),
         _ => "SELECT pg_sleep(1)".to_owned(),
     }
 }

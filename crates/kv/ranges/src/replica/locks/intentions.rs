@@ -1,39 +1,51 @@
-//! Insert intentions: the transactions that may hold implicit locks in each index (protocol.md, rule 50).
+//! Write intentions: the transactions that may hold implicit locks in each index (protocol.md, rule 50).
 //!
-//! An intention blocks no request. It tells the leader which gateways to ask before another transaction inserts a key.
+//! An intention blocks no request. It tells the leader which gateways to ask before another transaction claims a key.
 
 use keyspace::{Key, NodeId, Span, SpanSet, TxnId, index_prefix};
 use rpc::range::LockMode;
 
-/// In a transferred lock table, an intention is a lock of this mode on the prefix of its index.
-pub(super) const TRANSFER_MODE: LockMode = LockMode::RowExclusive;
+/// In a transferred lock table, an intention is a lock of one of these modes on the prefix of its index.
+const INSERTS: LockMode = LockMode::RowExclusive;
+const DELETES: LockMode = LockMode::ShareRowExclusive;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct InsertIntention {
+pub struct WriteIntention {
     /// The prefix of the index's keys.
     pub index: Key,
     pub txn: TxnId,
     pub node: NodeId,
+    /// False if the transaction inserts. One that does both has two intentions.
+    pub deletes: bool,
 }
 
-impl InsertIntention {
+impl WriteIntention {
+    /// The mode of its implicit locks.
+    pub(super) fn key_mode(&self) -> LockMode {
+        if self.deletes { LockMode::Update } else { LockMode::NoKeyUpdate }
+    }
+
+    pub(super) fn transfer_mode(&self) -> LockMode {
+        if self.deletes { DELETES } else { INSERTS }
+    }
+
     /// The intention that a transferred lock stands for, if any.
-    pub(super) fn transferred_as(key: &Key, txn: TxnId, node: NodeId, mode: LockMode) -> Option<InsertIntention> {
-        let is_intention = mode == TRANSFER_MODE && index_prefix(key) == Some(&key[..]);
-        is_intention.then(|| InsertIntention { index: key.clone(), txn, node })
+    pub(super) fn transferred_as(key: &Key, txn: TxnId, node: NodeId, mode: LockMode) -> Option<WriteIntention> {
+        let is_intention = matches!(mode, INSERTS | DELETES) && index_prefix(key) == Some(&key[..]);
+        is_intention.then(|| WriteIntention { index: key.clone(), txn, node, deletes: mode == DELETES })
     }
 }
 
 /// Only large transactions have intentions, so the list is short.
 #[derive(Debug, Default)]
-pub(super) struct Intentions(Vec<InsertIntention>);
+pub(super) struct Intentions(Vec<WriteIntention>);
 
 impl Intentions {
-    pub fn list(&self) -> &[InsertIntention] {
+    pub fn list(&self) -> &[WriteIntention] {
         &self.0
     }
 
-    pub fn add(&mut self, intention: InsertIntention) {
+    pub fn add(&mut self, intention: WriteIntention) {
         if !self.0.contains(&intention) {
             self.0.push(intention);
         }

@@ -6,7 +6,7 @@ use rpc::codec::{DecodeError, decode_record, encode_record};
 use rpc::range::{LockMode, LockTableId};
 
 use super::table_ids::{Inherited, TableIds};
-use super::{InsertIntention, Locks, State};
+use super::{Locks, State, WriteIntention};
 
 /// One lock: its holder, the holder's node, and the mode.
 pub(super) type Held = (TxnId, (NodeId, LockMode));
@@ -85,7 +85,7 @@ impl State {
                 if self.is_over(txn, node) {
                     continue;
                 }
-                if let Some(intention) = InsertIntention::transferred_as(&key, txn, node, mode) {
+                if let Some(intention) = WriteIntention::transferred_as(&key, txn, node, mode) {
                     self.table.intentions.add(intention);
                 } else {
                     let _granted = self.table.acquire(txn, node, &key, mode, None);

@@ -28,7 +28,7 @@ use rpc::range::{LockMode, LockTableId, LockWait};
 
 pub use deadlocks::{Deadlocks, Wait};
 use deadlocks::{Outcome, SessionsOver, Signals};
-pub use intentions::InsertIntention;
+pub use intentions::WriteIntention;
 pub use table::{Acquired, Changes, LockTable, WaitId};
 use table_ids::TableIds;
 pub use table_ids::TxnTableIds;
@@ -262,7 +262,7 @@ impl Locks {
     }
 
     /// Records an intention. Returns true if no other transaction holds a key of its index.
-    pub fn intend(&self, intention: InsertIntention) -> Result<bool, KvError> {
+    pub fn intend(&self, intention: WriteIntention) -> Result<bool, KvError> {
         let mut state = self.state.lock();
         if state.is_over(intention.txn, intention.node) {
             return Err(KvError::TxnAborted);
@@ -272,7 +272,7 @@ impl Locks {
         Ok(!is_shared)
     }
 
-    pub fn intentions(&self) -> Vec<InsertIntention> {
+    pub fn intentions(&self) -> Vec<WriteIntention> {
         self.state.lock().table.intentions.list().to_vec()
     }
 
@@ -282,13 +282,13 @@ impl Locks {
 
     /// Turns implicit locks into explicit ones, if the intention still exists. A key that has another holder is left to
     /// the checks of the commits.
-    pub fn make_explicit(&self, intention: &InsertIntention, keys: &[Key]) {
+    pub fn make_explicit(&self, intention: &WriteIntention, keys: &[Key]) {
         let mut state = self.state.lock();
         if !state.table.intentions.list().contains(intention) {
             return;
         }
         for key in keys {
-            let _granted_or_busy = state.table.acquire(intention.txn, intention.node, key, LockMode::NoKeyUpdate, None);
+            let _granted_or_busy = state.table.acquire(intention.txn, intention.node, key, intention.key_mode(), None);
             let changes = state.table.overtaken(key);
             self.publish(&mut state, changes);
         }

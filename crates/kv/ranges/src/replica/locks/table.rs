@@ -36,7 +36,7 @@ use keyspace::{Block, Key, NodeId, PackedWrite, Span, SpanSet, Timestamp, TxnId}
 use rpc::range::LockMode;
 use smallvec::SmallVec;
 
-use super::intentions::{Intentions, TRANSFER_MODE};
+use super::intentions::Intentions;
 use super::packed::{PackedLock, PackedLocks};
 
 /// A transaction that has taken this many locks one by one packs the others.
@@ -367,7 +367,7 @@ impl LockTable {
         let packed = self.packed.by_key().iter_from(&[]);
         let packed = packed.map(|(key, lock)| (key.into(), vec![(lock.txn, (lock.node, lock.mode))]));
         let intentions =
-            self.intentions.list().iter().map(|it| (it.index.clone(), vec![(it.txn, (it.node, TRANSFER_MODE))]));
+            self.intentions.list().iter().map(|it| (it.index.clone(), vec![(it.txn, (it.node, it.transfer_mode()))]));
         single.chain(packed).chain(intentions).collect()
     }
 
@@ -423,7 +423,7 @@ impl LockTable {
         !self.waits.is_empty() && self.keys.get(key).is_some_and(|locks| !locks.queue.is_empty())
     }
 
-    /// Keys with a lock or a wait, and insert intentions.
+    /// Keys with a lock or a wait, and write intentions.
     pub fn len(&self) -> usize {
         self.keys.len() + self.packed.by_key().len() + self.intentions.list().len()
     }

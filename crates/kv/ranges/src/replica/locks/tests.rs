@@ -298,7 +298,7 @@ async fn an_intention_follows_its_index_through_splits_and_transfers() {
         [(); 4].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge()));
     let index = keyspace::index_span(keyspace::TableId(2000), keyspace::IndexId::PRIMARY);
     let row = index.start.successor();
-    let of = |txn| InsertIntention { index: index.start.clone(), txn: TxnId(txn), node: NodeId(1) };
+    let of = |txn| WriteIntention { index: index.start.clone(), txn: TxnId(txn), node: NodeId(1), deletes: false };
     assert_eq!(left.intend(of(7)), Ok(true));
     split_at(&left, &index.end, &beyond);
     split_at(&left, &row, &right);
@@ -314,4 +314,19 @@ async fn an_intention_follows_its_index_through_splits_and_transfers() {
     assert!(next.is_empty(), "a late response of the gateway leaves no lock");
     left.end_transactions_of(NodeId(1));
     assert!(left.is_empty());
+}
+
+#[tokio::test]
+async fn only_the_implicit_lock_of_a_deletion_excludes_key_share_after_a_transfer() {
+    for deletes in [false, true] {
+        let [old, new] =
+            [(); 2].map(|()| Locks::new(Env::os(), RangeId(1), Arc::default(), PinnedMemory::default().charge()));
+        let index = keyspace::index_span(keyspace::TableId(2000), keyspace::IndexId::PRIMARY).start;
+        let (row, intention) = (index.successor(), WriteIntention { index, txn: TxnId(7), node: NodeId(1), deletes });
+        assert_eq!(old.intend(intention.clone()), Ok(true));
+        assert!(new.adopt(old.encode(0, 0)).unwrap());
+        new.make_explicit(&intention, std::slice::from_ref(&row));
+        assert!(!new.conflicting_holders(TxnId(8), &row, LockMode::NoKeyUpdate).is_empty());
+        assert_eq!(new.conflicting_holders(TxnId(8), &row, LockMode::KeyShare).len(), usize::from(deletes));
+    }
 }
