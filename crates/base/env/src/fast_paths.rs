@@ -72,6 +72,8 @@ fast_paths! {
     DirectInsert: "direct insert", 64;
     DirectDelete: "direct delete", 1;
     DirectIndexBuild: "direct index build", 1;
+    // Rows in the batch. Fewer are encoded in the time that the change of threads takes.
+    ParallelLoad: "parallel load", 256;
     CheckAtCommit: "check at commit", 1;
     // Uniqueness checks of one statement and its triggers.
     PostponedClaim: "postponed claim", 5;

@@ -111,7 +111,7 @@ pub struct Knobs {
     pub scan_page_rows: usize,
     /// A value of this many bytes is stored outside its row.
     pub large_value_bytes: usize,
-    /// The parts of one large scan that are read at the same time.
+    /// The parts of one large scan that are read at the same time, and the jobs of a [`Pipeline`](crate::Pipeline).
     pub scan_tasks: usize,
     /// The memory for the decoded columns of spans that large scans have read.
     pub column_cache_bytes: usize,

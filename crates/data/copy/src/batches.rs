@@ -1,177 +1,152 @@
 //! Receives the data of COPY FROM, and parses it into batches of rows.
 //!
-//! While the statement writes the batches of one piece of the data, another thread parses the next piece. An error is reported
-//! after the batches that precede it, as if parsing and writing took turns.
+//! The statement only finds the ends of the lines. Other threads parse whole batches of them, while it writes the earlier ones. An
+//! error is reported after the batches that precede it, as if parsing and writing took turns.
 
-use std::collections::VecDeque;
-use std::mem::{replace, take};
-use std::ops::RangeInclusive;
-
-use env::{BoxFuture, Env};
-use executor::{BATCH_ROWS, Batch};
-use functions::PostponedChecks;
-use futures::future::{poll_immediate, ready};
+use bytes::Bytes;
+use env::{FastPath, Pipeline};
+use executor::Context;
+use futures::future::poll_immediate;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::rows::RowReader;
-use crate::session::{ParseScope, Source};
+use crate::rows::{LineBatch, ParsedLines, RowReader};
+use crate::session::{ParseScope, Session, Source};
 
-/// A batch of wide lines ends at about this size.
-const BATCH_BYTES: usize = 1 << 20;
-
-/// A piece consists of the messages that have arrived, up to about this size.
+/// A message may be huge, so the reader gets it in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// Parsing pauses after the batch that reaches this many values, because a single message may be huge.
-const PIECE_VALUES: usize = 32 << 10;
-
-pub(crate) struct ParsedLines {
-    /// The fields of each line.
-    pub rows: Batch,
-    pub checks: PostponedChecks,
-    pub numbers: RangeInclusive<u64>,
-}
-
 pub(crate) struct Batches<'a> {
-    env: &'a Env,
+    ctx: &'a Context,
+    session: &'a dyn Session,
     source: &'a mut dyn Source,
-    parsed: VecDeque<ParsedLines>,
-    /// `None` once all data is parsed.
-    parser: Option<BoxFuture<'static, Box<Parser>>>,
-    /// It follows the parsed batches.
-    failure: Option<SqlError>,
+    /// The rest of the last message.
+    unread: Bytes,
+    has_all_data: bool,
+    reader: RowReader,
+    /// The batch that is being filled.
+    open: LineBatch,
+    /// The last line was read, or an error has ended the data.
+    is_over: bool,
+    parsing: Pipeline<SqlResult<ParsedLines>>,
     pub bytes_received: u64,
 }
 
 impl<'a> Batches<'a> {
-    pub fn new(env: &'a Env, source: &'a mut dyn Source, reader: RowReader, scope: Box<dyn ParseScope>) -> Batches<'a> {
-        let parser = Box::new(Parser {
+    pub fn new(
+        ctx: &'a Context,
+        session: &'a dyn Session,
+        source: &'a mut dyn Source,
+        reader: RowReader,
+    ) -> Batches<'a> {
+        let parsing = Pipeline::new(&ctx.shared.env, Some(&ctx.shared.memory));
+        Batches {
+            ctx,
+            session,
+            source,
+            unread: Bytes::new(),
+            has_all_data: false,
+            open: reader.begin_batch(None),
+            is_over: false,
+            // Rejected lines are counted and reported in their order.
+            parsing: if reader.skips_errors() { parsing.one_at_a_time() } else { parsing },
             reader,
-            scope,
-            received: Vec::new(),
-            end: None,
-            state: State::NeedsData,
-            rows: Batch::default(),
-            bytes: 0,
-            first_line: 1,
-            checks: PostponedChecks::default(),
-            parsed: Vec::new(),
-        });
-        let parser: Option<BoxFuture<'static, _>> = Some(Box::pin(ready(parser)));
-        Batches { env, source, parsed: VecDeque::new(), parser, failure: None, bytes_received: 0 }
+            bytes_received: 0,
+        }
     }
 
-    /// `None` at the end.
+    /// True if [`Batches::next`] will not wait for the client.
+    pub fn has_next(&self) -> bool {
+        !self.parsing.is_empty()
+    }
+
+    /// `None` at the end. A batch has no rows if all of its lines were rejected.
     pub async fn next(&mut self) -> SqlResult<Option<ParsedLines>> {
-        while self.parsed.is_empty() {
-            let Some(parser) = self.parser.take() else { return self.failure.take().map_or(Ok(None), Err) };
-            let mut parser = parser.await;
-            self.parsed = take(&mut parser.parsed).into();
-            match parser.state {
-                State::Ended(outcome) => {
-                    self.failure = outcome.err();
-                    continue;
-                }
-                State::NeedsData => self.receive(&mut parser).await,
-                State::Paused => {}
+        while self.parsing.is_empty() && !self.is_over {
+            let Some(parse) = self.fill_batch(true).await else { continue };
+            if self.is_over || !self.ctx.fast_paths().are_enabled() {
+                return parse.run().map(Some);
             }
-            self.parser = Some(match self.parsed.is_empty() {
-                true => Box::pin(ready(parser.parse())),
-                false => self.env.blocking(|| parser.parse()),
-            });
+            self.start(parse);
+            self.read_ahead().await;
         }
-        Ok(self.parsed.pop_front())
+        let parsed = self.parsing.next().await.transpose()?;
+        self.read_ahead().await;
+        Ok(parsed)
     }
 
-    /// Waits for the client only if there is nothing else to do.
-    async fn receive(&mut self, parser: &mut Parser) {
-        let mut bytes = 0;
-        while bytes < PIECE_BYTES && parser.end.is_none() {
-            let message = self.source.receive();
-            let may_wait = self.parsed.is_empty() && parser.received.is_empty();
-            match if may_wait { Some(message.await) } else { poll_immediate(message).await } {
-                Some(Ok(Some(data))) => {
+    /// Starts to parse the batches that have arrived.
+    async fn read_ahead(&mut self) {
+        while !(self.is_over || self.parsing.is_full())
+            && self.ctx.fast_paths().are_enabled()
+            && let Some(parse) = self.fill_batch(false).await
+        {
+            self.start(parse);
+        }
+    }
+
+    fn start(&mut self, parse: Parse) {
+        self.ctx.fast_paths().count(FastPath::ParallelLoad);
+        self.parsing.start(parse.lines.memory_bytes(), || parse.run());
+    }
+
+    /// `None` if the batch is not complete yet, or if the data has ended before it.
+    async fn fill_batch(&mut self, may_wait: bool) -> Option<Parse> {
+        let failure = match self.read_lines(may_wait).await {
+            Ok(is_complete) if !is_complete || self.open.is_empty() => return None,
+            outcome => outcome.err(),
+        };
+        self.is_over |= failure.is_some();
+        let next = self.reader.begin_batch(Some(&self.open).filter(|_| !self.is_over));
+        let lines = std::mem::replace(&mut self.open, next);
+        Some(Parse { lines, failure, scope: self.session.parse_scope() })
+    }
+
+    /// Reads until the batch is full or the data ends. Returns false if that needs a message that has not arrived.
+    async fn read_lines(&mut self, may_wait: bool) -> SqlResult<bool> {
+        while !self.open.fill(&mut self.reader)? {
+            if !self.unread.is_empty() {
+                self.reader.feed(&self.unread.split_to(self.unread.len().min(PIECE_BYTES)))?;
+                continue;
+            }
+            if self.has_all_data {
+                self.is_over = true;
+                break;
+            }
+            let message = match poll_immediate(self.source.receive()).await {
+                Some(message) => message,
+                None if may_wait => {
+                    // The client hears of an invalid line without sending more.
+                    self.open.parse(&self.session.parse_scope().eval())?;
+                    self.source.receive().await
+                }
+                None => return Ok(false),
+            };
+            match message? {
+                Some(data) => {
                     self.bytes_received += data.len() as u64;
-                    bytes += data.len() + size_of_val(&data);
-                    parser.received.extend_from_slice(&data);
+                    self.unread = data;
                 }
-                Some(end) => parser.end = Some(end.map(drop)),
-                None => break,
+                None => {
+                    self.has_all_data = true;
+                    self.reader.finish()?;
+                }
             }
         }
+        Ok(true)
     }
 }
 
-enum State {
-    NeedsData,
-    Paused,
-    Ended(SqlResult<()>),
-}
-
-struct Parser {
-    reader: RowReader,
+/// The work for one batch.
+struct Parse {
+    lines: LineBatch,
+    /// The error that follows its last line.
+    failure: Option<SqlError>,
     scope: Box<dyn ParseScope>,
-    /// The data that the reader has not seen yet. Some clients send a message for each line.
-    received: Vec<u8>,
-    /// How the client has ended its data.
-    end: Option<SqlResult<()>>,
-    state: State,
-    /// The batch that is being filled, the bytes that were read for it, and its first line.
-    rows: Batch,
-    bytes: usize,
-    first_line: u64,
-    checks: PostponedChecks,
-    parsed: Vec<ParsedLines>,
 }
 
-impl Parser {
-    fn parse(mut self: Box<Parser>) -> Box<Parser> {
-        self.state = self.parse_piece().unwrap_or_else(|error| State::Ended(Err(error)));
-        self
-    }
-
-    fn parse_piece(&mut self) -> SqlResult<State> {
-        if !self.received.is_empty() {
-            self.bytes += self.received.len();
-            self.reader.feed(&self.received)?;
-            self.received.clear();
-            self.received.shrink_to(2 * PIECE_BYTES);
-        }
-        if matches!((&self.state, &self.end), (State::NeedsData, Some(Ok(())))) {
-            self.reader.finish()?;
-        }
-        let mut values = 0;
-        while self.fill_batch()? {
-            values += BATCH_ROWS * self.rows.width().max(1);
-            self.close_batch();
-            if values >= PIECE_VALUES {
-                return Ok(State::Paused);
-            }
-        }
-        let has_ended = self.end.take().transpose()?.is_some();
-        if !self.rows.is_empty() && (has_ended || self.bytes >= BATCH_BYTES) {
-            self.close_batch();
-        }
-        Ok(if has_ended { State::Ended(Ok(())) } else { State::NeedsData })
-    }
-
-    /// Returns false if the data runs out first.
-    fn fill_batch(&mut self) -> SqlResult<bool> {
-        let eval = self.scope.eval();
-        self.reader.postponing(&mut self.checks, |reader| {
-            while self.rows.len() < BATCH_ROWS {
-                if !reader.next(&eval, &mut self.rows)? {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        })
-    }
-
-    fn close_batch(&mut self) {
-        let numbers = self.first_line..=self.reader.line();
-        (self.first_line, self.bytes) = (numbers.end() + 1, 0);
-        let next = Batch::with_capacity(self.rows.len(), self.rows.width());
-        self.parsed.push(ParsedLines { rows: replace(&mut self.rows, next), checks: take(&mut self.checks), numbers });
+impl Parse {
+    fn run(mut self) -> SqlResult<ParsedLines> {
+        self.lines.parse(&self.scope.eval())?;
+        self.failure.map_or(Ok(self.lines.finish()), Err)
     }
 }

@@ -15,6 +15,10 @@ pub(crate) struct Fields {
 }
 
 impl Fields {
+    pub fn with_default_marker(default_marker: Option<Vec<u8>>) -> Fields {
+        Fields { default_marker, ..Fields::default() }
+    }
+
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.bounds.clear();

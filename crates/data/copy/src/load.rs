@@ -8,20 +8,20 @@ use std::sync::Arc;
 
 use catalog::{Catalog, SearchPath, Table};
 use env::BoxFuture;
-use executor::write::{Modification, Subplans};
+use executor::write::{Modification, Subplans, WriteQueue};
 use executor::{BATCH_ROWS, Batch, Context, PlanRef, Scope};
 use planner::plan::Node;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyOptions};
 use types::{Datum, SqlType};
 
-use crate::batches::{Batches, ParsedLines};
+use crate::batches::Batches;
 use crate::columns::Column;
 use crate::csv::Forced;
 use crate::defaults::Defaults;
 use crate::options::Options;
 use crate::rejects::Rejects;
-use crate::rows::RowReader;
+use crate::rows::{ParsedLines, RowReader};
 use crate::session::{Progress, Session, Source};
 use crate::single_lines::SingleLines;
 
@@ -78,7 +78,7 @@ impl<'a> Load<'a> {
             if needs_single_lines {
                 Box::pin(loader.write_single_lines(SingleLines::new(source, reader))).await?;
             } else {
-                loader.write_batches(Batches::new(&ctx.shared.env, source, reader, session.parse_scope())).await?;
+                loader.write_batches(Batches::new(ctx, session, source, reader)).await?;
             }
             if let Some(rejects) = &rejects {
                 rejects.report_total();
@@ -100,14 +100,31 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
-    async fn write_batches(&mut self, mut batches: Batches<'_>) -> SqlResult<()> {
+    async fn write_batches(&mut self, batches: Batches<'_>) -> SqlResult<()> {
+        let mut queue = WriteQueue::new(self.ctx);
+        let outcome = self.enqueue_batches(batches, &mut queue).await;
+        // The queued rows precede the lines that have failed.
+        self.modification.flush(self.ctx, &mut queue).await?;
+        outcome
+    }
+
+    async fn enqueue_batches(&mut self, mut batches: Batches<'_>, queue: &mut WriteQueue) -> SqlResult<()> {
+        let ctx = self.ctx;
         loop {
+            if !batches.has_next() {
+                self.modification.flush(ctx, queue).await?;
+            }
             self.show_progress(batches.bytes_received);
-            self.ctx.yield_if_due().await?;
+            ctx.yield_if_due().await?;
             let Some(ParsedLines { rows: lines, checks, numbers }) = batches.next().await? else { return Ok(()) };
-            self.ctx.run_postponed(checks).await.map_err(|error| in_lines(error, self.table, numbers.clone()))?;
+            // These may call functions that read the table.
+            if !checks.is_empty() || self.defaults.is_some() {
+                self.modification.flush(ctx, queue).await?;
+            }
+            let context = context_of(self.table, numbers);
+            ctx.run_postponed(checks).await.map_err(|error| error.in_context(&context))?;
             let rows = self.rows_of(lines).await?;
-            self.modification.write(self.ctx, rows).await.map_err(|error| in_lines(error, self.table, numbers))?;
+            self.modification.enqueue(ctx, queue, rows, Some(context)).await?;
         }
     }
 
@@ -119,7 +136,7 @@ impl Loader<'_> {
             let (first, claims) = (lines.number() + 1, self.modification.claim_batch(ctx));
             let outcome = self.write_in_turn(&mut lines).await;
             let outcome = claims.finish(ctx, outcome).await;
-            let has_ended = outcome.map_err(|error| in_lines(error, table, first..=lines.number()))??;
+            let has_ended = outcome.map_err(|error| error.in_context(context_of(table, first..=lines.number())))??;
             if has_ended {
                 return Ok(());
             }
@@ -158,10 +175,10 @@ impl Loader<'_> {
 }
 
 /// Rows are written in batches, so an error can be in any of their lines.
-fn in_lines(error: SqlError, table: &Table, numbers: RangeInclusive<u64>) -> SqlError {
+fn context_of(table: &Table, numbers: RangeInclusive<u64>) -> String {
     let (first, last) = numbers.into_inner();
     let lines = if first == last { format!("line {last}") } else { format!("lines {first} to {last}") };
-    error.in_context(format!("COPY {}, {lines}", table.name))
+    format!("COPY {}, {lines}", table.name)
 }
 
 /// Turns the fields of lines into the input rows of the INSERT.

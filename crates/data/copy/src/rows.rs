@@ -1,8 +1,10 @@
 //! Turns the client's data into rows of values for the copied columns.
 
+use std::mem::{replace, take};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use executor::Batch;
+use executor::{BATCH_ROWS, Batch};
 use functions::PostponedChecks;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CopyFormat, CopyHeader};
@@ -16,6 +18,9 @@ use crate::lines::Lines;
 use crate::options::Options;
 use crate::rejects::Rejects;
 use crate::{binary, csv, text};
+
+/// A batch of wide lines ends at about this size.
+const BATCH_BYTES: usize = 1 << 20;
 
 pub(crate) struct RowReader {
     source: Source,
@@ -39,6 +44,7 @@ impl RowReader {
             CopyFormat::Binary => Source::Binary(binary::Reader::default()),
         };
         let awaits_header = options.header != CopyHeader::No;
+        let (forced, relation, columns) = (Arc::new(forced), relation.into(), columns.into());
         let parser =
             RowParser { options, forced, relation, columns, fields: Fields::default(), line: 0, rejects: None };
         RowReader { source, parser, awaits_header, is_complete: false }
@@ -46,7 +52,7 @@ impl RowReader {
 
     /// Applies the options DEFAULT and ON_ERROR.
     pub fn tolerating(mut self, default_marker: Option<String>, rejects: Option<Arc<Rejects>>) -> RowReader {
-        self.parser.fields.default_marker = default_marker.map(String::into_bytes);
+        self.parser.fields = Fields::with_default_marker(default_marker.map(String::into_bytes));
         self.parser.rejects = rejects;
         self
     }
@@ -73,18 +79,51 @@ impl RowReader {
         self.parser.line
     }
 
-    /// Calls `read`, and adds the checks of domains that its rows still need. ON_ERROR must know of a violation at once.
-    pub fn postponing<T>(&mut self, checks: &mut PostponedChecks, read: impl FnOnce(&mut RowReader) -> T) -> T {
-        if self.parser.rejects.is_some() { read(self) } else { checks.collect(|| read(self)) }
+    pub fn skips_errors(&self) -> bool {
+        self.parser.rejects.is_some()
     }
 
-    /// Appends the next row, unless it is rejected. Returns false until more is fed, and after the last.
-    pub fn next(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<bool> {
+    /// An empty batch for the next lines, which are expected to be as long as those of `previous`.
+    pub fn begin_batch(&self, previous: Option<&LineBatch>) -> LineBatch {
+        let RowParser { options, forced, relation, columns, fields, rejects, line } = &self.parser;
+        let parser = RowParser {
+            options: options.clone(),
+            forced: forced.clone(),
+            relation: relation.clone(),
+            columns: columns.clone(),
+            fields: Fields::with_default_marker(fields.default_marker.clone()),
+            rejects: rejects.clone(),
+            line: *line,
+        };
+        let parsed =
+            ParsedLines { rows: Batch::default(), checks: PostponedChecks::default(), numbers: line + 1..=*line };
+        let (bytes, lines) = previous.map_or((0, 0), |it| (BATCH_BYTES.min(it.bytes + it.bytes / 8), it.lines));
+        LineBatch {
+            parser,
+            data: Vec::with_capacity(bytes),
+            ends: Vec::with_capacity(lines),
+            bounds: Vec::new(),
+            lines: 0,
+            bytes: 0,
+            parsed,
+        }
+    }
+
+    /// Appends the next row, unless it is rejected, and adds the checks that it still needs. Returns false until more is fed, and
+    /// after the last.
+    pub fn next(&mut self, eval: &EvalContext<'_>, rows: &mut Batch, checks: &mut PostponedChecks) -> SqlResult<bool> {
+        self.next_line(|parser, line| parser.postponing(checks, |parser| parser.row(line, eval, rows)))
+    }
+
+    /// Calls `visit` with the next line, or with `None` for a binary tuple, whose fields are then in the parser.
+    #[inline]
+    fn next_line(&mut self, visit: impl FnOnce(&mut RowParser, Option<&[u8]>) -> SqlResult<()>) -> SqlResult<bool> {
         let parser = &mut self.parser;
         match &mut self.source {
             Source::Binary(reader) => {
                 if reader.next(parser.columns.len(), &mut parser.fields)? {
-                    return parser.binary_row(eval, rows).map(|()| true);
+                    parser.line += 1;
+                    return visit(parser, None).map(|()| true);
                 }
                 if self.is_complete {
                     reader.end()?;
@@ -103,8 +142,8 @@ impl RowReader {
                     }
                 };
                 parser.line = number;
-                if !std::mem::take(&mut self.awaits_header) {
-                    return parser.text_row(line, eval, rows).map(|()| true);
+                if !take(&mut self.awaits_header) {
+                    return visit(parser, Some(line)).map(|()| true);
                 }
                 if parser.options.header == CopyHeader::Match {
                     let checked = parser
@@ -117,12 +156,97 @@ impl RowReader {
     }
 }
 
+pub(crate) struct ParsedLines {
+    /// The fields of each line.
+    pub rows: Batch,
+    pub checks: PostponedChecks,
+    pub numbers: RangeInclusive<u64>,
+}
+
+/// Consecutive lines or binary tuples, which any thread can parse.
+pub(crate) struct LineBatch {
+    parser: RowParser,
+    /// The lines that are not parsed yet, and the end and the number of each.
+    data: Vec<u8>,
+    ends: Vec<(usize, u64)>,
+    /// The bounds of all fields of binary tuples, each within its tuple.
+    bounds: Vec<Option<(usize, usize)>>,
+    /// The count and the size of all lines.
+    lines: usize,
+    bytes: usize,
+    parsed: ParsedLines,
+}
+
+impl LineBatch {
+    pub fn is_empty(&self) -> bool {
+        self.lines == 0
+    }
+
+    /// An estimate of the memory that the lines and their rows take.
+    pub fn memory_bytes(&self) -> usize {
+        2 * self.bytes + self.lines * self.parser.columns.len() * size_of::<Datum>()
+    }
+
+    /// Adds the lines that the reader has. Returns true if the batch is full.
+    pub fn fill(&mut self, reader: &mut RowReader) -> SqlResult<bool> {
+        while self.lines < BATCH_ROWS && self.bytes < BATCH_BYTES {
+            if !reader.next_line(|parser, line| self.push(parser, line))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    #[inline]
+    fn push(&mut self, from: &RowParser, line: Option<&[u8]>) -> SqlResult<()> {
+        let bytes = line.unwrap_or(&from.fields.bytes);
+        interrupt::reserve_encoded(bytes.len())?;
+        self.data.extend_from_slice(bytes);
+        self.ends.push((self.data.len(), from.line));
+        if line.is_none() {
+            self.bounds.extend_from_slice(&from.fields.bounds);
+        }
+        (self.lines, self.bytes) = (self.lines + 1, self.bytes + bytes.len());
+        self.parsed.numbers = *self.parsed.numbers.start()..=from.line;
+        Ok(())
+    }
+
+    /// Parses the lines that were added since the last call.
+    pub fn parse(&mut self, eval: &EvalContext<'_>) -> SqlResult<()> {
+        let (data, ends, bounds) = (take(&mut self.data), take(&mut self.ends), take(&mut self.bounds));
+        let (ParsedLines { rows, checks, .. }, width) = (&mut self.parsed, self.parser.columns.len());
+        if rows.is_empty() {
+            *rows = Batch::with_capacity(ends.len(), width);
+        }
+        self.parser.postponing(checks, |parser| {
+            let mut start = 0;
+            for (position, (end, number)) in ends.into_iter().enumerate() {
+                let bytes = &data[replace(&mut start, end)..end];
+                parser.line = number;
+                let is_binary = parser.options.format == CopyFormat::Binary;
+                if is_binary {
+                    parser.fields.clear();
+                    parser.fields.extend(bytes);
+                    parser.fields.bounds.extend_from_slice(&bounds[position * width..][..width]);
+                }
+                parser.row((!is_binary).then_some(bytes), eval, rows)?;
+            }
+            Ok(())
+        })
+    }
+
+    pub fn finish(self) -> ParsedLines {
+        assert!(self.ends.is_empty(), "all lines are parsed");
+        self.parsed
+    }
+}
+
 /// Makes a row of one line, or of one binary tuple.
 struct RowParser {
     options: Arc<Options>,
-    forced: Forced,
-    relation: String,
-    columns: Vec<Column>,
+    forced: Arc<Forced>,
+    relation: Arc<str>,
+    columns: Arc<[Column]>,
     fields: Fields,
     rejects: Option<Arc<Rejects>>,
     /// The number of the line, for errors.
@@ -130,6 +254,19 @@ struct RowParser {
 }
 
 impl RowParser {
+    /// Calls `parse`, and adds the checks of domains that its rows still need. ON_ERROR must know of a violation at once.
+    fn postponing<T>(&mut self, checks: &mut PostponedChecks, parse: impl FnOnce(&mut RowParser) -> T) -> T {
+        if self.rejects.is_some() { parse(self) } else { checks.collect(|| parse(self)) }
+    }
+
+    /// Without a line, it parses the binary tuple in its fields.
+    fn row(&mut self, line: Option<&[u8]>, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<()> {
+        match line {
+            Some(line) => self.text_row(line, eval, rows),
+            None => self.binary_row(eval, rows),
+        }
+    }
+
     fn split(&mut self, line: &[u8]) -> SqlResult<()> {
         match self.options.format {
             // A table without columns has empty lines.
@@ -202,7 +339,6 @@ impl RowParser {
     }
 
     fn binary_row(&mut self, eval: &EvalContext<'_>, rows: &mut Batch) -> SqlResult<()> {
-        self.line += 1;
         let value = |(at, column): (usize, &Column)| {
             let value = self.fields.get(at).map_or(Ok(Datum::Null), |bytes| Datum::from_binary(bytes, column.ty, eval));
             value.map_err(|error| self.in_context(error, format!(", column {}", column.name)))

@@ -12,7 +12,7 @@ pub trait Source: Send {
 }
 
 pub trait Session: Sync {
-    /// The session's present settings and catalog, for the thread that parses.
+    /// The session's present settings and catalog, for a thread that parses.
     fn parse_scope(&self) -> Box<dyn ParseScope>;
 
     /// Queues notices for the client, from any thread.

@@ -29,7 +29,7 @@ impl<'a> SingleLines<'a> {
         let (mut line, mut checks) = (Batch::default(), PostponedChecks::default());
         while line.is_empty() {
             ctx.yield_if_due().await?;
-            if self.reader.postponing(&mut checks, |reader| reader.next(&ctx.eval(), &mut line))? {
+            if self.reader.next(&ctx.eval(), &mut line, &mut checks)? {
                 continue;
             }
             if self.has_all_data {

@@ -72,8 +72,9 @@ impl Transaction {
             // In a sorted load, all keys are above the buffered ones.
             let span = || Span::new(keys[0].into(), Key::from(keys[keys.len() - 1]).successor());
             let may_be_buffered = keys.len() < SPAN_CHECK_KEYS_MIN || state.buffer.may_show(&span(), CommandId::MAX);
+            let is_span_owned = keys.len() >= SPAN_CHECK_KEYS_MIN && state.owned.contains_span(&span());
             for key in keys {
-                let is_owned = state.owned.contains(key);
+                let is_owned = is_span_owned || state.owned.contains(key);
                 if !is_owned && !is_large || may_be_buffered && state.buffer.writes(key)? {
                     return Ok(false);
                 }

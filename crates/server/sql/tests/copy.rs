@@ -164,3 +164,48 @@ fn an_export_by_ranges_of_blocks_gets_each_row_once() {
         }
     });
 }
+
+/// The rows of `t` in their stored order, or the error.
+async fn outcome_in_mode(session: &mut Session, mode: &str, statement: &str, data: &str) -> String {
+    let begin = format!("BEGIN; SET LOCAL cairn.fast_paths = {mode}; CREATE TABLE t (a int UNIQUE, b text NOT NULL)");
+    run(session, &begin).await.unwrap();
+    let mut answer = Answer { copy_in: vec![data.to_owned().into()], ..Answer::default() };
+    let outcome = match session.simple(statement, &mut answer).await {
+        Ok(()) => format!("{:?}", run(session, "SELECT md5(string_agg(a || b, ',')) FROM t").await.unwrap().rows),
+        Err(error) => format!("{} {:?} {:?}", error.state(), error.0.detail, error.0.context),
+    };
+    run(session, "ROLLBACK").await.unwrap();
+    outcome
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_parallel_load_has_the_rows_and_the_first_error_of_a_serial_one() {
+    let mut session = connect(&server(Vec::new()).await).await;
+    // A large value sends its batch through the whole pipeline, while later ones are being encoded.
+    let large = format!("2100\t{}\n", "x".repeat(20_000));
+    let (duplicate, null, word, marker) = ("7\tx\n", "0\t\\N\n", "x\tx\n", "\\.x\n");
+    let mut cases = Vec::new();
+    for (early, late) in [(&large[..], "3300\ty\n"), (duplicate, word), (word, duplicate), (null, marker)] {
+        let line = |n: u32| match n {
+            2100 => early.to_owned(),
+            3300 => late.to_owned(),
+            _ => format!("{n}\tx\n"),
+        };
+        cases.push(("COPY t FROM STDIN", (1..=5500).map(line).collect::<String>()));
+    }
+    for statement in [
+        "INSERT INTO t SELECT 9000 - g, repeat('x', CASE g WHEN 2100 THEN 20000 ELSE 1 END) FROM generate_series(1, 5500) g",
+        "INSERT INTO t SELECT g % 2100, 1 / (g - 3300) FROM generate_series(1, 5500) g",
+        "INSERT INTO t SELECT g, g % 2100 FROM generate_series(1, 5500) g; CREATE UNIQUE INDEX ON t (b)",
+    ] {
+        cases.push((statement, String::new()));
+    }
+    for (statement, data) in cases {
+        let serial = outcome_in_mode(&mut session, "off", statement, &data).await;
+        for mode in ["on", "eager"] {
+            assert_eq!(outcome_in_mode(&mut session, mode, statement, &data).await, serial, "{mode}: {statement}");
+        }
+    }
+    let uses = run(&mut session, "SELECT 1 FROM cairn.fast_paths WHERE name = 'parallel load' AND uses > 30").await;
+    assert_eq!(uses.unwrap().rows.len(), 1);
+}

@@ -19,8 +19,8 @@ fn is_gained(old: Option<&Row>, new: &Row, position: usize) -> bool {
 }
 
 #[inline]
-fn suits_modifiers(ctx: &Context, value: &Datum, ty: SqlType) -> bool {
-    is_unread(value) || has_modifiers(&ctx.shared.catalog, value, ty)
+fn suits_modifiers(catalog: &Catalog, value: &Datum, ty: SqlType) -> bool {
+    is_unread(value) || has_modifiers(catalog, value, ty)
 }
 
 impl WritePlan {
@@ -79,7 +79,8 @@ impl WritePlan {
         touched: ColumnMask,
     ) -> SqlResult<()> {
         for &(at, ty) in &self.with_modifiers {
-            if touched.may_contain(at) && !suits_modifiers(ctx, &new[at], ty) && is_gained(old, new, at) {
+            if touched.may_contain(at) && !suits_modifiers(&ctx.shared.catalog, &new[at], ty) && is_gained(old, new, at)
+            {
                 let applied = apply_modifiers(&ctx.shared.catalog, &mut new[at], ty);
                 applied.map_err(|error| error.on_column(&self.column(at).name))?;
             }
@@ -95,8 +96,8 @@ impl WritePlan {
 
     /// The position of the first row value that was made before its type was altered, as in a variable or a cursor.
     #[inline]
-    fn outdated_value(&self, ctx: &Context, row: &[Datum]) -> Option<usize> {
-        let found = self.alterable.iter().find(|(at, ty)| !has_representation(&ctx.shared.catalog, &row[*at], *ty));
+    fn outdated_value(&self, catalog: &Catalog, row: &[Datum]) -> Option<usize> {
+        let found = self.alterable.iter().find(|(at, ty)| !has_representation(catalog, &row[*at], *ty));
         found.map(|(position, _)| *position)
     }
 
@@ -143,18 +144,18 @@ impl WritePlan {
 
     /// Whether the checks of this module accept the row, apart from CHECK constraints.
     #[inline]
-    pub(super) fn fits_columns(&self, ctx: &Context, row: &[Datum]) -> bool {
+    pub(super) fn fits_columns(&self, catalog: &Catalog, row: &[Datum]) -> bool {
         self.forbidden_null(row).is_none()
             && self.mistyped_values(row, ColumnMask::ALL).next().is_none()
-            && self.with_modifiers.iter().all(|(at, ty)| suits_modifiers(ctx, &row[*at], *ty))
-            && self.outdated_value(ctx, row).is_none()
-            && self.alterable.iter().all(|(at, ty)| has_known_labels(&ctx.shared.catalog, &row[*at], *ty))
+            && self.with_modifiers.iter().all(|(at, ty)| suits_modifiers(catalog, &row[*at], *ty))
+            && self.outdated_value(catalog, row).is_none()
+            && self.alterable.iter().all(|(at, ty)| has_known_labels(catalog, &row[*at], *ty))
     }
 
     /// 42804, 23502 or 23514. A table rewrite passes `only_validated`, because existing rows may violate a NOT VALID constraint.
     pub(super) async fn check_row(&self, ctx: &Context, row: &Row, only_validated: bool) -> SqlResult<()> {
         let table = &self.table.name;
-        if let Some(position) = self.outdated_value(ctx, row) {
+        if let Some(position) = self.outdated_value(&ctx.shared.catalog, row) {
             let column = &self.column(position).name;
             let message = format!("value for column \"{column}\" does not match the current definition of its type");
             return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).on_column(column));

@@ -1,17 +1,19 @@
 //! Writes that evaluate nothing and have no consequence, so that the entries of a whole batch go straight to the write buffer.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catalog::IndexState;
+use catalog::{Catalog, IndexState};
 use env::FastPath;
-use keyspace::{Key, PackedWrite, compare_keys};
+use keyspace::{Key, PackedWrite, TxnId, compare_keys};
 use planner::plan::write::Operation;
 use planner::plan::{Modify, Node};
 use sqlstate::SqlResult;
+use types::Datum;
 
-use super::encoded::Encoded;
+use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::latest;
-use super::plan::{IndexPlan, WritePlan, missing};
+use super::plan::WritePlan;
 use super::row_ids::row_id;
 use super::stages::{Stage, Stages};
 use super::writer::Writer;
@@ -56,65 +58,128 @@ pub fn expected_path(ctx: &Context, node: &Modify) -> SqlResult<Option<FastPath>
 
 /// Writes a batch of locked, distinct input rows. Returns them, without an effect, if they need the whole pipeline.
 pub(super) async fn try_write(ctx: &Context, node: &Modify, writer: &Writer, rows: Batch) -> SqlResult<Option<Batch>> {
-    let plan = &*writer.root;
     match node.operation {
-        Operation::Insert(_) | Operation::Load => return try_insert(ctx, writer, rows).await,
-        Operation::Delete if !writer.has_nested_commands(ctx) && !ctx.has_met_large_values() => {
-            return try_delete(ctx, plan, rows).await;
-        }
-        Operation::BuildIndex(id) => {
-            let index = plan.indexes.iter().find(|index| index.format().id == id).ok_or_else(|| missing("index"))?;
-            add_entries(ctx, index, &rows)?;
-            ctx.session()?.count_indexed(&plan.table, index.descriptor(), rows.len() as u64);
-        }
-        Operation::Delete | Operation::Update(_) | Operation::Merge(_) => return Ok(Some(rows)),
+        Operation::Delete if writer.has_nested_commands(ctx) || ctx.has_met_large_values() => Ok(Some(rows)),
+        Operation::Delete => try_delete(ctx, &writer.root, rows).await,
+        _ => match Encoding::of(ctx, node, writer, rows) {
+            Ok(encoding) => encoding.run()?.store(ctx, writer).await,
+            Err(rows) => Ok(Some(rows)),
+        },
     }
-    Ok(None)
 }
 
-/// Returns the rows if they are large, if one is invalid, or if their unique keys are taken or need locks.
-async fn try_insert(ctx: &Context, writer: &Writer, mut rows: Batch) -> SqlResult<Option<Batch>> {
-    let (plan, txn, count) = (&*writer.root, ctx.txn(), rows.len());
-    let is_large = rows.iter().flatten().map(types::Datum::heap_bytes).sum::<usize>() > COMPUTED_BYTES;
-    if rows.width() != plan.visible || is_large || rows.iter().any(|row| !plan.fits_columns(ctx, row)) {
-        return Ok(Some(rows));
+/// The part of a direct insert or index build that has no effect, and so may run on any thread.
+pub(super) struct Encoding {
+    plan: Arc<WritePlan>,
+    catalog: Arc<Catalog>,
+    rows: Batch,
+    heap_bytes: usize,
+    /// The position of the index that is being built.
+    only_index: Option<usize>,
+    /// The transaction and the first counter of the hidden row ids, if the rows need them.
+    row_ids: Option<(TxnId, u64)>,
+}
+
+pub(super) struct EncodedRows {
+    pub rows: Batch,
+    only_index: Option<usize>,
+    /// `None` if a row is invalid, or if two have the same unique key.
+    entries: Option<Entries>,
+}
+
+struct Entries {
+    bytes: Encoded,
+    /// By index, and then by row.
+    list: Vec<EncodedEntry>,
+    /// The keys of the unique entries, in order.
+    claims: Vec<Extent>,
+}
+
+impl Encoding {
+    /// Returns the rows if they need the whole pipeline.
+    pub fn of(ctx: &Context, node: &Modify, writer: &Writer, rows: Batch) -> Result<Encoding, Batch> {
+        let (plan, heap_bytes) = (&writer.root, rows.iter().flatten().map(Datum::heap_bytes).sum());
+        let only_index = match node.operation {
+            Operation::Insert(_) | Operation::Load if rows.width() == plan.visible && heap_bytes <= COMPUTED_BYTES => {
+                None
+            }
+            Operation::BuildIndex(id) => match plan.indexes.iter().position(|index| index.format().id == id) {
+                None => return Err(rows),
+                position => position,
+            },
+            _ => return Err(rows),
+        };
+        let row_ids = (only_index.is_none() && plan.width > plan.visible)
+            .then(|| (ctx.txn().began_at().into(), ctx.shared.row_ids.fetch_add(rows.len() as u64, Ordering::Relaxed)));
+        Ok(Encoding { plan: plan.clone(), catalog: ctx.shared.catalog.clone(), rows, heap_bytes, only_index, row_ids })
     }
-    let has_row_id = plan.width > plan.visible;
-    if has_row_id {
-        let (id, first) = (txn.began_at().into(), ctx.shared.row_ids.fetch_add(count as u64, Ordering::Relaxed));
-        rows = rows.zip(Batch::from_values((first..first + count as u64).map(|it| row_id(id, it)).collect(), count));
+
+    /// An estimate of the memory that the rows and their entries take.
+    pub fn bytes(&self) -> usize {
+        2 * (self.heap_bytes + self.rows.len() * self.rows.width() * size_of::<Datum>())
     }
-    let (mut bytes, mut entries) = (Encoded::for_rows(count), Vec::new());
-    plan.indexes.iter().try_for_each(|index| bytes.add_rows(index.format(), &rows, &mut entries))?;
-    let values = ValueWriter::new(txn, writer.snapshot);
-    if entries[..count].iter().any(|entry| values.has_large_value(bytes.get(&entry.value))) {
-        return Ok(Some(rows));
-    }
-    // A hidden row id is unique by construction.
-    entries[..count].iter_mut().for_each(|entry| entry.is_unique = !has_row_id);
-    let mut claims: Vec<&[u8]> = entries.iter().filter(|it| it.is_unique).map(|it| bytes.get(&it.key)).collect();
-    claims.sort_unstable_by(|a, b| compare_keys(a, b));
-    if !claims.is_sorted_by(|a, b| compare_keys(a, b).is_lt()) || !txn.may_insert_unlocked(&claims).await? {
-        return Ok(Some(rows));
-    }
-    let writes = entries.iter().map(|entry| {
-        let (key, write) = bytes.insertion(entry);
-        (key, PackedWrite { must_be_absent: entry.is_unique, ..write })
-    });
-    txn.put_batch(writer.snapshot, writes)?;
-    if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
-        let unique: Vec<usize> = (0..entries.len()).filter(|at| entries[*at].is_unique).collect();
-        let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&entries[*at].key).into()).collect();
-        if let Some(position) = latest::first_hidden(ctx, keys).await? {
-            let (index, row) = (unique[position] / count, rows.row(unique[position] % count).to_vec());
-            return Err(plan.indexes[index].duplicate(ctx, &row).await);
+
+    pub fn run(self) -> SqlResult<EncodedRows> {
+        let Encoding { plan, catalog, mut rows, only_index, row_ids, .. } = self;
+        if only_index.is_none() && rows.iter().any(|row| !plan.fits_columns(&catalog, row)) {
+            return Ok(EncodedRows { rows, only_index, entries: None });
         }
+        let count = rows.len();
+        if let Some((txn, first)) = row_ids {
+            rows =
+                rows.zip(Batch::from_values((first..first + count as u64).map(|it| row_id(txn, it)).collect(), count));
+        }
+        let (mut bytes, mut list) = (Encoded::for_rows(count), Vec::new());
+        for index in only_index.map_or(&plan.indexes[..], |position| &plan.indexes[position..=position]) {
+            bytes.add_rows(index.format(), &rows, &mut list)?;
+        }
+        if row_ids.is_some() {
+            // A hidden row id is unique by construction.
+            list[..count].iter_mut().for_each(|entry| entry.is_unique = false);
+        }
+        let mut claims: Vec<Extent> = list.iter().filter(|it| it.is_unique).map(|it| it.key.clone()).collect();
+        claims.sort_unstable_by(|a, b| compare_keys(bytes.get(a), bytes.get(b)));
+        let are_distinct = claims.is_sorted_by(|a, b| compare_keys(bytes.get(a), bytes.get(b)).is_lt());
+        Ok(EncodedRows { rows, only_index, entries: are_distinct.then_some(Entries { bytes, list, claims }) })
     }
-    if plan.stages.has_any(Stage::Published) {
-        txn.reserve_positions(count);
+}
+
+impl EncodedRows {
+    /// Returns the rows if they are large, if one is invalid, or if their unique keys are taken or need locks.
+    pub async fn store(self, ctx: &Context, writer: &Writer) -> SqlResult<Option<Batch>> {
+        let EncodedRows { rows, only_index, entries } = self;
+        let Some(Entries { bytes, list, claims }) = entries else { return Ok(Some(rows)) };
+        let (plan, txn, count, is_insert) = (&*writer.root, ctx.txn(), rows.len(), only_index.is_none());
+        let values = ValueWriter::new(txn, writer.snapshot);
+        if is_insert && list[..count].iter().any(|entry| values.has_large_value(bytes.get(&entry.value))) {
+            return Ok(Some(rows));
+        }
+        let claims: Vec<&[u8]> = claims.iter().map(|key| bytes.get(key)).collect();
+        if !claims.is_empty() && !txn.may_insert_unlocked(&claims).await? {
+            return Ok(Some(rows));
+        }
+        let writes = list.iter().map(|entry| {
+            let (key, write) = bytes.insertion(entry);
+            (key, PackedWrite { must_be_absent: is_insert && entry.is_unique, ..write })
+        });
+        txn.put_batch(writer.snapshot, writes)?;
+        if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
+            let unique: Vec<usize> = (0..list.len()).filter(|at| list[*at].is_unique).collect();
+            let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&list[*at].key).into()).collect();
+            if let Some(position) = latest::first_hidden(ctx, keys).await? {
+                let (index, row) = (unique[position] / count, rows.row(unique[position] % count).to_vec());
+                return Err(plan.indexes[index].duplicate(ctx, &row).await);
+            }
+        }
+        if is_insert && plan.stages.has_any(Stage::Published) {
+            txn.reserve_positions(count);
+        }
+        match only_index {
+            Some(index) => ctx.session()?.count_indexed(&plan.table, plan.indexes[index].descriptor(), count as u64),
+            None => ctx.session()?.count_writes(ctx, &plan.table, count as u64, 0, 0),
+        }
+        Ok(None)
     }
-    ctx.session()?.count_writes(ctx, &plan.table, count as u64, 0, 0);
-    Ok(None)
 }
 
 /// Returns the rows if the unique keys that they free need explicit locks.
@@ -139,10 +204,4 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
     ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
     ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
     Ok(None)
-}
-
-fn add_entries(ctx: &Context, index: &IndexPlan, rows: &Batch) -> SqlResult<()> {
-    let (mut bytes, mut entries) = (Encoded::for_rows(rows.len()), Vec::new());
-    bytes.add_rows(index.format(), rows, &mut entries)?;
-    Ok(ctx.txn().put_batch(ctx.snapshot(), entries.iter().map(|entry| bytes.insertion(entry)))?)
 }

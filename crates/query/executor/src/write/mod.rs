@@ -76,7 +76,7 @@ pub use direct::expected_path;
 pub(crate) use exclusion::{ExclusionRead, check_exclusion};
 pub(crate) use foreign_key::cast;
 pub use foreign_key::needs_user_cast;
-pub use modify::{Modification, open_modify};
+pub use modify::{Modification, WriteQueue, open_modify};
 pub use named_key::NamedKey;
 pub use partition::supports_hash_partitioning;
 pub(crate) use plan::ForeignKey;

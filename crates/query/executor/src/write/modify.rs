@@ -2,6 +2,8 @@
 //!
 //! The first run compiles the statement into a [`Modification`], which later runs reuse together with its buffers.
 
+mod queue;
+
 use std::collections::{BTreeSet, VecDeque};
 
 use catalog::{TriggerDescriptor, TriggerEvent};
@@ -13,6 +15,7 @@ use sqlstate::{ErrorKind, Retry, SqlError, SqlResult};
 use txn::WrittenBy;
 use types::{Datum, Row};
 
+pub use self::queue::WriteQueue;
 use super::after::QueueHandle;
 use super::backfill::{Build, add_to_index};
 use super::change::Change;
@@ -347,6 +350,9 @@ impl Modification {
                 // The table's functions must not choose the search path under which `input_role` computes the next rows.
                 _settings = role.map(|_| session.preserve_settings());
                 if input.is_final() && !self.is_last_write {
+                    if self.may_read_ahead(ctx, batch.len()) {
+                        return Box::pin(self.write_all(ctx, batch, input)).await.map(|()| true);
+                    }
                     let Some(declined) = self.write_directly(ctx, batch).await? else { continue };
                     batch = declined;
                 }

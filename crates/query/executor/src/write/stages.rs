@@ -74,7 +74,7 @@ impl Stages {
             FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
             FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
             FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | References | UniqueEntries,
-            FastPath::DirectIndexBuild => Entries.into(),
+            FastPath::DirectIndexBuild => Entries | UniqueEntries,
             FastPath::CheckAtCommit => {
                 storage
                     | UniqueEntries
