@@ -57,6 +57,16 @@ impl Transaction {
         Ok(())
     }
 
+    /// Sorts and spills the statement's unordered writes on several threads, if they would soon be spilled anyway. They are
+    /// complete if the statement writes no more.
+    pub async fn spill_in_parallel(&self, are_complete: bool) -> TxnResult<()> {
+        let core = self.core();
+        let Some(spill) = core.state.lock().buffer.due_spill(are_complete) else { return Ok(()) };
+        let spilled = Box::pin(spill.run(&core.client.env)).await?;
+        core.client.metrics.buffer_spills.inc();
+        core.state.lock().buffer.finish_spill(spilled)
+    }
+
     /// True if `keys`, which ascend, have no row and need no explicit lock, provided that they are written with
     /// [`PackedWrite::must_be_absent`]. The commit then finds a row that was inserted meanwhile. Otherwise the caller must
     /// lock and read them.

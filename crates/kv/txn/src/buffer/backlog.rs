@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
+use std::sync::Arc;
 
 use env::FastPath;
 use foldhash::fast::FixedState;
@@ -29,15 +30,22 @@ type SortEntry = ([u64; 2], usize);
 pub(super) struct Backlog {
     pub command: CommandId,
     pub author: CommandId,
-    /// The key and the packed value of each write, oldest first.
-    data: Vec<u8>,
-    extents: Vec<Extent>,
+    /// Shared only with the jobs of a parallel spill.
+    pub writes: Arc<Writes>,
     /// The prefixes of the indexes that were written.
     indexes: BTreeSet<Key>,
     /// Built only if keys are looked up, as for a unique index.
     lookup: RefCell<Lookup>,
 }
 
+/// The key and the packed value of each write, oldest first.
+#[derive(Clone, Default)]
+pub(super) struct Writes {
+    data: Vec<u8>,
+    extents: Vec<Extent>,
+}
+
+#[derive(Clone)]
 struct Extent {
     start: usize,
     key_len: u32,
@@ -57,36 +65,28 @@ fn hash(key: &[u8]) -> u64 {
 
 impl Backlog {
     fn new(command: CommandId, author: CommandId) -> Backlog {
-        let (data, extents, indexes, lookup) = Default::default();
-        Backlog { command, author, data, extents, indexes, lookup }
+        let (writes, indexes, lookup) = Default::default();
+        Backlog { command, author, writes, indexes, lookup }
     }
 
     pub fn bytes(&self) -> usize {
-        self.data.len() + self.extents.len() * WRITE_BYTES
+        self.writes.data.len() + self.writes.len() * WRITE_BYTES
+    }
+
+    /// The memory that its writes would take besides, as a part of the map.
+    fn growth_in_map(&self) -> usize {
+        self.writes.len() * (VERSION_BYTES - WRITE_BYTES)
     }
 
     #[inline]
     fn push(&mut self, index: &[u8], key: &[u8], write: PackedWrite<'_>) {
-        self.indexes.insert(index.into());
-        self.extents.push(Extent {
-            start: self.data.len(),
-            key_len: key.len() as u32,
-            write_len: write.bytes() as u32,
-        });
-        self.data.extend_from_slice(key);
-        write.encode(&mut self.data);
-    }
-
-    #[inline]
-    fn key(&self, number: usize) -> &[u8] {
-        let Extent { start, key_len, .. } = self.extents[number];
-        &self.data[start..][..key_len as usize]
-    }
-
-    #[inline]
-    fn write(&self, number: usize) -> PackedWrite<'_> {
-        let Extent { start, key_len, write_len } = self.extents[number];
-        PackedWrite::decode(&self.data[start + key_len as usize..][..write_len as usize])
+        if !self.indexes.contains(index) {
+            self.indexes.insert(index.into());
+        }
+        let Writes { data, extents } = Arc::make_mut(&mut self.writes);
+        extents.push(Extent { start: data.len(), key_len: key.len() as u32, write_len: write.bytes() as u32 });
+        data.extend_from_slice(key);
+        write.encode(data);
     }
 
     /// True if a read of `span` below the command `below` may see one of the writes.
@@ -98,21 +98,50 @@ impl Backlog {
     /// The newest write of `key`.
     pub fn get(&self, key: &[u8]) -> Option<PackedWrite<'_>> {
         index_prefix(key).filter(|index| self.indexes.contains(*index))?;
-        let Lookup { newest, writes } = &mut *self.lookup.borrow_mut();
-        for number in std::mem::replace(writes, self.extents.len())..self.extents.len() {
-            let (key, hashed) = (self.key(number), hash(self.key(number)));
-            let is_same = |other: &(u64, usize)| other.0 == hashed && self.key(other.1) == key;
+        let (Lookup { newest, writes: known }, writes) = (&mut *self.lookup.borrow_mut(), &*self.writes);
+        for number in std::mem::replace(known, writes.len())..writes.len() {
+            let (key, hashed) = (writes.key(number), hash(writes.key(number)));
+            let is_same = |other: &(u64, usize)| other.0 == hashed && writes.key(other.1) == key;
             newest.entry(hashed, is_same, |other| other.0).insert((hashed, number));
         }
         let hashed = hash(key);
-        newest.find(hashed, |other| other.0 == hashed && self.key(other.1) == key).map(|found| self.write(found.1))
+        newest.find(hashed, |other| other.0 == hashed && writes.key(other.1) == key).map(|found| writes.write(found.1))
     }
 
-    /// Sorts the writes by key, and those of one key from the oldest to the newest.
-    fn sorted(&self) -> Vec<SortEntry> {
+    /// Frees the hash table, whose memory a sort needs.
+    pub fn drop_lookup(&self) {
         self.lookup.take();
-        let mut entries: Vec<_> =
-            (0..self.extents.len()).map(|number| (abbreviation(self.key(number)), number)).collect();
+    }
+
+    pub fn spill(&self, scratch: &dyn Scratch) -> TxnResult<Run> {
+        self.drop_lookup();
+        self.writes.spill(&Span::all(), self.command, self.author, scratch)
+    }
+}
+
+impl Writes {
+    pub fn len(&self) -> usize {
+        self.extents.len()
+    }
+
+    #[inline]
+    pub fn key(&self, number: usize) -> &[u8] {
+        let Extent { start, key_len, .. } = self.extents[number];
+        &self.data[start..][..key_len as usize]
+    }
+
+    #[inline]
+    fn write(&self, number: usize) -> PackedWrite<'_> {
+        let Extent { start, key_len, write_len } = self.extents[number];
+        PackedWrite::decode(&self.data[start + key_len as usize..][..write_len as usize])
+    }
+
+    /// Sorts the writes in `span` by key, and those of one key from the oldest to the newest.
+    fn sorted(&self, span: &Span) -> Vec<SortEntry> {
+        let (start, end) = (&span.start[..], &span.end[..]);
+        let is_within = |key: &[u8]| compare_keys(start, key).is_le() && compare_keys(key, end).is_lt();
+        let within = (0..self.len()).filter(|number| is_within(self.key(*number)));
+        let mut entries: Vec<_> = within.map(|number| (abbreviation(self.key(number)), number)).collect();
         entries.sort_unstable_by_key(|([high, low], _)| u128::from(*high) << 64 | u128::from(*low));
         for ties in entries.chunk_by_mut(|a, b| a.0 == b.0) {
             ties.sort_unstable_by(|a, b| compare_keys(self.key(a.1), self.key(b.1)).then(a.1.cmp(&b.1)));
@@ -120,14 +149,11 @@ impl Backlog {
         entries
     }
 
-    pub fn spill(&self, scratch: &dyn Scratch) -> TxnResult<Run> {
-        let mut run = Run::with_filter(self.extents.len());
-        for writes in self.sorted().chunk_by(|a, b| a.0 == b.0 && self.key(a.1) == self.key(b.1)) {
-            let version = |(_, number): &SortEntry| PackedVersion {
-                command: self.command,
-                author: self.author,
-                write: self.write(*number),
-            };
+    /// The run of the writes in `span`. Its filter has the size for all writes.
+    pub fn spill(&self, span: &Span, command: CommandId, author: CommandId, scratch: &dyn Scratch) -> TxnResult<Run> {
+        let mut run = Run::with_filter(self.len());
+        for writes in self.sorted(span).chunk_by(|a, b| a.0 == b.0 && self.key(a.1) == self.key(b.1)) {
+            let version = |(_, number): &SortEntry| PackedVersion { command, author, write: self.write(*number) };
             run.push(self.key(writes[0].1), writes.iter().map(version));
             run.spill(scratch)?;
         }
@@ -162,20 +188,23 @@ impl Buffer {
         true
     }
 
+    /// True if the backlog is too large to become a part of the map.
+    pub(super) fn exceeds_map(&self, backlog: &Backlog) -> bool {
+        backlog.growth_in_map() > self.limit_bytes / SPILLED_DIVISOR
+    }
+
     /// Empties the backlog into the map, or into a run if it is large.
     pub fn sort_backlog(&mut self) -> TxnResult<()> {
         let Some(backlog) = &self.backlog else { return Ok(()) };
+        let growth = if self.exceeds_map(backlog) { self.limit_bytes } else { backlog.growth_in_map() };
         self.unordered = Default::default();
-        let growth = backlog.extents.len() * (VERSION_BYTES - WRITE_BYTES);
-        self.spill_if_full(if growth > self.limit_bytes / SPILLED_DIVISOR { self.limit_bytes } else { growth })?;
+        self.spill_if_full(growth)?;
         let Some(backlog) = self.backlog.take() else { return Ok(()) };
-        for (_, number) in backlog.sorted() {
-            let write = Write::copy_of(backlog.write(number));
-            self.insert(
-                backlog.key(number).into(),
-                Version { command: backlog.command, author: backlog.author, write },
-                None,
-            );
+        backlog.drop_lookup();
+        let Backlog { command, author, writes, .. } = *backlog;
+        for (_, number) in writes.sorted(&Span::all()) {
+            let write = Write::copy_of(writes.write(number));
+            self.insert(writes.key(number).into(), Version { command, author, write }, None);
         }
         Ok(())
     }

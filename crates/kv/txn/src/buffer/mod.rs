@@ -12,6 +12,7 @@ mod backlog;
 mod emptied;
 mod filter;
 mod merge;
+mod parallel_spill;
 mod run;
 mod tail;
 
@@ -314,7 +315,7 @@ impl Buffer {
                 why: format!("the transaction's writes do not fit into {} bytes", self.limit_bytes),
             });
         };
-        self.spill(&*scratch)
+        self.spill(&*scratch, None)
     }
 
     fn reserve(&mut self, wanted: usize) -> Result<(), env::BudgetExceeded> {
@@ -328,7 +329,8 @@ impl Buffer {
         }
     }
 
-    fn spill(&mut self, scratch: &dyn Scratch) -> TxnResult<()> {
+    /// `of_backlog` is the backlog's run, if that is written already.
+    fn spill(&mut self, scratch: &dyn Scratch, of_backlog: Option<Run>) -> TxnResult<()> {
         tracing::debug!(bytes = self.unspilled_bytes(), "spilling a write buffer");
         self.spilled_bytes += self.unspilled_bytes();
         for Tail { mut run, .. } in self.tails.drain(..) {
@@ -344,7 +346,9 @@ impl Buffer {
         self.journal.clear();
         self.stale_entries = 0;
         self.bytes = 0;
-        self.runs.extend(self.backlog.as_ref().map(|backlog| backlog.spill(scratch)).transpose()?);
+        if let Some(backlog) = &self.backlog {
+            self.runs.push(of_backlog.map_or_else(|| backlog.spill(scratch), Ok)?);
+        }
         self.backlog = None;
         if let Some(reserved) = &mut self.reserved {
             reserved.clear();

@@ -137,6 +137,23 @@ impl Run {
         Ok(())
     }
 
+    /// Adds a run of higher keys, which may be empty. Both are completely spilled to one file, and have filters of one size.
+    pub fn append_spilled(&mut self, other: Run) {
+        let is_spilled = |run: &Run| run.spilled == run.len();
+        assert!(is_spilled(self) && is_spilled(&other), "only spilled runs are joined");
+        if other.keys == 0 {
+            return;
+        }
+        assert!(self.keys == 0 || self.last_key() < other.first_key(0), "runs are joined in key order");
+        self.filter.as_mut().expect("a spilled run has a filter").add_all(&other.filter.expect("so has the other"));
+        self.blocks.extend(other.blocks);
+        (self.spilled, self.last_closed_key, self.file) = (self.blocks.len(), other.last_closed_key, other.file);
+        self.keys += other.keys;
+        self.block_bytes += other.block_bytes;
+        self.first_command = self.first_command.min(other.first_command);
+        self.last_command = self.last_command.max(other.last_command);
+    }
+
     #[inline]
     pub fn last_key(&self) -> &[u8] {
         self.open.last_key().unwrap_or_else(|| &self.last_closed_key)
@@ -310,7 +327,7 @@ impl<'a> RunCursor<'a> {
     }
 }
 
-fn cannot_write(error: std::io::Error) -> TxnError {
+pub(super) fn cannot_write(error: std::io::Error) -> TxnError {
     if error.kind() == std::io::ErrorKind::StorageFull {
         return TxnError::DiskFull { why: "The transaction's writes do not fit into a temporary file.".to_owned() };
     }

@@ -228,3 +228,38 @@ fn unordered_writes_of_a_large_statement_are_packed_and_then_sorted() {
     let page = buffer.page(&Span::all(), false, CommandId::MAX, usize::MAX).unwrap();
     assert!(page.entries.into_iter().map(|(key, _)| key).eq((0..10_000).map(long_key)));
 }
+
+#[tokio::test]
+async fn a_parallel_spill_makes_one_run_of_the_newest_writes() {
+    const WRITES: u32 = 40_000;
+    let long_key = |number: u32| Key::from([&key(0)[..], &number.to_be_bytes()].concat());
+    let command = CommandId(1);
+    let add = |buffer: &mut Buffer, number: u32, value: &[u8]| {
+        let write = PackedWrite { value: Some(value), ..PackedWrite::default() };
+        buffer.put_packed(&long_key(number), write, command, command, &Boundaries::new()).unwrap();
+    };
+    // With few keys, some parts are empty.
+    for (keys, changes_meanwhile) in [(15_000, false), (300, false), (15_000, true)] {
+        let mut buffer = Buffer::new(8 << 20, Some(Arc::new(MemoryScratch::default())), None);
+        let mut newest = BTreeMap::new();
+        for write in 0..WRITES {
+            let number = if keys == 300 && write > 5000 { 0 } else { write * 7919 % keys };
+            add(&mut buffer, number, &write.to_be_bytes());
+            newest.insert(long_key(number), Some(Bytes::copy_from_slice(&write.to_be_bytes())));
+        }
+        assert!(buffer.due_spill(false).is_none(), "the buffer has space for more");
+        let spilled = buffer.due_spill(true).unwrap().run(&env::Env::os()).await.unwrap();
+        if changes_meanwhile {
+            add(&mut buffer, 0, b"late");
+            newest.insert(long_key(0), Some(Bytes::from("late")));
+        }
+        buffer.finish_spill(spilled).unwrap();
+        assert_eq!(buffer.backlog.is_some(), changes_meanwhile);
+        assert!(buffer.runs() <= 3, "the tail, the map and the backlog");
+        assert!(newest.iter().all(|(key, value)| buffer.get(key, CommandId::MAX).unwrap().as_ref() == Some(value)));
+        assert_eq!(
+            buffer.page(&Span::all(), false, CommandId::MAX, usize::MAX).unwrap().entries,
+            Vec::from_iter(newest)
+        );
+    }
+}

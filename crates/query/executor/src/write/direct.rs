@@ -163,6 +163,7 @@ impl EncodedRows {
             (key, PackedWrite { must_be_absent: is_insert && entry.is_unique, ..write })
         });
         txn.put_batch(writer.snapshot, writes)?;
+        txn.spill_in_parallel(false).await?;
         if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
             let unique: Vec<usize> = (0..list.len()).filter(|at| list[*at].is_unique).collect();
             let keys: Vec<Key> = unique.iter().map(|at| bytes.get(&list[*at].key).into()).collect();
@@ -202,6 +203,7 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
     }
     let deletion = PackedWrite { changes_key: true, ..PackedWrite::default() };
     ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
+    ctx.txn().spill_in_parallel(false).await?;
     ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
     Ok(None)
 }

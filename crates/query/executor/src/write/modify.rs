@@ -427,6 +427,9 @@ impl Modification {
     /// Runs the AFTER events, unless other parts of the statement share them. Returns the number of changed rows.
     pub async fn finish(&mut self, ctx: &Context) -> SqlResult<u64> {
         let ctx = self.advanced.as_ref().unwrap_or(ctx);
+        if self.count > crate::BATCH_ROWS as u64 {
+            ctx.txn().spill_in_parallel(true).await?;
+        }
         if self.has_statement_events {
             let (events, mut queue) = (self.node.operation.events(), self.queue.lock().await);
             Box::pin(queue.end(ctx, &self.writer.root, &self.writer.assigned, &events)).await?;
