@@ -5,6 +5,8 @@ use std::ops::Bound;
 
 use keyspace::{Key, Span, index_prefix};
 
+use crate::lazy::Lazy;
+
 /// What a transaction is about to do with keys that it locks implicitly.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WriteKind {
@@ -21,11 +23,11 @@ pub(crate) struct Inserts {
     /// See [`Transaction::prefer_runs`](crate::Transaction::prefer_runs).
     pub prefers_runs: bool,
     /// The written keys about which a leader has asked.
-    pub made_explicit: BTreeSet<Key>,
+    pub made_explicit: Lazy<BTreeSet<Key>>,
     /// The starts and ends of spans in which it has an intention and no other transaction holds a key, by [`WriteKind`].
-    free: [BTreeMap<Key, Key>; 2],
+    free: [Lazy<BTreeMap<Key, Key>>; 2],
     /// The prefixes of the indexes in which another transaction has claimed a key.
-    contended: BTreeSet<Key>,
+    contended: Lazy<BTreeSet<Key>>,
 }
 
 impl Inserts {

@@ -23,7 +23,7 @@
 //! | file | contents |
 //! | --- | --- |
 //! | `client.rs`, `options.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
-//! | `shared.rs`, `state.rs` | the state of the node, and of one transaction |
+//! | `shared.rs`, `state.rs`, `lazy.rs` | the state of the node, and of one transaction |
 //! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, sending requests to leaders, and merging a branch with its bases |
@@ -50,6 +50,7 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod lazy;
 mod options;
 mod readers;
 mod registered_snapshot;
@@ -126,6 +127,7 @@ pub mod fake;
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::branch::{Base, Link, TypeOid};
 pub use rpc::cluster::{IDS_PER_REQUEST_MAX, IdKind};
+pub use rpc::local::RowVisitor;
 pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,

@@ -2,6 +2,7 @@
 //! The test `architecture` checks that every file is listed here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
+mod allocations;
 mod branches;
 mod catalog_cache;
 mod catalog_changes;
@@ -11,6 +12,7 @@ mod cluster;
 mod colocation;
 mod column_cache;
 mod commit_footprints;
+mod compiled_writes;
 mod formation;
 mod forwarded_inserts;
 mod forwarding;
@@ -24,8 +26,9 @@ mod incremental_views;
 mod index_advice;
 mod large_values;
 mod load;
-mod local_cluster;
 #[cfg(debug_assertions)]
+mod local_calls;
+mod local_cluster;
 mod lock_counts;
 mod lost_locks;
 mod on_disk;
@@ -35,6 +38,7 @@ mod prepared_transactions;
 mod privileges;
 mod processes;
 mod regions;
+mod reruns;
 mod resource_groups;
 mod retention;
 mod round_trips;
