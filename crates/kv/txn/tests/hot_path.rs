@@ -13,8 +13,8 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::cluster::IdKind;
 use rpc::local::{LocalGet, LocalRanges, LocalValue};
 use rpc::range::{
-    KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeBody, RangeDescriptor, RangeReply, ReadReply, ReadResult,
-    ReplicaDescriptor, ReplicaRole, Writes,
+    Allocation, KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeBody, RangeDescriptor, RangeReply, ReadReply,
+    ReadResult, ReplicaDescriptor, ReplicaRole, SequenceRequest, Writes,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult, fake};
@@ -75,6 +75,10 @@ impl LocalRanges for Instant {
 
     fn get_undated(&self, _range: RangeId, _epoch: Epoch, _key: &Key) -> Option<Option<Bytes>> {
         Some(Some(Bytes::from_static(b"v")))
+    }
+
+    fn allocate(&self, _range: RangeId, _epoch: Epoch, _wanted: &SequenceRequest) -> Option<Allocation> {
+        None
     }
 
     fn commit<'a>(&'a self, _: RangeId, _: Epoch, writes: &'a Writes) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
