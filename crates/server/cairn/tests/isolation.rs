@@ -8,7 +8,7 @@ use crate::isolation_runner;
 use crate::process;
 
 /// Every spec, with the statements that split its tables after its setup.
-const SEVERAL_RANGES: [(&str, &str); 26] = [
+const SEVERAL_RANGES: [(&str, &str); 27] = [
     ("hermitage", "ALTER TABLE test SPLIT AT VALUES (2), (3), (4)"),
     ("foreign_keys", "ALTER TABLE parent SPLIT AT VALUES (2); ALTER TABLE child SPLIT AT VALUES (1)"),
     ("moved_children", ""),
