@@ -1,5 +1,7 @@
 //! The buffer against a simple model: a list of all writes, searched from the end.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
 
 use super::*;
