@@ -57,6 +57,16 @@ impl Transaction {
         Ok(())
     }
 
+    /// Sorts and spills the statement's unordered writes on several threads, if they would soon be spilled anyway. They are
+    /// complete if the statement writes no more.
+    pub async fn spill_in_parallel(&self, are_complete: bool) -> TxnResult<()> {
+        let core = self.core();
+        let Some(spill) = core.state.lock().buffer.due_spill(are_complete) else { return Ok(()) };
+        let spilled = Box::pin(spill.run(&core.client.env)).await?;
+        core.client.metrics.buffer_spills.inc();
+        core.state.lock().buffer.finish_spill(spilled)
+    }
+
     /// True if `keys`, which ascend, have no row and need no explicit lock, provided that they are written with
     /// [`PackedWrite::must_be_absent`]. The commit then finds a row that was inserted meanwhile. Otherwise the caller must
     /// lock and read them.
@@ -72,8 +82,9 @@ impl Transaction {
             // In a sorted load, all keys are above the buffered ones.
             let span = || Span::new(keys[0].into(), Key::from(keys[keys.len() - 1]).successor());
             let may_be_buffered = keys.len() < SPAN_CHECK_KEYS_MIN || state.buffer.may_show(&span(), CommandId::MAX);
+            let is_span_owned = keys.len() >= SPAN_CHECK_KEYS_MIN && state.owned.contains_span(&span());
             for key in keys {
-                let is_owned = state.owned.contains(key);
+                let is_owned = is_span_owned || state.owned.contains(key);
                 if !is_owned && !is_large || may_be_buffered && state.buffer.writes(key)? {
                     return Ok(false);
                 }

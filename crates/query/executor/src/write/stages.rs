@@ -73,7 +73,8 @@ impl Stages {
             }
             FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
             FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
-            FastPath::DirectIndexBuild => Entries.into(),
+            FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | References | UniqueEntries,
+            FastPath::DirectIndexBuild => Entries | UniqueEntries,
             FastPath::CheckAtCommit => {
                 storage
                     | UniqueEntries
