@@ -196,8 +196,11 @@ impl CatalogCache {
         self.rows_read.fetch_add(difference.rows_read, Ordering::Relaxed);
         difference.deleted.iter().for_each(|id| catalog.set_stored_size(*id, 0));
         difference.sizes.iter().for_each(|(id, bytes)| catalog.set_stored_size(*id, *bytes));
-        difference.deleted.into_iter().for_each(|(kind, oid)| catalog.remove(kind, oid));
-        difference.written.iter().for_each(|(committed, descriptor)| catalog.put(*committed, descriptor.clone()));
+        difference.deleted.into_iter().for_each(|(kind, oid)| catalog.remove_stored(kind, oid));
+        difference
+            .written
+            .iter()
+            .for_each(|(committed, descriptor)| catalog.put_stored(*committed, descriptor.clone()));
         let Some(converter) = self.converter else { return };
         catalog.set_row_tracer(converter);
         let converted =

@@ -137,9 +137,9 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) 
     // A new partition takes rows only from the default partition, whose own descriptor then changes.
     if let (RelationKind::Partitioned(old), RelationKind::Partitioned(new)) = (&old.kind, &mut new.kind)
         && how != TableUse::Read
+        && new.partitions.includes(&old.partitions)
     {
-        let known: BTreeSet<Oid> = old.partitions.iter().map(|partition| partition.table).collect();
-        new.partitions.retain(|partition| known.contains(&partition.table));
+        new.partitions = old.partitions.clone();
     }
     if how != TableUse::Read {
         let known: BTreeSet<Oid> = old.children.iter().copied().collect();
@@ -170,6 +170,8 @@ fn erase_table(table: &TableDescriptor, how: TableUse) -> TableDescriptor {
         indexes: blank.indexes,
         rewrite: blank.rewrite,
         newer_constraints: blank.newer_constraints,
+        // It is compared in the parent's scheme.
+        own_bound: blank.own_bound,
         // Names, counters and settings that do not decide which rows are valid or how they are stored.
         schema: blank.schema,
         name: blank.name,

@@ -48,7 +48,7 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescript
 
 /// An index of a partitioned table is valid once every partition has an index attached to it.
 fn is_valid(cx: &VirtualContext<'_>, table: &TableDescriptor, index: &IndexDescriptor) -> bool {
-    let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+    let partitions = table.partition_scheme().into_iter().flat_map(|scheme| scheme.partitions.iter());
     let mut partitions = partitions.filter_map(|partition| cx.catalog.table(partition.table));
     index.state != IndexState::WriteOnly
         && partitions.all(|partition| partition.indexes.iter().any(|own| own.parent == Some(index.oid)))

@@ -15,6 +15,7 @@ mod large_catalog;
 mod large_statements;
 mod load_control;
 mod loads;
+mod long_migrations;
 mod monitoring;
 mod nested;
 mod newer_catalog;

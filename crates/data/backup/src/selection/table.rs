@@ -113,6 +113,7 @@ fn members(source: &Catalog, root: &Table) -> Vec<TableDescriptor> {
 fn detach(table: &mut TableDescriptor, own: &BTreeSet<Oid>) -> Vec<String> {
     (table.database, table.schema) = (Oid(0), Oid(0));
     if table.partition_of.take_if(|parent| !own.contains(parent)).is_some() {
+        table.own_bound = None;
         table.indexes.iter_mut().for_each(|index| index.parent = None);
         table.checks.iter_mut().for_each(|check| check.inherited = false);
         table.triggers.iter_mut().for_each(|trigger| trigger.parent = None);

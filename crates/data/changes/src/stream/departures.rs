@@ -66,7 +66,7 @@ impl Departures<'_> {
     fn catalog_with(&self, descriptors: Vec<Descriptor>, dropped_publications: &[u32]) -> Arc<Catalog> {
         let (mut catalog, at) = (self.before.clone(), self.after.base().before());
         dropped_publications.iter().for_each(|oid| catalog.remove(DescriptorKind::Publication, Oid(*oid)));
-        descriptors.into_iter().for_each(|descriptor| catalog.put(at, descriptor));
+        descriptors.into_iter().for_each(|descriptor| catalog.put_stored(at, descriptor));
         catalog.set_base(at);
         Arc::new(catalog)
     }

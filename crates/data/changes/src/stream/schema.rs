@@ -270,8 +270,8 @@ fn apply(catalog: &mut Catalog, at: Timestamp, key: &[u8], value: Option<&[u8]>)
     let corrupt =
         || SqlError::new(sqlstate::DATA_CORRUPTED, format!("catalog row {} cannot be decoded", Key::from(key)));
     match value {
-        Some(value) => catalog.put(at, Descriptor::decode(value).ok_or_else(corrupt)?),
-        None => catalog.remove(kind, oid),
+        Some(value) => catalog.put_stored(at, Descriptor::decode(value).ok_or_else(corrupt)?),
+        None => catalog.remove_stored(kind, oid),
     }
     Ok(())
 }

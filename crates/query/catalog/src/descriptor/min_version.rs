@@ -16,7 +16,11 @@ pub(crate) const SUPPORTED: u32 = V9;
 type Feature = (u32, fn(&TableDescriptor) -> bool);
 
 /// The features of relations that the previous release lacks.
-const NEW_FEATURES: &[Feature] = &[(V9, |table| table.colocate_with.is_some())];
+const NEW_FEATURES: &[Feature] = &[
+    (V9, |table| table.colocate_with.is_some()),
+    (V9, |table| table.own_bound.is_some()),
+    (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
+];
 
 impl Descriptor {
     /// The cluster version that must be active before the descriptor is written.

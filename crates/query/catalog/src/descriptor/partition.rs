@@ -1,8 +1,18 @@
 //! Declarative partitioning.
 //!
-//! The partitioned table holds the bounds of all its partitions. Routing and pruning therefore need only that descriptor,
+//! In memory, a partitioned table has the bounds of all its partitions. Routing and pruning therefore need only that descriptor,
 //! and attaching a partition invalidates the plans that use it.
+//!
+//! Each bound is stored in the row of its partition, so that a new one does not rewrite the others, and
+//! [`Catalog::put_stored`](crate::Catalog::put_stored) links it to the parent. The parent's row is still written by each change of
+//! its partitions. That row lists the partitions that were attached before cluster version 9.
 
+use std::collections::BTreeSet;
+use std::ops::Index;
+use std::sync::{Arc, OnceLock};
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 pub use syntax::ast::PartitionStrategy;
 use types::{KeyFormat, Oid};
 
@@ -15,7 +25,7 @@ pub struct PartitionScheme {
     /// `expressions`.
     pub columns: Vec<IndexColumn>,
     pub expressions: Vec<StoredExpr>,
-    pub partitions: Vec<Partition>,
+    pub partitions: PartitionList,
     /// How keys are compared with bounds, and hashed. It never changes, because it has placed the rows.
     pub key_format: KeyFormat,
 }
@@ -23,6 +33,14 @@ pub struct PartitionScheme {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Partition {
     pub table: Oid,
+    pub bound: PartitionBound,
+}
+
+/// The bound that a partition stores in its own row.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OwnBound {
+    /// It is higher than those of the siblings that were attached earlier.
+    pub ordinal: u64,
     pub bound: PartitionBound,
 }
 
@@ -56,7 +74,8 @@ impl PartitionScheme {
         columns: Vec<IndexColumn>,
         expressions: Vec<StoredExpr>,
     ) -> PartitionScheme {
-        PartitionScheme { strategy, columns, expressions, partitions: Vec::new(), key_format: KeyFormat::Untyped }
+        let partitions = PartitionList::default();
+        PartitionScheme { strategy, columns, expressions, partitions, key_format: KeyFormat::Untyped }
     }
 
     /// The expression of a key part; `None` if the part is a plain column.
@@ -70,5 +89,105 @@ impl PartitionScheme {
 
     pub fn default_partition(&self) -> Option<Oid> {
         self.partitions.iter().find(|partition| partition.bound == PartitionBound::Default).map(|found| found.table)
+    }
+}
+
+/// The partitions of a table, in the order in which they were attached. A copy shares what it does not change.
+#[derive(Clone, Debug, Default)]
+pub struct PartitionList {
+    /// Those that the parent's row lists. They come first.
+    listed: Arc<Vec<Partition>>,
+    /// Those that have an [`OwnBound`], by its ordinal. While a version is loaded, two may have the same one.
+    linked: OrdMap<(u64, Oid), Arc<Partition>>,
+    /// The values of `linked`, collected by the first access by position.
+    by_position: Arc<OnceLock<Vec<Arc<Partition>>>>,
+}
+
+impl PartitionList {
+    pub fn len(&self) -> usize {
+        self.listed.len() + self.linked.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Partition> {
+        self.listed.iter().chain(self.linked.values().map(|partition| &**partition))
+    }
+
+    /// The partitions that the parent's row lists.
+    pub fn listed(&self) -> &[Partition] {
+        &self.listed
+    }
+
+    /// Adds a partition to the parent's row.
+    pub fn list(&mut self, partition: Partition) {
+        Arc::make_mut(&mut self.listed).push(partition);
+    }
+
+    pub fn unlist(&mut self, table: Oid) {
+        Arc::make_mut(&mut self.listed).retain(|partition| partition.table != table);
+    }
+
+    /// The ordinal of a new partition.
+    pub fn next_ordinal(&self) -> u64 {
+        self.linked.get_max().map_or(0, |((ordinal, _), _)| ordinal + 1)
+    }
+
+    /// Adds a partition that stores its own bound.
+    pub fn link(&mut self, table: Oid, own: &OwnBound) {
+        self.linked.insert((own.ordinal, table), Arc::new(Partition { table, bound: own.bound.clone() }));
+        self.by_position = Arc::default();
+    }
+
+    pub fn unlink(&mut self, table: Oid, own: &OwnBound) {
+        self.linked.remove(&(own.ordinal, table));
+        self.by_position = Arc::default();
+    }
+
+    /// Replaces the linked partitions by those of `other`.
+    pub(crate) fn take_links(&mut self, other: &PartitionList) {
+        (self.linked, self.by_position) = (other.linked.clone(), other.by_position.clone());
+    }
+
+    pub(crate) fn has_links(&self) -> bool {
+        !self.linked.is_empty()
+    }
+
+    /// A copy in which `change` has been applied to each partition.
+    pub(crate) fn changed(&self, mut change: impl FnMut(&mut Partition)) -> PartitionList {
+        let mut changed = PartitionList { listed: self.listed.clone(), ..PartitionList::default() };
+        Arc::make_mut(&mut changed.listed).iter_mut().for_each(&mut change);
+        for ((ordinal, _), partition) in &self.linked {
+            let mut partition = Partition::clone(partition);
+            change(&mut partition);
+            changed.linked.insert((*ordinal, partition.table), Arc::new(partition));
+        }
+        changed
+    }
+
+    /// True if every partition of `earlier` is still here, with the same bound.
+    pub fn includes(&self, earlier: &PartitionList) -> bool {
+        let known: BTreeSet<Oid> = earlier.listed.iter().map(|partition| partition.table).collect();
+        self.listed.iter().filter(|partition| known.contains(&partition.table)).eq(earlier.listed.iter())
+            && earlier.linked.diff(&self.linked).all(|item| matches!(item, DiffItem::Add(..)))
+    }
+}
+
+impl PartialEq for PartitionList {
+    fn eq(&self, other: &PartitionList) -> bool {
+        self.listed == other.listed && self.linked == other.linked
+    }
+}
+
+impl Index<usize> for PartitionList {
+    type Output = Partition;
+
+    fn index(&self, position: usize) -> &Partition {
+        match position.checked_sub(self.listed.len()) {
+            Some(linked) => &self.by_position.get_or_init(|| self.linked.values().cloned().collect())[linked],
+            None => &self.listed[position],
+        }
     }
 }

@@ -8,7 +8,7 @@ use types::{Oid, SqlType, UserTypeKind};
 
 use super::{
     Acl, AclClass, AclItem, CheckDescriptor, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexColumn,
-    IndexDescriptor, IndexState, ObjectId, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery,
+    IndexDescriptor, IndexState, ObjectId, OwnBound, PartitionScheme, PolicyDescriptor, StoredExpr, StoredQuery,
     TriggerDescriptor,
 };
 
@@ -43,8 +43,10 @@ pub struct TableDescriptor {
     pub triggers: Vec<TriggerDescriptor>,
     /// `DISABLE TRIGGER ALL`: writes to this table neither check the foreign keys that it had then nor run their actions.
     pub foreign_keys_disabled: bool,
-    /// The partitioned table of which this is a partition. It holds the bound.
+    /// The partitioned table of which this is a partition. Its scheme has the bound.
     pub partition_of: Option<Oid>,
+    /// The stored form of that bound, unless the parent's row lists it.
+    pub own_bound: Option<Arc<OwnBound>>,
     /// The parents that INHERITS names, in order.
     pub inherits: Vec<Oid>,
     /// The permanent tables that inherit directly from this one. [`Catalog::child_tables`](crate::Catalog::child_tables) also
@@ -196,6 +198,7 @@ impl TableDescriptor {
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             partition_of: None,
+            own_bound: None,
             inherits: Vec::new(),
             children: Vec::new(),
             had_children: false,

@@ -19,7 +19,7 @@ use types::casts::CastContext;
 use types::text_search::{Definition as TextSearchDefinition, Template};
 use types::{KeyFormat, Oid};
 
-use self::record::{Record, Value, codes, fields, put_field, read_field, record, variants};
+use self::record::{Field, Record, Value, codes, fields, put_field, read_field, record, variants};
 use crate::descriptor::*;
 
 /// Raised when a reader of the old format would misunderstand the new one. New fields alone do not raise it.
@@ -151,7 +151,7 @@ record!(TableDescriptor {
     11 checks, 12 foreign_keys, 13 referenced_by, 14 options, 15 replica_identity, 16 replica_index, 17 persistence,
     18 triggers, 19 partition_of, 20 constraint_epoch, 21 foreign_keys_disabled, 22 acl, 23 column_acls, 24 row_type_acl,
     25 row_security, 26 force_row_security, 27 policies, 28 truncations, 40 inherits, 41 children, 42 had_children,
-    60 rewrite, 70 colocate_with,
+    60 rewrite, 70 colocate_with, 71 own_bound,
 } without newer_constraints);
 record!(TableRewrite { 1 job, 2 target, 3 values, 4 settings, 5 sequences, 6 uses, 7 relations_hash });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
@@ -197,10 +197,27 @@ codes!(StatisticsKind { 1 Distinct, 2 Dependencies, 3 CommonValues });
 record!(PartitionScheme { 1 strategy, 2 columns, 3 expressions, 4 partitions, 5 key_format });
 codes!(PartitionStrategy { 1 Range, 2 List, 3 Hash });
 record!(Partition { 1 table, 2 bound });
+record!(OwnBound { 1 ordinal, 2 bound });
 variants!(PartitionBound {
     1 Default {}, 2 List { 1 0: values }, 3 Range { 1 from: from, 2 to: to }, 4 Hash { 1 modulus: modulus, 2 remainder: remainder },
 });
 variants!(RangeDatum { 1 MinValue {}, 2 Value { 1 0: value }, 3 MaxValue {} });
+
+/// The other partitions are in their own rows.
+impl Field for PartitionList {
+    fn put(&self, tag: u64, out: &mut Vec<u8>) {
+        self.listed().iter().for_each(|partition| put_field(tag, partition, out));
+    }
+
+    fn absent() -> Option<PartitionList> {
+        Some(PartitionList::default())
+    }
+
+    fn take(slot: &mut Option<PartitionList>, bytes: &[u8]) -> Option<()> {
+        slot.get_or_insert_default().list(Partition::decode(bytes)?);
+        Some(())
+    }
+}
 
 impl Value for RelationKind {
     fn encode(&self, out: &mut Vec<u8>) {

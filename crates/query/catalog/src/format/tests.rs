@@ -59,9 +59,8 @@ fn samples() -> Vec<Descriptor> {
     let relation = |kind| TableDescriptor::empty(Oid(16_410), Oid(5), PUBLIC, "r", kind).into();
     let range = PartitionBound::Range { from: vec![RangeDatum::MinValue], to: vec![RangeDatum::Value(number(7))] };
     let bounds = [range, PartitionBound::Default, PartitionBound::Hash { modulus: 2, remainder: 0 }];
-    let partitions = bounds.map(|bound| Partition { table: Oid(16_411), bound }).to_vec();
-    let scheme =
-        PartitionScheme { partitions, ..PartitionScheme::new(PartitionStrategy::Range, Vec::new(), Vec::new()) };
+    let mut scheme = PartitionScheme::new(PartitionStrategy::Range, Vec::new(), Vec::new());
+    bounds.into_iter().for_each(|bound| scheme.partitions.list(Partition { table: Oid(16_411), bound }));
     let label = EnumLabel { oid: Oid(16_421), name: "x".into(), key: vec![0, 255].into(), sort_order: 1.5 };
     let ty = |kind, definition| {
         TypeDescriptor::new(user_type(kind, Oid(16_420)).oid, Oid(5), PUBLIC, "ty", definition).into()

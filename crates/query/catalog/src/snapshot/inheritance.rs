@@ -27,7 +27,7 @@ struct HierarchyIn(Option<Oid>);
 impl Catalog {
     /// The partitions of a table, or the tables that inherit directly from it.
     pub fn child_tables(&self, table: &TableDescriptor) -> Vec<&Table> {
-        let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+        let partitions = table.partition_scheme().into_iter().flat_map(|scheme| scheme.partitions.iter());
         let listed = partitions.map(|partition| partition.table).chain(table.children.iter().copied());
         let mut children: Vec<&Table> = listed.filter_map(|oid| self.table(oid)).collect();
         if table.had_children {

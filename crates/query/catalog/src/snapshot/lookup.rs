@@ -160,7 +160,7 @@ impl Catalog {
         let mut tables = vec![root];
         let mut next = 0;
         while let Some(table) = tables.get(next).copied() {
-            let partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+            let partitions = table.partition_scheme().into_iter().flat_map(|scheme| scheme.partitions.iter());
             tables.extend(partitions.filter_map(|partition| self.table(partition.table)));
             next += 1;
         }

@@ -36,6 +36,7 @@ mod row_tracer;
 mod search_path;
 mod size;
 mod statistics;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod text_search;

@@ -1,11 +1,13 @@
 //! The partitions of a table, and the rules that a partition key imposes on its table.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, ObjectId, Partition, PartitionScheme, RelationKind,
-    StoredExpr, Table, TableDescriptor,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, ObjectId, OwnBound, Partition, PartitionBound,
+    PartitionList, PartitionScheme, RelationKind, StoredExpr, Table, TableDescriptor,
 };
+use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::{Collation, Oid};
 
@@ -72,20 +74,27 @@ pub fn check_index(table: &TableDescriptor, index: &IndexDescriptor) -> SqlResul
 /// A row of a partitioned table must identify the stored row. So a table with a primary key has the hidden column too, as long
 /// as one of its partitions does: after ADD PRIMARY KEY on ONLY the table, or if a UNIQUE constraint is attached to that key.
 pub fn follow_row_ids(editor: &mut Editor<'_>) {
-    let mut pending = BTreeSet::new();
+    // The tables to examine, each with its edited partitions.
+    let mut pending: BTreeMap<Oid, Vec<Oid>> = BTreeMap::new();
     for object in editor.changes().edited_objects() {
         if let ObjectId::Relation(oid) = object
             && let Some(table) = editor.catalog.table(oid)
         {
-            pending.extend(table.partition_of.into_iter().chain([oid]));
+            pending.entry(oid).or_default();
+            table.partition_of.into_iter().for_each(|parent| pending.entry(parent).or_default().push(oid));
         }
     }
-    while let Some(oid) = pending.pop_last() {
+    let has_key = |table: &TableDescriptor| table.primary().is_some_and(|it| it.primary);
+    while let Some((oid, edited)) = pending.pop_last() {
         let Some(table) = editor.catalog.table(oid).cloned() else { continue };
-        let Some(scheme) = table.partition_scheme().filter(|_| table.primary().is_some_and(|it| it.primary)) else {
-            continue;
+        let Some(scheme) = table.partition_scheme().filter(|_| has_key(&table)) else { continue };
+        let has_row_id = |partition: Oid| editor.table(partition).row_id().is_some();
+        // If the table needed none before the statement, no other partition has one, unless an earlier release attached it.
+        let is_needed = if editor.cx.catalog.table(oid).is_some_and(|old| has_key(old) && old.row_id().is_none()) {
+            scheme.partitions.listed().iter().map(|it| it.table).chain(edited).any(has_row_id)
+        } else {
+            scheme.partitions.iter().map(|it| it.table).any(has_row_id)
         };
-        let is_needed = scheme.partitions.iter().any(|it| editor.table(it.table).row_id().is_some());
         if is_needed == table.row_id().is_some() {
             continue;
         }
@@ -97,7 +106,7 @@ pub fn follow_row_ids(editor: &mut Editor<'_>) {
             changed.columns.retain(|column| !column.hidden);
         }
         editor.save_table(changed);
-        pending.extend(table.partition_of);
+        table.partition_of.into_iter().for_each(|parent| pending.entry(parent).or_default().push(oid));
     }
 }
 
@@ -110,8 +119,31 @@ pub fn tree(editor: &Editor<'_>, table: &Table) -> Vec<Table> {
     editor.catalog.partition_tree(table).into_iter().cloned().collect()
 }
 
-/// Changes the list of a partitioned table's partitions.
-pub fn edit_partitions(editor: &mut Editor<'_>, parent: Oid, edit: impl FnOnce(&mut Vec<Partition>)) {
+/// Makes `table` a partition of `parent`. The caller saves it.
+pub fn add(editor: &mut Editor<'_>, parent: Oid, table: &mut TableDescriptor, bound: PartitionBound) {
+    let stores_own_bound = editor.cx.txn.cluster_version() >= V9;
+    table.partition_of = Some(parent);
+    edit_partitions(editor, parent, |partitions| {
+        if stores_own_bound {
+            let own = OwnBound { ordinal: partitions.next_ordinal(), bound };
+            partitions.link(table.oid, &own);
+            table.own_bound = Some(Arc::new(own));
+        } else {
+            partitions.list(Partition { table: table.oid, bound });
+        }
+    });
+}
+
+/// Removes `table` from the partitions of `parent`. The caller detaches or drops it.
+pub fn remove(editor: &mut Editor<'_>, parent: Oid, table: &TableDescriptor) {
+    edit_partitions(editor, parent, |partitions| match &table.own_bound {
+        Some(own) => partitions.unlink(table.oid, own),
+        None => partitions.unlist(table.oid),
+    });
+}
+
+/// Saves the parent even if its row stays the same. That orders the changes of its partitions, and dates its new version.
+fn edit_partitions(editor: &mut Editor<'_>, parent: Oid, edit: impl FnOnce(&mut PartitionList)) {
     let mut parent = editor.edit_table(parent);
     if let RelationKind::Partitioned(scheme) = &mut parent.kind {
         edit(&mut scheme.partitions);

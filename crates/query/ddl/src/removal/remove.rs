@@ -122,9 +122,7 @@ fn unlink(editor: &mut Editor<'_>, table: &TableDescriptor, remains: impl Fn(Oid
         inheritance::remove_child(editor, *parent, table.oid);
     }
     if let Some(parent) = table.partition_of.filter(|parent| remains(*parent)) {
-        partitions::edit_partitions(editor, parent, |partitions| {
-            partitions.retain(|partition| partition.table != table.oid)
-        });
+        partitions::remove(editor, parent, table);
     }
 }
 

@@ -137,6 +137,7 @@ impl Stages {
             constraint_epoch: _,
             truncations: _,
             row_type_acl: _,
+            own_bound: _,
             inherits: _,
             children: _,
             had_children: _,

@@ -99,6 +99,12 @@ impl Remap for Acl {
     }
 }
 
+impl Remap for PartitionList {
+    fn remap(&mut self, map: OidMap<'_>) {
+        *self = self.changed(|partition| partition.remap(map));
+    }
+}
+
 impl Remap for RelationKind {
     fn remap(&mut self, map: OidMap<'_>) {
         match self {

@@ -112,7 +112,7 @@ fn attach(editor: &mut Editor<'_>, parent: &TableDescriptor, oid: Oid, name: &Ob
 fn validate_upwards(editor: &mut Editor<'_>, table: Oid, oid: Oid) {
     let mut table = editor.edit_table(table);
     let is_part = |index: &IndexDescriptor| index.parent == Some(oid) && index.state != IndexState::WriteOnly;
-    let mut partitions = table.partition_scheme().into_iter().flat_map(|scheme| &scheme.partitions);
+    let mut partitions = table.partition_scheme().into_iter().flat_map(|scheme| scheme.partitions.iter());
     if !partitions.all(|partition| editor.table(partition.table).indexes.iter().any(is_part)) {
         return;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{ObjectId, Partition, PartitionScheme, RelationKind, Table, TableDescriptor};
+use catalog::{ObjectId, PartitionScheme, RelationKind, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, ColumnConstraint, ColumnConstraintKind, ObjectKind, ObjectName, PartitionColumn};
 use types::Oid;
@@ -95,8 +95,7 @@ pub async fn link(editor: &mut Editor<'_>, parent: Oid, table: Oid, written: &as
     let bound = Box::pin(bound::bind(editor, &editor.table(parent), &partition.name, written)).await?;
     let default = editor.table(parent).partition_scheme().and_then(PartitionScheme::default_partition);
     editor.lock_with_dependents(ObjectId::Relation(parent));
-    partitions::edit_partitions(editor, parent, |partitions| partitions.push(Partition { table, bound }));
-    partition.partition_of = Some(parent);
+    partitions::add(editor, parent, &mut partition, bound);
     editor.save_table(partition);
     table::alter::adopt(editor, table).await?;
     derived_keys::follow_attach(editor, parent).await?;
@@ -125,7 +124,11 @@ async fn validate(editor: &mut Editor<'_>, partition: Oid) -> SqlResult<()> {
     editor.flush().await?;
     let context = editor.executor();
     for member in partitions::tree(editor, &editor.table(partition.oid)) {
-        if member.stores_rows() && !proof::is_within_bounds(editor, &member) {
+        // The plan of a validation examines all partitions.
+        if member.stores_rows()
+            && !proof::is_within_bounds(editor, &member)
+            && !rewrite::is_empty(editor, &member).await?
+        {
             let _as_owner = rewrite::run_as_owner(editor, &author_of_keys(editor, &member));
             executor::verify::validate_partition(&context, &member).await?;
         }
@@ -154,10 +157,8 @@ pub async fn detach(editor: &mut Editor<'_>, parent: &Table, name: &ObjectName, 
         let message = format!("relation \"{}\" is not a partition of relation \"{}\"", old.name, parent.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
     }
-    partitions::edit_partitions(editor, parent.oid, |partitions| {
-        partitions.retain(|partition| partition.table != old.oid)
-    });
-    let mut table = TableDescriptor { partition_of: None, ..TableDescriptor::clone(&old) };
+    partitions::remove(editor, parent.oid, &old);
+    let mut table = TableDescriptor { partition_of: None, own_bound: None, ..TableDescriptor::clone(&old) };
     table.indexes.iter_mut().for_each(|index| index.parent = None);
     table.checks.iter_mut().for_each(|check| check.inherited = false);
     table.foreign_keys.iter_mut().filter(|key| !old.is_derived_key(key)).for_each(|key| key.parent = None);
