@@ -71,20 +71,28 @@ fn add_relation_keys(table: &TableDescriptor, keys: &mut Vec<IndexKey>) {
     keys.extend(table.colocation_targets().into_iter().map(IndexKey::ColocationTarget));
 }
 
+/// Replaces the `old` members of a set by the `new` ones. It leaves those alone that are in both lists, because each change copies
+/// a path of the tree.
+pub(super) fn replace_members<T: Ord + Clone>(set: &mut OrdSet<T>, [mut old, mut new]: [Vec<T>; 2]) {
+    old.sort_unstable();
+    new.sort_unstable();
+    for member in old.iter().filter(|member| new.binary_search(member).is_err()) {
+        set.remove(member);
+    }
+    set.extend(new.into_iter().filter(|member| old.binary_search(member).is_err()));
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index(OrdSet<(DescriptorKind, IndexKey, Oid)>);
 
 impl Index {
-    pub fn insert(&mut self, descriptor: &Descriptor) {
-        let (kind, oid) = descriptor.id();
-        self.0.extend(keys_of(descriptor).into_iter().map(|key| (kind, key, oid)));
-    }
-
-    pub fn remove(&mut self, descriptor: &Descriptor) {
-        let (kind, oid) = descriptor.id();
-        for key in keys_of(descriptor) {
-            self.0.remove(&(kind, key, oid));
-        }
+    /// Replaces the entries of one version of a descriptor by those of another.
+    pub fn replace(&mut self, old: Option<&Descriptor>, new: Option<&Descriptor>) {
+        let entries = |descriptor: &Descriptor| -> Vec<_> {
+            let (kind, oid) = descriptor.id();
+            keys_of(descriptor).into_iter().map(|key| (kind, key, oid)).collect()
+        };
+        replace_members(&mut self.0, [old, new].map(|it| it.map(entries).unwrap_or_default()));
     }
 
     /// The descriptors of one kind that have the key, sorted by OID.

@@ -10,7 +10,7 @@ use types::{Oid, UserType};
 
 use super::derived::DerivedValues;
 use super::edges::edges_of;
-use super::index::Index;
+use super::index::{Index, replace_members};
 use super::size::Size;
 use crate::descriptor::{Dependency, Descriptor, DescriptorId, NameClass, NameEntry, ObjectId};
 
@@ -73,31 +73,32 @@ impl Objects {
 
     /// Inserts a descriptor or replaces the one with its id. Descriptors can be inserted in any order.
     pub fn insert(&mut self, entry: Entry) {
-        let descriptor = &entry.descriptor;
-        self.remove(descriptor.id());
-        for NameEntry { class, parent, name, oid } in descriptor.names() {
-            self.names.entry((class, parent)).or_default().entry(name).or_default().push(oid);
-        }
-        self.parts.extend(parts_of(descriptor).into_iter().map(|part| (part.oid(), part)));
-        self.dependencies.extend(edges_of(descriptor));
-        self.index.insert(descriptor);
-        self.descriptors.insert(descriptor.id(), entry);
+        let new = entry.descriptor.clone();
+        let old = self.descriptors.insert(new.id(), entry);
+        self.update_indexes(old.as_ref().map(|old| &old.descriptor), Some(&new));
     }
 
     pub fn remove(&mut self, id: DescriptorId) {
+        let old = self.descriptors.remove(&id);
+        self.update_indexes(old.as_ref().map(|old| &old.descriptor), None);
+    }
+
+    fn update_indexes(&mut self, old: Option<&Descriptor>, new: Option<&Descriptor>) {
         static NEXT_GENERATION: AtomicU64 = AtomicU64::new(1);
         self.generation = NEXT_GENERATION.fetch_add(1, Ordering::Relaxed);
-        let Some(Entry { descriptor, .. }) = self.descriptors.remove(&id) else { return };
-        for name in descriptor.names() {
+        // Even a name that stays is entered again, because the last object with a name wins it.
+        for name in old.into_iter().flat_map(Descriptor::names) {
             self.remove_name(&name);
         }
-        for part in parts_of(&descriptor) {
+        for NameEntry { class, parent, name, oid } in new.into_iter().flat_map(Descriptor::names) {
+            self.names.entry((class, parent)).or_default().entry(name).or_default().push(oid);
+        }
+        for part in old.into_iter().flat_map(parts_of) {
             self.parts.remove(&part.oid());
         }
-        for edge in edges_of(&descriptor) {
-            self.dependencies.remove(&edge);
-        }
-        self.index.remove(&descriptor);
+        self.parts.extend(new.into_iter().flat_map(parts_of).map(|part| (part.oid(), part)));
+        replace_members(&mut self.dependencies, [old, new].map(|it| it.map(edges_of).unwrap_or_default()));
+        self.index.replace(old, new);
     }
 
     fn remove_name(&mut self, entry: &NameEntry) {
