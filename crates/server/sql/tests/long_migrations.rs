@@ -61,3 +61,21 @@ async fn other_nodes_find_the_partitions_in_their_order() {
         assert_eq!(refused(&mut session, &partition(2)).await, "42P17");
     }
 }
+
+#[test]
+fn a_late_step_of_a_migration_costs_about_as_much_as_an_early_one() {
+    const TABLES: usize = 300;
+    block_on(async {
+        let session = &mut new_session().await;
+        median_bytes(session, (0..TABLES).map(|n| format!("CREATE TABLE t{n} (id int PRIMARY KEY)"))).await;
+        let step = |n| format!("ALTER TABLE t{n} ADD COLUMN a int; SELECT a FROM t{n} WHERE id = 1");
+        for level in ["READ COMMITTED", "REPEATABLE READ"] {
+            must(session, &format!("BEGIN ISOLATION LEVEL {level}")).await;
+            let early = median_bytes(session, (0..60).map(step)).await;
+            median_bytes(session, (60..TABLES - 20).map(step)).await;
+            let late = median_bytes(session, (TABLES - 20..TABLES).map(step)).await;
+            must(session, "ROLLBACK").await;
+            assert!(late <= 2 * early, "{late} bytes against {early} under {level}");
+        }
+    });
+}

@@ -59,16 +59,22 @@ impl Catalog {
     /// guarantee that no other transaction has changed the same descriptors.
     pub fn rebase(&self, base: &Catalog) -> Catalog {
         assert!(base.own.is_empty(), "a base is a committed catalog");
+        let last_shown = self.later.last_shown.clone().filter(|last| last.to_ddl.version == base.version);
+        let mut catalog = self.replayed_on(last_shown.as_ref().map_or(base, |last| &last.to_ddl));
+        catalog.later.last_shown = last_shown;
+        catalog
+    }
+
+    /// `earlier` with the temporary objects and the transaction's changes that it lacks.
+    pub(super) fn replayed_on(&self, earlier: &Catalog) -> Catalog {
         let (own, temporary) = (self.own.clone(), self.temporary.clone());
-        let mut catalog = Catalog { own, temporary, temporary_schema: self.temporary_schema, ..base.clone() };
-        for descriptor in self.temporary.values().chain(self.own.values().flatten()) {
-            catalog.put(Timestamp::ZERO, descriptor.clone());
-        }
-        for ((kind, oid), _) in self.own.iter().filter(|(_, own)| own.is_none()) {
-            catalog.remove(*kind, *oid);
-        }
-        for id in self.own.keys().chain(self.temporary.keys()) {
-            catalog.share_size(*id, self);
+        let mut catalog = Catalog { own, temporary, temporary_schema: self.temporary_schema, ..earlier.clone() };
+        for id in self.changed_since(earlier) {
+            match self.temporary.get(&id).or_else(|| self.own.get(&id)?.as_ref()) {
+                Some(descriptor) => catalog.put(Timestamp::ZERO, descriptor.clone()),
+                None => catalog.remove(id.0, id.1),
+            }
+            catalog.share_size(id, self);
         }
         catalog
     }

@@ -80,6 +80,9 @@ impl Catalog {
     /// Call it after this catalog has taken objects of the committed catalog `now` for reads at the snapshot of `then`. A new
     /// view or parent must not open rows that were removed before it, and a new definer must not run code that was dropped.
     pub fn withhold_newer_rights(&mut self, then: &Catalog, now: &Catalog) {
+        if now.version() == Some(then.version) && !then.mixes_versions() {
+            return;
+        }
         for oid in self.relations_with_lost_data(now).into_iter().filter(|oid| then.table(*oid).is_none()) {
             if let Some((committed, Descriptor::Relation(table))) = self.get(DescriptorKind::Relation, oid) {
                 self.put(committed, without_grants(&table));

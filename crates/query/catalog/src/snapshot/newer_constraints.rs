@@ -5,11 +5,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use imbl::OrdSet;
 use types::Oid;
 
 use super::Catalog;
 use crate::descriptor::{
-    ColumnId, Descriptor, DescriptorKind, DescriptorVariant, IndexState, ObjectId, TableDescriptor,
+    ColumnId, Descriptor, DescriptorKind, DescriptorVariant, IndexState, ObjectId, Table, TableDescriptor,
 };
 
 impl TableDescriptor {
@@ -43,19 +44,34 @@ impl TableDescriptor {
 impl Catalog {
     /// Marks the constraints that did not hold in `then`. This catalog mixes the descriptors of `then` and `now`.
     pub(super) fn mark_newer_constraints(&mut self, then: &Catalog, now: &Catalog) {
-        let mut extended = BTreeSet::new();
-        for new in now.differences_from(then).filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor)) {
-            let Some(old) = then.table(new.oid) else { continue };
-            if old.storage() == new.storage() {
+        let changed = now.differences_from(then).filter_map(|(_, entry)| TableDescriptor::of(&entry.descriptor));
+        self.mark_constraints_of(changed, then, now, &mut OrdSet::new());
+    }
+
+    /// The same for some `changed` tables of `now`. `extended` collects the tables that have got a partition since `then`.
+    pub(super) fn mark_constraints_of<'c>(
+        &mut self,
+        changed: impl IntoIterator<Item = &'c Table>,
+        then: &Catalog,
+        now: &Catalog,
+        extended: &mut OrdSet<Oid>,
+    ) {
+        let mut untrusted = BTreeSet::new();
+        for new in changed {
+            let old = then.table(new.oid);
+            if let Some(old) = old.filter(|old| old.storage() == new.storage()) {
                 self.trust_only(new.oid, &old.trusted_constraints());
             }
+            let is_extended = extended.contains(&new.oid);
+            untrusted.extend(is_extended.then_some(new.oid));
             // An attached partition brings rows to which the constraints of its ancestors did not apply.
-            if old.partition_of != new.partition_of {
-                extended.extend(now.ancestors(new).iter().map(|ancestor| ancestor.oid));
+            if is_extended || old.is_some_and(|old| old.partition_of != new.partition_of) {
+                untrusted.extend(now.ancestors(new).iter().map(|ancestor| ancestor.oid));
             }
         }
-        for table in extended {
+        for table in untrusted {
             self.trust_only(table, &[]);
+            extended.insert(table);
         }
     }
 

@@ -9,6 +9,7 @@ use keyspace::Timestamp;
 use types::Oid;
 
 use super::Catalog;
+use super::later::Shown;
 use super::objects::Entry;
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
@@ -50,6 +51,32 @@ impl Catalog {
     /// Relations are as they were then, unless the transaction has changed them. Those that others have created since are
     /// visible and empty.
     pub fn shown_at(&self, then: &Catalog) -> Catalog {
+        if self.version == then.version && self.has_own_changes() && !self.mixes_versions() {
+            self.shown_by_steps(then)
+        } else {
+            self.shown_as_whole(then)
+        }
+    }
+
+    /// Only the transaction has changed the catalog since `then`, so the last result needs only the changes that followed it.
+    fn shown_by_steps(&self, then: &Catalog) -> Catalog {
+        let mut to_ddl = self.rebase(then);
+        let last = to_ddl.later.last_shown.take();
+        let earlier = last.as_ref().map_or(then, |last| &last.to_queries);
+        let mut extended = last.as_ref().map(|last| last.extended.clone()).unwrap_or_default();
+        let (mut to_queries, changed) = (to_ddl.replayed_on(earlier), to_ddl.relations_changed_since(earlier));
+        for table in &changed {
+            if let Some(old) = then.table(table.oid) {
+                to_queries.put(Timestamp::ZERO, Descriptor::Relation(with_indexes_of(old, table)));
+            }
+        }
+        to_queries.mark_constraints_of(changed, then, &to_ddl, &mut extended);
+        let mut catalog = to_queries.clone();
+        catalog.later.last_shown = Some(Arc::new(Shown { to_ddl, to_queries, extended }));
+        catalog
+    }
+
+    pub(super) fn shown_as_whole(&self, then: &Catalog) -> Catalog {
         let mut catalog = self.clone();
         for (id, entry) in then.differences_from(self).filter(|(id, _)| !self.own.contains_key(*id)) {
             let is_dropped = !self.objects.descriptors.contains_key(id);
@@ -226,6 +253,9 @@ impl Catalog {
     /// A table that the transaction has changed since `before`, and that another transaction rewrote after `then`. A read
     /// at `then` would find it empty.
     pub fn rewritten_since(&self, then: &Catalog, before: &Catalog) -> Option<&Table> {
+        if before.version == then.version && !before.mixes_versions() {
+            return None;
+        }
         let was_rewritten = |table: &&Table| {
             let theirs =
                 before.entry((DescriptorKind::Relation, table.oid)).filter(|entry| entry.committed != Timestamp::ZERO);

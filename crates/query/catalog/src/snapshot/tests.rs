@@ -117,6 +117,44 @@ fn an_older_version_shows_old_relations_and_own_changes() {
     assert_eq!(states[1], [IndexState::Public, IndexState::Public], "DDL sees the real state");
 }
 
+#[test]
+fn changes_that_are_shown_step_by_step_equal_those_shown_at_once() {
+    let then = catalog();
+    let edit = |catalog: &mut Catalog, oid: u32, change: fn(&mut TableDescriptor)| {
+        let mut table = TableDescriptor::clone(catalog.table(Oid(oid)).unwrap());
+        change(&mut table);
+        catalog.put_own(table.into());
+    };
+    let create = |catalog: &mut Catalog, oid: u32, name: &str| {
+        let table = testing::table(Oid(oid), PUBLIC, name, &[("a", SqlType::INT4)]);
+        catalog.put_own(testing::with_primary_key(table, Oid(oid + 1), &["a"]).into());
+    };
+    let add_index = |table: &mut TableDescriptor| {
+        let index = IndexDescriptor { id: IndexId(7), oid: Oid(16_701), name: "i".into(), ..table.indexes[0].clone() };
+        table.indexes.push(index);
+    };
+    let steps: [&dyn Fn(&mut Catalog); 8] = [
+        &|catalog| edit(catalog, 16_401, add_index),
+        &|catalog| edit(catalog, 16_402, |table| table.columns[0].not_null = true),
+        &|catalog| create(catalog, 16_600, "parent"),
+        &|catalog| create(catalog, 16_610, "root"),
+        &|catalog| edit(catalog, 16_402, |table| table.partition_of = Some(Oid(16_600))),
+        &|catalog| edit(catalog, 16_600, |table| table.partition_of = Some(Oid(16_610))),
+        &|catalog| edit(catalog, 16_610, |table| table.name = "renamed".into()),
+        &|catalog| catalog.remove_own(DescriptorKind::Relation, Oid(16_401)),
+    ];
+    let (mut plain, mut shown) = (then.clone(), then.clone());
+    for step in steps {
+        let mut changed = shown.rebase(&then);
+        assert!(changed.descriptors().eq(plain.descriptors()));
+        step(&mut changed);
+        step(&mut plain);
+        shown = changed.shown_at(&then);
+        assert!(shown.descriptors().eq(plain.shown_as_whole(&then).descriptors()));
+    }
+    assert!(!shown.table(Oid(16_610)).unwrap().newer_constraints.is_empty());
+}
+
 fn now_committed() -> Catalog {
     let mut catalog = catalog();
     catalog.set_base(Timestamp(9));
