@@ -22,11 +22,36 @@ pub struct TableLocks {
     count: AtomicUsize,
     /// Counts removals from the list.
     ends: AtomicU64,
-    listed: Mutex<BTreeMap<(Oid, TxnId), Announcement>>,
+    listed: Mutex<Listed>,
     /// Announcers may skip this node while its lease has lapsed.
     lease: Arc<Lease>,
     /// The lease's count of lapses when the last successful fetch of the list began.
     repaired: AtomicU64,
+}
+
+#[derive(Default)]
+struct Listed {
+    by_table: BTreeMap<(Oid, TxnId), Announcement>,
+    /// The tables of each owner. A migration may hold thousands, while statements ask only whether the owners are alive.
+    by_owner: BTreeMap<(NodeId, TxnId), BTreeSet<Oid>>,
+}
+
+impl Listed {
+    fn insert(&mut self, announcement: Announcement) {
+        let Announcement { table, owner, node, .. } = announcement;
+        assert!(self.by_table.insert((table, owner), announcement).is_none(), "a lock is listed once");
+        self.by_owner.entry((node, owner)).or_default().insert(table);
+    }
+
+    fn remove(&mut self, table: Oid, owner: TxnId) -> Option<Announcement> {
+        let removed = self.by_table.remove(&(table, owner))?;
+        let tables = self.by_owner.get_mut(&(removed.node, owner)).expect("both maps list each lock");
+        tables.remove(&table);
+        if tables.is_empty() {
+            self.by_owner.remove(&(removed.node, owner));
+        }
+        Some(removed)
+    }
 }
 
 impl TableLocks {
@@ -65,22 +90,22 @@ impl TableLocks {
     pub fn announce(&self, announcement: Announcement) {
         let mut listed = self.listed.lock();
         // Announcements of one lock can arrive in any order.
-        let known = listed.entry((announcement.table, announcement.owner)).or_insert(announcement);
-        known.mode = known.mode.with(announcement.mode);
-        if announcement.node == NO_NODE {
-            known.node = NO_NODE;
-        }
-        self.count.store(listed.len(), Ordering::Relaxed);
+        let known = listed.remove(announcement.table, announcement.owner).unwrap_or(announcement);
+        let node = if announcement.node == NO_NODE { NO_NODE } else { known.node };
+        listed.insert(Announcement { node, mode: known.mode.with(announcement.mode), ..known });
+        self.count.store(listed.by_table.len(), Ordering::Relaxed);
         drop(listed);
         fence(Ordering::SeqCst);
     }
 
     pub fn withdraw(&self, owner: TxnId, tables: &BTreeSet<Oid>) {
         let mut listed = self.listed.lock();
-        listed.retain(|(table, other), _| *other != owner || !tables.contains(table));
+        for table in tables {
+            listed.remove(*table, owner);
+        }
         // This comes first, so that a statement always finds either the lock or its end.
         self.ends.fetch_add(1, Ordering::SeqCst);
-        self.count.store(listed.len(), Ordering::Release);
+        self.count.store(listed.by_table.len(), Ordering::Release);
     }
 
     /// A counter that changes whenever a lock ends. A statement reads it before it fetches its timestamp and again
@@ -90,15 +115,34 @@ impl TableLocks {
         self.ends.load(Ordering::SeqCst)
     }
 
-    /// Removes the announcements of locks that have ended without a withdrawal.
-    pub fn forget(&self, is_over: impl Fn(&Announcement) -> bool) {
+    /// Removes the announcements of the owners that have ended without a withdrawal.
+    pub fn forget_owners(&self, is_over: impl Fn(NodeId, TxnId) -> bool) {
+        let mut ended = Vec::new();
+        {
+            let listed = self.listed.lock();
+            for ((_, owner), tables) in listed.by_owner.iter().filter(|((node, owner), _)| is_over(*node, *owner)) {
+                ended.extend(tables.iter().map(|table| listed.by_table[&(*table, *owner)]));
+            }
+        }
+        self.forget(&ended);
+    }
+
+    /// Removes the announcements of locks that have ended without a withdrawal, unless they were prepared since they were listed.
+    pub fn forget(&self, ended: &[Announcement]) {
+        if ended.is_empty() {
+            return;
+        }
         let mut listed = self.listed.lock();
-        let before = listed.len();
-        listed.retain(|_, announcement| !is_over(announcement));
-        if listed.len() < before {
+        let before = listed.by_table.len();
+        for it in ended {
+            if listed.by_table.get(&(it.table, it.owner)).is_some_and(|known| known.node == it.node) {
+                listed.remove(it.table, it.owner);
+            }
+        }
+        if listed.by_table.len() < before {
             self.ends.fetch_add(1, Ordering::SeqCst);
         }
-        self.count.store(listed.len(), Ordering::Release);
+        self.count.store(listed.by_table.len(), Ordering::Release);
     }
 
     /// True if another transaction than `owner` may have announced a lock that conflicts with `mode`.
@@ -107,17 +151,17 @@ impl TableLocks {
             return true;
         }
         let listed = self.listed.lock();
-        let of_table = listed.range((table, TxnId(0))..=(table, TxnId(u64::MAX)));
+        let of_table = listed.by_table.range((table, TxnId(0))..=(table, TxnId(u64::MAX)));
         of_table.into_iter().any(|((_, other), it)| *other != owner && !mode.is_compatible_with(it.mode))
     }
 
     /// The nodes whose sessions have announced locks.
     pub fn nodes(&self) -> BTreeSet<NodeId> {
-        self.listed.lock().values().map(|it| it.node).collect()
+        self.listed.lock().by_owner.keys().map(|(node, _)| *node).collect()
     }
 
     pub fn of_node(&self, node: NodeId) -> Vec<Announcement> {
-        self.listed.lock().values().filter(|it| it.node == node).copied().collect()
+        self.listed.lock().by_table.values().filter(|it| it.node == node).copied().collect()
     }
 }
 
@@ -144,5 +188,28 @@ mod tests {
         locks.withdraw(TxnId(1), &BTreeSet::from([Oid(7)]));
         assert!(!locks.are_announced());
         assert_ne!(locks.ends(), before);
+    }
+
+    #[test]
+    fn the_search_for_ended_owners_asks_once_for_each() {
+        let locks = TableLocks::default();
+        let lock = |table, owner| Announcement { table: Oid(table), owner, node: NodeId(2), mode: LockMode::Exclusive };
+        (0..1000).for_each(|table| locks.announce(lock(table, TxnId(1))));
+        locks.announce(lock(7, TxnId(2)));
+        locks.announce(Announcement { node: NO_NODE, ..lock(8, TxnId(1)) });
+        let (asked, before) = (std::cell::Cell::new(0), locks.ends());
+        locks.forget_owners(|_, _| {
+            asked.set(asked.get() + 1);
+            false
+        });
+        assert_eq!((asked.get(), locks.ends()), (3, before));
+
+        locks.forget(&[lock(8, TxnId(1))]);
+        assert_eq!(locks.of_node(NO_NODE).len(), 1, "the lock of a prepared transaction outlasts its node");
+        locks.forget_owners(|node, owner| (node, owner) == (NodeId(2), TxnId(1)));
+        assert_eq!(locks.of_node(NodeId(2)), [lock(7, TxnId(2))]);
+        assert_ne!(locks.ends(), before);
+        locks.withdraw(TxnId(1), &BTreeSet::from([Oid(8)]));
+        assert_eq!(locks.nodes(), BTreeSet::from([NodeId(2)]));
     }
 }

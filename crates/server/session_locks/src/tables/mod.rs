@@ -173,10 +173,11 @@ impl Locks {
 
     /// Brings the announcements of prepared transactions in step with the stored list.
     async fn follow_prepared_locks(&self) -> SqlResult<()> {
-        let known = self.tables.of_node(NO_NODE);
+        let mut ended = self.tables.of_node(NO_NODE);
         let prepared = self.node.txn.list_prepared().await?;
         prepared.iter().flat_map(announcements_of).for_each(|announcement| self.tables.announce(announcement));
-        self.tables.forget(|it| known.contains(it) && prepared.iter().all(|row| row.txn != it.owner.0));
+        ended.retain(|it| prepared.iter().all(|row| row.txn != it.owner.0));
+        self.tables.forget(&ended);
         Ok(())
     }
 
@@ -192,7 +193,7 @@ impl Locks {
     pub fn forget_ended_table_locks(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let Some(cluster) = self.node.cluster() else { return };
-            self.tables.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
+            self.tables.forget_owners(|node, owner| cluster.is_session_over(node, owner.start()));
             let mut owners = self.tables.nodes();
             owners.remove(&self.node.id);
             if owners.remove(&NO_NODE)
@@ -203,11 +204,11 @@ impl Locks {
             for node in owners {
                 // An owner lists a lock before it tells others. So its response has all of these that still exist.
                 let lock = |it: &Announcement| (it.table, it.owner);
-                let known: BTreeSet<_> = self.tables.of_node(node).iter().map(lock).collect();
+                let mut ended = self.tables.of_node(node);
                 if let Ok(PeerResponse::Announced(current)) = self.node.ask(node, &PeerRequest::Announced).await {
                     let current: BTreeSet<_> = current.iter().map(lock).collect();
-                    self.tables
-                        .forget(|it| it.node == node && known.contains(&lock(it)) && !current.contains(&lock(it)));
+                    ended.retain(|it| !current.contains(&lock(it)));
+                    self.tables.forget(&ended);
                 }
             }
         })

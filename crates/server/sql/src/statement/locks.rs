@@ -320,7 +320,7 @@ pub fn may_be_contested(cx: &StatementContext, planned: &Planned) -> bool {
 fn contested(cx: &StatementContext, open: &Open, wanted: &[(Oid, LockMode)]) -> Vec<(Oid, LockMode)> {
     let server = cx.server();
     if let Some(cluster) = &server.views().cluster {
-        server.locks.tables.forget(|it| cluster.is_session_over(it.node, it.owner.start()));
+        server.locks.tables.forget_owners(|node, owner| cluster.is_session_over(node, owner.start()));
     }
     let is_contested = |&(table, mode): &(Oid, LockMode)| {
         let is_held = open.used.lock_held(table).is_some_and(|held| held.includes(mode));
