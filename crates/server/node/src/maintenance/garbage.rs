@@ -132,9 +132,13 @@ impl GarbageCollection {
             // A branch may have released versions, which is treated like a small write.
             last.applied = 0;
         }
-        // Garbage that a split would release counts too, until a pass has looked for it.
-        let highest = thresholds.held_back(spans).into_iter().map(|(_, threshold)| threshold).max();
-        let threshold = highest.filter(|_| last.split_checked < last.forecast.last).unwrap_or(thresholds.of(spans));
+        let threshold = match last.forecast.first {
+            // No threshold makes any version garbage.
+            None => thresholds.common,
+            // Garbage that a split would release counts too, until a pass has looked for it.
+            Some(_) if last.split_checked < last.forecast.last => thresholds.highest(spans),
+            Some(_) => thresholds.of(spans),
+        };
         self.passes.entry(range).or_insert(last).count_round(status.applied, status.keys, threshold)
     }
 

@@ -77,7 +77,7 @@ impl History {
     pub(super) async fn thresholds(&self, retention: &Retention) -> TxnResult<Thresholds> {
         match retention.common_threshold() {
             common if common.0 == retention.threshold => Ok(Thresholds::uniform(common)),
-            _ => Ok(Thresholds::new(retention, &*self.sql.catalogs().latest(None).await?)),
+            _ => Ok(Thresholds::new(retention, self.sql.catalogs().latest(None).await?)),
         }
     }
 
