@@ -4,13 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID};
 use sqlstate::{SqlError, SqlResult};
-use types::{CollationRules, OBJECT_OID_MAX, Oid, UserTypeId};
+use types::{CollationRules, OBJECT_OID_MAX, Oid, UserTypeId, UserTypeKind};
 
 use super::Restored;
 
 /// The OID of a user-defined type is computed from that of its defining object.
 pub(super) fn defining_object(oid: Oid) -> Oid {
     UserTypeId::of(oid).map_or(oid, |ty| ty.object)
+}
+
+/// The OIDs under which an object and the types that it may define can have comments.
+fn commentable(object: Oid) -> impl Iterator<Item = Oid> {
+    use UserTypeKind::{Composite, Domain, Enum, Multirange, Range};
+    let kinds = [Composite, Enum, Domain, Range, Multirange].into_iter().filter(move |_| object <= OBJECT_OID_MAX);
+    let types = kinds.flat_map(move |kind| [false, true].map(|is_array| UserTypeId { kind, object, is_array }.oid()));
+    std::iter::once(object).chain(types)
 }
 
 /// `objects` maps the OIDs of defining objects. Other OIDs stay as they are.
@@ -168,11 +176,10 @@ impl<'c> Renumbering<'c> {
 
     /// `members` are the backup's descriptors. Their comments are added.
     pub fn finish(self, members: &[Descriptor]) -> Restored {
-        let is_new = |oid: Oid| {
-            let new = self.objects.get(&defining_object(oid).0);
-            new.is_some_and(|new| !self.is_existing(Oid(*new)))
-        };
-        let comments = self.source.comments().into_iter().filter(|comment| is_new(comment.object));
+        let existing: BTreeSet<Oid> = self.restored.referenced.iter().map(|(_, it)| defining_object(*it)).collect();
+        let new = self.objects.iter().filter(|(_, new)| !existing.contains(&Oid(**new)));
+        let commented: BTreeSet<Oid> = new.flat_map(|(old, _)| commentable(Oid(*old))).collect();
+        let comments = commented.into_iter().filter_map(|oid| self.source.comments_on(oid));
         let comments: Vec<Descriptor> = comments.map(|comment| Descriptor::Comment(comment.clone())).collect();
         let descriptors = members.iter().chain(&comments).map(|descriptor| self.apply(descriptor)).collect();
         let types = self.objects.iter().filter(|(old, new)| self.types.contains(old) && old != new);
