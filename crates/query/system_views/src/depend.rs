@@ -78,7 +78,7 @@ fn graph_edges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Edge> 
         return referenced.into_iter().flat_map(of).collect();
     }
     if "naiP".chars().any(|kind| selection.admits_letter("deptype", kind)) {
-        listed_edges(cx, catalog.dependencies(), &cx.own_relations())
+        listed_edges(cx, catalog.dependencies_in(cx.database()), &cx.own_relations())
     } else {
         Vec::new()
     }
@@ -98,8 +98,14 @@ fn edges_from(cx: &VirtualContext<'_>, dependent: ObjectId) -> Vec<Edge> {
 fn edges_to(cx: &VirtualContext<'_>, referenced: ObjectId) -> Vec<Edge> {
     match referenced {
         ObjectId::Extension(_) => Vec::new(),
-        ObjectId::Cast(_) => listed_edges(cx, cx.catalog.dependencies(), &[]),
-        _ => listed_edges(cx, cx.catalog.dependents(referenced), cx.own_relation(referenced.descriptor().1).as_slice()),
+        ObjectId::Cast(_) => listed_edges(cx, cx.catalog.dependencies_in(cx.database()), &[]),
+        _ => {
+            let relation = cx.own_relation(referenced.descriptor().1);
+            let mut edges = listed_edges(cx, cx.catalog.dependents(referenced), relation.as_slice());
+            let colocated = relation.into_iter().flat_map(|target| cx.catalog.colocation_declarers(target.oid));
+            edges.extend(colocated.filter_map(|table| on_colocation_target(cx.catalog, table)));
+            edges
+        }
     }
 }
 

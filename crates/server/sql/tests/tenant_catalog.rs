@@ -3,7 +3,7 @@
 use sql::session::Session;
 
 use crate::allocations::allocated_bytes;
-use crate::support::{block_on, connect, must, server};
+use crate::support::{block_on, connect, last_value, must, new_session, server};
 
 /// Queries of the forms that drivers, ORMs and psql send.
 const QUERIES: &[&str] = &[
@@ -91,4 +91,13 @@ fn restricted_views_return_what_whole_ones_do() {
             assert_eq!(results[0], results[1], "{query}");
         }
     }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lookup_by_the_referenced_table_finds_colocated_ones() {
+    let mut session = new_session().await;
+    must(&mut session, "CREATE TABLE tenant (id int PRIMARY KEY)").await;
+    must(&mut session, "CREATE TABLE note (tenant int PRIMARY KEY) WITH (colocate_with = 'tenant')").await;
+    let query = "SELECT objid::regclass FROM pg_depend WHERE refobjid = 'tenant'::regclass AND deptype = 'n'";
+    assert_eq!(last_value(&mut session, query).await, "note");
 }

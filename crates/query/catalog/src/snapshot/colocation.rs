@@ -92,6 +92,12 @@ impl Catalog {
         self.table(table.colocate_with?).filter(|target| target.database == table.database && target.stores_rows())
     }
 
+    /// The other tables whose `colocate_with` names `target`.
+    pub fn colocation_declarers(&self, target: Oid) -> impl Iterator<Item = &Table> {
+        let candidates = self.find_by::<TableDescriptor>(IndexKey::ColocationTarget(target));
+        candidates.filter(move |table| table.colocate_with == Some(target) && table.oid != target)
+    }
+
     /// The groups of one database, in the order of their first keys.
     pub fn colocation_groups(&self, database: Oid) -> Vec<ColocationGroup<'_>> {
         let sets = self.colocated_tables(self.relations(database));
@@ -126,8 +132,8 @@ impl Catalog {
 impl TableDescriptor {
     /// The tables that this one may [join](TableDescriptor::joins), as far as its own descriptor shows.
     pub(super) fn colocation_targets(&self) -> Vec<Oid> {
-        let Some(leading) = LeadingColumn::of_table(self) else { return Vec::new() };
-        let keys = self.foreign_keys.iter().filter(|key| key.columns.contains(&leading.column));
+        let leading = LeadingColumn::of_table(self);
+        let keys = self.foreign_keys.iter().filter(|key| leading.is_some_and(|it| key.columns.contains(&it.column)));
         keys.map(|key| key.target).chain(self.colocate_with).collect()
     }
 

@@ -56,9 +56,9 @@ impl Catalog {
         keep_strongest(edges)
     }
 
-    /// All edges, in all databases.
-    pub fn dependencies(&self) -> Vec<Dependency> {
-        let mut edges = self.edges_to(FIRST, LAST);
+    /// All edges that start in a database.
+    pub fn dependencies_in(&self, database: Oid) -> Vec<Dependency> {
+        let mut edges: Vec<Dependency> = self.descriptors_of(database).flat_map(edges_of).collect();
         let to_indexes: Vec<Dependency> = edges.iter().filter_map(|edge| self.edge_to_index(edge.dependent)).collect();
         edges.extend(to_indexes);
         edges.sort_unstable();

@@ -45,7 +45,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Option
             |name: &String| values.iter().find(|(column, _)| column == name).map(|(_, value)| Datum::text(&**value));
         Some(table.columns.iter().map(|column| value(&column.name).unwrap_or_default()).collect())
     };
-    let edges = cx.catalog.dependencies().into_iter().filter(|edge| edge.kind == DependencyKind::Normal);
+    let edges =
+        cx.catalog.dependencies_in(cx.database()).into_iter().filter(|edge| edge.kind == DependencyKind::Normal);
     Some(edges.filter(|edge| cx.catalog.database_of(edge.dependent) == Some(cx.database())).filter_map(make).collect())
 }
 
