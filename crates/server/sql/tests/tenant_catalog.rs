@@ -30,13 +30,17 @@ const QUERIES: &[&str] = &[
 async fn with_tenants<T>(tenants: usize, work: impl AsyncFnOnce(&mut Session) -> T) -> T {
     let server = server(Vec::new()).await;
     let mut session = connect(&server).await;
-    for number in 0..tenants {
-        let table = format!("tenant{number}.item");
-        let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
-        must(&mut session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
-    }
+    add_tenants(&mut session, 0..tenants).await;
     must(&mut session, "SET search_path = tenant1").await;
     work(&mut session).await
+}
+
+async fn add_tenants(session: &mut Session, numbers: std::ops::Range<usize>) {
+    for number in numbers {
+        let table = format!("tenant{number}.item");
+        let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
+        must(session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
+    }
 }
 
 /// The least number of bytes that each query allocates in a few runs.
@@ -59,6 +63,19 @@ fn queries_for_one_tenant_cost_about_the_same_beside_100_and_400_others() {
     let [few, many] = [100, 400].map(|tenants| block_on(with_tenants(tenants, allocations)));
     for ((query, few), many) in QUERIES.iter().zip(few).zip(many) {
         assert!(many <= 2 * few, "{many} bytes against {few} for {query}");
+    }
+}
+
+#[test]
+fn plans_for_few_tenants_are_replaced_when_there_are_many() {
+    let fresh = block_on(with_tenants(300, allocations));
+    let grown = block_on(with_tenants(5, async |session: &mut Session| {
+        allocations(session).await;
+        add_tenants(session, 5..300).await;
+        allocations(session).await
+    }));
+    for ((query, fresh), grown) in QUERIES.iter().zip(fresh).zip(grown) {
+        assert!(2 * grown <= 3 * fresh, "{grown} bytes against {fresh} for {query}");
     }
 }
 

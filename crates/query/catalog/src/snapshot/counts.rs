@@ -1,13 +1,17 @@
-//! Numbers of objects, for estimates. They take constant time, and a plan that reads them does not depend on the objects.
+//! Numbers of objects, for estimates. They take constant time, and a plan that reads one stays valid until it has
+//! doubled or halved.
 
 use types::Oid;
 
 use super::Catalog;
-use crate::descriptor::NameClass;
 
 impl Catalog {
     /// The number of user schemas in a database.
     pub fn schema_count(&self, database: Oid) -> usize {
-        self.objects.names.get(&(NameClass::Schema, database)).map_or(0, |names| names.len())
+        let count = self.objects.schema_count(database);
+        if let Some(recorder) = &self.recorder {
+            recorder.lock().schema_counts.insert(database, count);
+        }
+        count
     }
 }

@@ -71,6 +71,10 @@ impl Objects {
         self.names.get(&(class, parent)).into_iter().flat_map(OrdMap::values).flatten().copied().collect()
     }
 
+    pub fn schema_count(&self, database: Oid) -> usize {
+        self.names.get(&(NameClass::Schema, database)).map_or(0, OrdMap::len)
+    }
+
     /// Inserts a descriptor or replaces the one with its id. Descriptors can be inserted in any order.
     pub fn insert(&mut self, entry: Entry) {
         let new = entry.descriptor.clone();

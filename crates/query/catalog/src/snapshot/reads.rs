@@ -10,12 +10,17 @@ use super::Catalog;
 use super::objects::{Objects, Oids};
 use crate::descriptor::{Descriptor, DescriptorId, NameClass};
 
+/// Smaller numbers of schemas count as this one.
+const FEW_SCHEMAS: usize = 8;
+
 /// The lookups on a [`Catalog::recording`] with their results, including those that found nothing.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lookups {
     pub descriptors: BTreeMap<DescriptorId, Option<Descriptor>>,
     pub names: BTreeMap<(NameClass, Oid, String), Oids>,
     pub children: BTreeMap<(NameClass, Oid), Vec<Oid>>,
+    /// By database.
+    pub schema_counts: BTreeMap<Oid, usize>,
     /// The lookups behind each [`Catalog::derived`] value that was used.
     pub derived: Vec<Arc<CatalogReads>>,
     /// A lookup that is not tracked individually was made, so any change may matter.
@@ -29,7 +34,9 @@ impl Lookups {
             (Some(then), Some(now)) => then.is_same(&now.descriptor),
             (then, now) => then.is_none() && now.is_none(),
         };
+        let is_similar = |then: usize, now: usize| then.max(now) < 2 * then.min(now).max(FEW_SCHEMAS);
         !self.everything
+            && self.schema_counts.iter().all(|(database, then)| is_similar(*then, objects.schema_count(*database)))
             && self.derived.iter().all(|reads| reads.repeat_on(objects))
             && self.descriptors.iter().all(is_unchanged)
             && self.names.iter().all(|((class, parent, name), oids)| objects.named(*class, *parent, name) == &oids[..])
