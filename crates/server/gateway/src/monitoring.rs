@@ -57,7 +57,7 @@ fn report(views: &Views, kind: &Kind) -> Report {
     match kind {
         Kind::Statements(list) => report = views.statements.report(list.with_plan_texts),
         Kind::Sessions(_) => report.sessions = sessions.map(|sessions| sessions.activity()).unwrap_or_default(),
-        Kind::Usage(_) => report.usage = views.usage.report(),
+        Kind::Usage(list) => report.usage = views.usage.report(&list.tables),
         Kind::Databases(_) => report.databases = sessions.map(|sessions| sessions.databases()).unwrap_or_default(),
         Kind::ResourceGroups(_) => report.resource_groups = views.resource_groups.usage(),
         Kind::ResetStatements(which) => views.statements.reset(which),

@@ -109,8 +109,11 @@ impl TableUsage {
         self.shards.iter().for_each(|shard| shard.0.lock().entries.retain(|key, _| !is_reset(key)));
     }
 
-    pub fn report(&self) -> Vec<Usage> {
-        let entries = self.shards.iter().flat_map(|shard| shard.0.lock().entries.values().copied().collect::<Vec<_>>());
+    /// The counts of `tables`, which ascend, and of their indexes. An empty list stands for all.
+    pub fn report(&self, tables: &[u32]) -> Vec<Usage> {
+        let is_listed = |usage: &&Usage| tables.is_empty() || tables.binary_search(&usage.table).is_ok();
+        let of_shard = |counts: &Counts| counts.entries.values().filter(is_listed).copied().collect::<Vec<_>>();
+        let entries = self.shards.iter().flat_map(|shard| of_shard(&shard.0.lock()));
         TableUsage::merge(entries).into_values().collect()
     }
 

@@ -8,12 +8,15 @@ use catalog::{ColumnDescriptor, IndexDescriptor, RelationKind, Table, TableDescr
 use gateway::monitoring::gather;
 use monitor::TableUsage;
 use monitor::proto::request::Kind;
-use monitor::proto::{Nothing, Usage};
+use monitor::proto::{ListUsage, Usage};
 use system_views::Selection;
 use system_views::row::ToDatum;
 use types::{Datum, Oid, Row, SqlType};
 
 use crate::ViewContext;
+
+/// The most tables that a request names. A view of more asks for all.
+const LISTED_TABLES_MAX: usize = 4096;
 
 /// By table and index.
 #[derive(Default)]
@@ -21,7 +24,24 @@ pub(crate) struct Counts(pub BTreeMap<(Oid, Oid), Usage>);
 
 impl Counts {
     pub async fn of_cluster(cx: &ViewContext<'_>) -> Counts {
-        let reports = gather(cx.views, Kind::Usage(Nothing {})).await;
+        Counts::gather(cx, ListUsage::default()).await
+    }
+
+    /// At least the counts of `tables`.
+    async fn of_tables(cx: &ViewContext<'_>, tables: &[&Table]) -> Counts {
+        match tables.len() {
+            0 => Counts::default(),
+            1..=LISTED_TABLES_MAX => {
+                let mut tables: Vec<u32> = tables.iter().map(|table| table.oid.0).collect();
+                tables.sort_unstable();
+                Counts::gather(cx, ListUsage { tables }).await
+            }
+            _ => Counts::of_cluster(cx).await,
+        }
+    }
+
+    async fn gather(cx: &ViewContext<'_>, list: ListUsage) -> Counts {
+        let reports = gather(cx.views, Kind::Usage(list)).await;
         Counts(TableUsage::merge(reports.into_iter().flat_map(|report| report.usage)))
     }
 
@@ -68,7 +88,7 @@ pub(crate) async fn relations(cx: &ViewContext<'_>, selection: &Selection<'_>) -
         "sys" => Vec::new().into_iter(),
         _ => return None,
     };
-    let counts = if variant.is_empty() { Counts::of_cluster(cx).await } else { Counts::default() };
+    let counts = if variant.is_empty() { Counts::of_tables(cx, tables.as_slice()).await } else { Counts::default() };
     let make = |table: &Table, index: Option<&IndexDescriptor>| {
         let value = |column: &ColumnDescriptor| match (column.name.as_str(), index) {
             ("relid", _) => Some(table.oid.to_datum()),

@@ -25,6 +25,7 @@ const QUERIES: &[&str] = &[
     "SELECT c.constraint_name, k.column_name FROM information_schema.table_constraints c
      JOIN information_schema.key_column_usage k USING (constraint_schema, constraint_name)
      WHERE c.table_schema = 'tenant1' AND c.table_name = 'item'",
+    "SELECT relname, n_tup_ins FROM pg_stat_user_tables WHERE schemaname = 'tenant1'",
 ];
 
 async fn with_tenants<T>(tenants: usize, work: impl AsyncFnOnce(&mut Session) -> T) -> T {
@@ -40,6 +41,7 @@ async fn add_tenants(session: &mut Session, numbers: std::ops::Range<usize>) {
         let table = format!("tenant{number}.item");
         let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
         must(session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
+        must(session, &format!("INSERT INTO {table} VALUES (1)")).await;
     }
 }
 

@@ -85,7 +85,7 @@ impl ViewLookup {
             | ("pg_depend", "objid" | "refobjid")
             | ("pg_indexes", "indexname")
             | ("pg_type", "typelem" | "typrelid") => ViewLookup::Usually,
-            // Each lookup requests all counters of all nodes, so none is narrow.
+            // Each lookup sends a request to all nodes, so none is narrow.
             (_, "relid" | "relname" | "schemaname") if counts_usage() => ViewLookup::Schema,
             ("pg_class", "relnamespace")
             | ("pg_constraint", "connamespace")
