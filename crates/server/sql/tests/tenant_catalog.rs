@@ -120,3 +120,21 @@ async fn a_lookup_by_the_referenced_table_finds_colocated_ones() {
     let query = "SELECT objid::regclass FROM pg_depend WHERE refobjid = 'tenant'::regclass AND deptype = 'n'";
     assert_eq!(last_value(&mut session, query).await, "note");
 }
+
+#[test]
+fn the_size_of_a_database_has_that_of_each_table() {
+    block_on(with_tenants(40, async |session: &mut Session| {
+        let rest = "SELECT pg_database_size(current_database()) - sum(pg_total_relation_size(oid))
+            FROM pg_class WHERE relname = 'item'";
+        must(session, "CREATE INDEX dropped ON tenant7.item (name); INSERT INTO tenant7.item VALUES (2)").await;
+        must(session, "INSERT INTO tenant7.item SELECT generate_series(3, 400)").await;
+        must(session, "DROP INDEX tenant7.dropped").await;
+        let descriptors = last_value(session, rest).await;
+        for (tenant, rows) in [(0, 700), (1, 20), (20, 255), (39, 300)] {
+            must(session, &format!("INSERT INTO tenant{tenant}.item SELECT generate_series(2, {rows})")).await;
+            assert_eq!(last_value(session, rest).await, descriptors);
+        }
+        must(session, "DELETE FROM tenant7.item; DELETE FROM tenant39.item").await;
+        assert_eq!(last_value(session, rest).await, descriptors);
+    }));
+}

@@ -69,6 +69,11 @@ impl Catalog {
         self.set_size(id, Size::new(bytes, true));
     }
 
+    /// The recorded size of a descriptor, which is rounded up.
+    pub fn size_of(&self, id: DescriptorId) -> usize {
+        self.objects.sizes.get(&id).map_or(0, |size| size.bytes)
+    }
+
     /// Records that this catalog has the version of a descriptor that `other` has.
     pub fn share_size(&mut self, id: DescriptorId, other: &Catalog) {
         self.set_size(id, other.objects.sizes.get(&id).cloned());

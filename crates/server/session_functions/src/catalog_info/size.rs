@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::builtin::virtual_relations;
-use catalog::{Catalog, Descriptor, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
+use catalog::{Catalog, DescriptorKind, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
 use executor::Context;
 use gateway::Server;
 use keyspace::{IndexId, Key, Span, SpanSet, TableId, index_span};
 use peers::RangeRow;
 use planner::statistics::TableStatistics;
 use sqlstate::{SqlError, SqlResult};
-use txn::ScanSpec;
+use txn::{KeyValue, ScanSpec};
 use types::{Datum, Oid};
 
 use crate::table::{Call, Entry, Waiting};
@@ -47,6 +47,9 @@ const EXACT_BYTES: u64 = 4 << 20;
 
 /// So many entries give the average size of an entry.
 const SAMPLE_ENTRIES: u64 = 128;
+
+/// The entries of one request that reads several tables.
+const SHARED_SCAN_ENTRIES: u64 = 256;
 
 /// A table with fewer rows is always read.
 const ESTIMATED_ROWS_MIN: f64 = 2000.0;
@@ -90,7 +93,9 @@ struct Request {
 
 async fn size(call: &Call<'_, Functions>, request: Option<Request>) -> SqlResult<Option<i64>> {
     let Some(Request { extents, catalog_bytes }) = request else { return Ok(None) };
-    Ok(Some(measure(&call.session.server, call.ctx, &extents).await?.saturating_add(catalog_bytes as i64)))
+    let (small, others) = measure_small(call.ctx, extents).await?;
+    let known = small as i64 + catalog_bytes as i64;
+    Ok(Some(measure(&call.session.server, call.ctx, &others).await?.saturating_add(known)))
 }
 
 async fn relation_size(call: Call<'_, Functions>, relation: Oid, parts: Parts) -> SqlResult<Option<i64>> {
@@ -150,23 +155,22 @@ fn of_fork(catalog: &Catalog, relation: Oid, fork: &str) -> SqlResult<Option<Req
 
 fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request>> {
     let (catalog, principal) = (&functions.catalog, functions.principal());
-    let Some(descriptor) = catalog.database_by_oid(database).cloned().map(Descriptor::Database) else {
-        return Ok(None);
-    };
+    let Some(descriptor) = catalog.database_by_oid(database) else { return Ok(None) };
     if !principal.has_privileges_of(READ_ALL_STATS) {
         principal.require(&Securable::Database(database), Privileges::CONNECT)?;
     }
     let tables = catalog.relations(database);
-    let large_objects = catalog.database_by_oid(database).map(|it| Extent {
-        storage: it.large_object_storage(),
+    let large_objects = Extent {
+        storage: descriptor.large_object_storage(),
         index: catalog::LargeObject::PAGES,
         counted: Counted::Both,
         rows_of: None,
         holds_rows: false,
-    });
-    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).chain(large_objects).collect();
-    let descriptors = tables.into_iter().cloned().map(Descriptor::Relation).chain([descriptor]);
-    Ok(Some(Request { extents, catalog_bytes: descriptors.map(|descriptor| descriptor.encode().len()).sum() }))
+    };
+    let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).chain([large_objects]).collect();
+    let relations = tables.iter().map(|table| (DescriptorKind::Relation, table.oid));
+    let descriptors = relations.chain([(DescriptorKind::Database, database)]);
+    Ok(Some(Request { extents, catalog_bytes: descriptors.map(|id| catalog.size_of(id)).sum() }))
 }
 
 fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
@@ -199,6 +203,48 @@ fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {
         extents.push(Extent { storage, index, counted: Counted::Both, rows_of: None, holds_rows: false });
     }
     extents
+}
+
+/// Measures the small extents of adjacent tables, many in each request. Returns their sum, and the other extents.
+async fn measure_small(ctx: &Context, mut extents: Vec<Extent>) -> SqlResult<(u64, Vec<Extent>)> {
+    extents.sort_by_key(|extent| (extent.storage, extent.index));
+    let span_of = |extent: &Extent| index_span(extent.storage, extent.index);
+    // A scan of a branch finds the inherited rows of only one table.
+    let are_adjacent = |a: &Extent, b: &Extent| b.storage.0 - a.storage.0 <= 1 && !b.storage.may_have_base();
+    let (mut total, mut others) = (0, Vec::new());
+    for mut rest in extents.chunk_by(are_adjacent) {
+        while let [first, .., last] = rest
+            && first.storage != last.storage
+        {
+            ctx.yield_if_due().await?;
+            let spec = ScanSpec::new(ctx.snapshot(), Span::new(span_of(first).start, span_of(last).end));
+            let spec = ScanSpec { untracked: true, rows_max: SHARED_SCAN_ENTRIES, ..spec };
+            let page = ctx.txn().scan(spec).next_page().await?;
+            let mut entries = &page[..];
+            if entries.is_empty() {
+                rest = &[];
+            }
+            while let Some((extent, later)) = rest.split_first() {
+                let span = span_of(extent);
+                // The entries in between are those of dropped indexes.
+                entries = &entries[entries.partition_point(|entry| entry.key < span.start)..];
+                let (own, following) = entries.split_at(entries.partition_point(|entry| entry.key < span.end));
+                if following.is_empty() {
+                    // The page may end within the extent.
+                    if !own.is_empty() {
+                        others.push(*extent);
+                        rest = later;
+                    }
+                    break;
+                }
+                let mut size = Size::default();
+                size.add(own);
+                (total, entries, rest) = (total + size.of(extent.counted), following, later);
+            }
+        }
+        others.extend_from_slice(rest);
+    }
+    Ok((total, others))
 }
 
 /// The sum of the extents' sizes.
@@ -308,14 +354,18 @@ impl Size {
             ctx.yield_if_due().await?;
             let page = scan.next_page().await?;
             let Some(last) = page.last() else { return Ok(None) };
-            self.entries += page.len() as u64;
-            for entry in &page {
-                self.keys += entry.key.len() as u64;
-                self.values += entry.value.len() as u64;
-            }
+            self.add(&page);
             if self.keys + self.values >= limit {
                 return Ok(Some(last.key.successor()));
             }
+        }
+    }
+
+    fn add(&mut self, entries: &[KeyValue]) {
+        self.entries += entries.len() as u64;
+        for entry in entries {
+            self.keys += entry.key.len() as u64;
+            self.values += entry.value.len() as u64;
         }
     }
 
