@@ -4,8 +4,8 @@
 //! and attaching a partition invalidates the plans that use it.
 //!
 //! Each bound is stored in the row of its partition, so that a new one does not rewrite the others, and
-//! [`Catalog::put_stored`](crate::Catalog::put_stored) links it to the parent. The parent's row is still written by each change of
-//! its partitions. That row lists the partitions that were attached before cluster version 9.
+//! [`Catalog::put_stored`](crate::Catalog::put_stored) links it to the parent. The parent's row is still written by each
+//! change of its partitions. That row lists the partitions that were attached before cluster version 9.
 
 use std::collections::BTreeSet;
 use std::ops::Index;

@@ -71,8 +71,8 @@ fn add_relation_keys(table: &TableDescriptor, keys: &mut Vec<IndexKey>) {
     keys.extend(table.colocation_targets().into_iter().map(IndexKey::ColocationTarget));
 }
 
-/// Replaces the `old` members of a set by the `new` ones. It leaves those alone that are in both lists, because each change copies
-/// a path of the tree.
+/// Replaces the `old` members of a set by the `new` ones. It leaves those alone that are in both lists, because each change
+/// copies a path of the tree.
 pub(super) fn replace_members<T: Ord + Clone>(set: &mut OrdSet<T>, [mut old, mut new]: [Vec<T>; 2]) {
     old.sort_unstable();
     new.sort_unstable();

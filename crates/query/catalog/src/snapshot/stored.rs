@@ -1,5 +1,5 @@
-//! Applies the rows of the catalog to a snapshot. The row of a partitioned table lacks the partitions that store their own bounds,
-//! so each of those is linked to its parent here. The rows of one version can be applied in any order.
+//! Applies the rows of the catalog to a snapshot. The row of a partitioned table lacks the partitions that store their own
+//! bounds, so each of those is linked to its parent here. The rows of one version can be applied in any order.
 
 use std::sync::Arc;
 
