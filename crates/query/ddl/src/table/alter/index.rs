@@ -112,8 +112,8 @@ fn attach(editor: &mut Editor<'_>, parent: &TableDescriptor, oid: Oid, name: &Ob
 fn validate_upwards(editor: &mut Editor<'_>, table: Oid, oid: Oid) {
     let mut table = editor.edit_table(table);
     let is_part = |index: &IndexDescriptor| index.parent == Some(oid) && index.state != IndexState::WriteOnly;
-    let mut partitions = table.partition_scheme().into_iter().flat_map(|scheme| scheme.partitions.iter());
-    if !partitions.all(|partition| editor.table(partition.table).indexes.iter().any(is_part)) {
+    let has_part = |partition: Oid| editor.table(partition).indexes.iter().any(is_part);
+    if !table.partition_scheme().is_none_or(|scheme| scheme.partitions.iter().all(|it| has_part(it.table))) {
         return;
     }
     let partition_of = table.partition_of;
