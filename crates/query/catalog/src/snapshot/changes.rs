@@ -59,9 +59,9 @@ impl Catalog {
     /// guarantee that no other transaction has changed the same descriptors.
     pub fn rebase(&self, base: &Catalog) -> Catalog {
         assert!(base.own.is_empty(), "a base is a committed catalog");
-        let last_shown = self.later.last_shown.clone().filter(|last| last.to_ddl.version == base.version);
+        let last_shown = self.last_shown.clone().filter(|last| last.to_ddl.version == base.version);
         let mut catalog = self.replayed_on(last_shown.as_ref().map_or(base, |last| &last.to_ddl));
-        catalog.later.last_shown = last_shown;
+        catalog.last_shown = last_shown;
         catalog
     }
 
@@ -131,6 +131,12 @@ impl Catalog {
     /// What a session keeps of this catalog once its transaction has committed, so that its temporary objects live on. No
     /// committed catalog has the result's version, so the next statement rebases it.
     pub fn after_commit(&self) -> Catalog {
-        Catalog { version: Timestamp::MAX, own: OrdMap::new(), later: Later::default(), ..self.clone() }
+        Catalog {
+            version: Timestamp::MAX,
+            own: OrdMap::new(),
+            later: Later::default(),
+            last_shown: None,
+            ..self.clone()
+        }
     }
 }

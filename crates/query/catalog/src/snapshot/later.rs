@@ -1,15 +1,12 @@
 //! What a catalog has taken from versions that are later than its own.
 
-use std::sync::Arc;
-
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use types::Oid;
 
-use super::Catalog;
 use crate::descriptor::{Descriptor, Table};
 
-/// It is empty in a committed catalog, and `Catalog::rebase` empties all but `last_shown`.
+/// It is empty in a committed catalog, and `Catalog::rebase` empties it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Later {
     /// The objects whose definitions come from a later version.
@@ -30,15 +27,4 @@ pub(super) struct Later {
     pub redefined: OrdSet<Oid>,
     /// The tables and routines whose code runs as another role than at the snapshot.
     pub reassigned: OrdSet<Oid>,
-    pub last_shown: Option<Arc<Shown>>,
-}
-
-/// An earlier state of the transaction's changes, as its DDL and its queries see it. While no other transaction changes the
-/// catalog, `Catalog::rebase` and `Catalog::shown_at` continue from here, and apply only the changes since.
-#[derive(Debug)]
-pub(super) struct Shown {
-    pub to_ddl: Catalog,
-    pub to_queries: Catalog,
-    /// The tables that have got a partition with rows of the snapshot.
-    pub extended: OrdSet<Oid>,
 }

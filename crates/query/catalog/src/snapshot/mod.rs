@@ -43,7 +43,7 @@ mod text_search;
 
 use std::sync::{Arc, LazyLock};
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use parking_lot::Mutex;
 use types::Oid;
@@ -93,8 +93,19 @@ pub struct Catalog {
     temporary: OrdMap<DescriptorId, Descriptor>,
     temporary_schema: Option<Oid>,
     later: Later,
+    last_shown: Option<Arc<Shown>>,
     recorder: Option<Arc<Mutex<Lookups>>>,
     row_tracer: Option<&'static dyn RowTracer>,
+}
+
+/// An earlier state of the transaction's changes, as its DDL and its queries see it. While no other transaction changes the
+/// catalog, `Catalog::rebase` and `Catalog::shown_at` continue from here, and apply only the changes since.
+#[derive(Debug)]
+struct Shown {
+    to_ddl: Catalog,
+    to_queries: Catalog,
+    /// The tables that have got a partition with rows of the snapshot.
+    extended: OrdSet<Oid>,
 }
 
 impl Catalog {

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use keyspace::Timestamp;
 use types::Oid;
 
-use super::Catalog;
-use super::later::Shown;
 use super::objects::Entry;
+use super::{Catalog, Shown};
 use crate::descriptor::{
     Descriptor, DescriptorId, DescriptorKind, DescriptorVariant, IndexDescriptor, IndexState, NameClass, NameEntry,
     RelationKind, Table, TableDescriptor, TypeDescriptor,
@@ -61,7 +60,7 @@ impl Catalog {
     /// Only the transaction has changed the catalog since `then`, so the last result needs only the changes that followed it.
     fn shown_by_steps(&self, then: &Catalog) -> Catalog {
         let mut to_ddl = self.rebase(then);
-        let last = to_ddl.later.last_shown.take();
+        let last = to_ddl.last_shown.take();
         let earlier = last.as_ref().map_or(then, |last| &last.to_queries);
         let mut extended = last.as_ref().map(|last| last.extended.clone()).unwrap_or_default();
         let (mut to_queries, changed) = (to_ddl.replayed_on(earlier), to_ddl.relations_changed_since(earlier));
@@ -72,7 +71,7 @@ impl Catalog {
         }
         to_queries.mark_constraints_of(changed, then, &to_ddl, &mut extended);
         let mut catalog = to_queries.clone();
-        catalog.later.last_shown = Some(Arc::new(Shown { to_ddl, to_queries, extended }));
+        catalog.last_shown = Some(Arc::new(Shown { to_ddl, to_queries, extended }));
         catalog
     }
 
