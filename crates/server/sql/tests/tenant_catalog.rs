@@ -3,7 +3,7 @@
 use sql::session::Session;
 
 use crate::allocations::allocated_bytes;
-use crate::support::{block_on, connect, must, server};
+use crate::support::{block_on, connect, last_value, must, new_session, server};
 
 /// Queries of the forms that drivers, ORMs and psql send.
 const QUERIES: &[&str] = &[
@@ -25,18 +25,24 @@ const QUERIES: &[&str] = &[
     "SELECT c.constraint_name, k.column_name FROM information_schema.table_constraints c
      JOIN information_schema.key_column_usage k USING (constraint_schema, constraint_name)
      WHERE c.table_schema = 'tenant1' AND c.table_name = 'item'",
+    "SELECT relname, n_tup_ins FROM pg_stat_user_tables WHERE schemaname = 'tenant1'",
 ];
 
 async fn with_tenants<T>(tenants: usize, work: impl AsyncFnOnce(&mut Session) -> T) -> T {
     let server = server(Vec::new()).await;
     let mut session = connect(&server).await;
-    for number in 0..tenants {
-        let table = format!("tenant{number}.item");
-        let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
-        must(&mut session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
-    }
+    add_tenants(&mut session, 0..tenants).await;
     must(&mut session, "SET search_path = tenant1").await;
     work(&mut session).await
+}
+
+async fn add_tenants(session: &mut Session, numbers: std::ops::Range<usize>) {
+    for number in numbers {
+        let table = format!("tenant{number}.item");
+        let columns = format!("id int PRIMARY KEY, parent int REFERENCES {table}, name text DEFAULT 'new'");
+        must(session, &format!("CREATE SCHEMA tenant{number}; CREATE TABLE {table} ({columns})")).await;
+        must(session, &format!("INSERT INTO {table} VALUES (1)")).await;
+    }
 }
 
 /// The least number of bytes that each query allocates in a few runs.
@@ -59,6 +65,19 @@ fn queries_for_one_tenant_cost_about_the_same_beside_100_and_400_others() {
     let [few, many] = [100, 400].map(|tenants| block_on(with_tenants(tenants, allocations)));
     for ((query, few), many) in QUERIES.iter().zip(few).zip(many) {
         assert!(many <= 2 * few, "{many} bytes against {few} for {query}");
+    }
+}
+
+#[test]
+fn plans_for_few_tenants_are_replaced_when_there_are_many() {
+    let fresh = block_on(with_tenants(300, allocations));
+    let grown = block_on(with_tenants(5, async |session: &mut Session| {
+        allocations(session).await;
+        add_tenants(session, 5..300).await;
+        allocations(session).await
+    }));
+    for ((query, fresh), grown) in QUERIES.iter().zip(fresh).zip(grown) {
+        assert!(2 * grown <= 3 * fresh, "{grown} bytes against {fresh} for {query}");
     }
 }
 
@@ -90,5 +109,32 @@ fn restricted_views_return_what_whole_ones_do() {
             assert!(!results[0].is_empty(), "{query}");
             assert_eq!(results[0], results[1], "{query}");
         }
+    }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lookup_by_the_referenced_table_finds_colocated_ones() {
+    let mut session = new_session().await;
+    must(&mut session, "CREATE TABLE tenant (id int PRIMARY KEY)").await;
+    must(&mut session, "CREATE TABLE note (tenant int PRIMARY KEY) WITH (colocate_with = 'tenant')").await;
+    let query = "SELECT objid::regclass FROM pg_depend WHERE refobjid = 'tenant'::regclass AND deptype = 'n'";
+    assert_eq!(last_value(&mut session, query).await, "note");
+}
+
+#[test]
+fn the_size_of_a_database_has_that_of_each_table() {
+    block_on(with_tenants(40, async |session: &mut Session| {
+        let rest = "SELECT pg_database_size(current_database()) - sum(pg_total_relation_size(oid))
+            FROM pg_class WHERE relname = 'item'";
+        must(session, "CREATE INDEX dropped ON tenant7.item (name); INSERT INTO tenant7.item VALUES (2)").await;
+        must(session, "INSERT INTO tenant7.item SELECT generate_series(3, 400)").await;
+        must(session, "DROP INDEX tenant7.dropped").await;
+        let descriptors = last_value(session, rest).await;
+        for (tenant, rows) in [(0, 700), (1, 20), (20, 255), (39, 300)] {
+            must(session, &format!("INSERT INTO tenant{tenant}.item SELECT generate_series(2, {rows})")).await;
+            assert_eq!(last_value(session, rest).await, descriptors);
+        }
+        must(session, "DELETE FROM tenant7.item; DELETE FROM tenant39.item").await;
+        assert_eq!(last_value(session, rest).await, descriptors);
     }));
 }
