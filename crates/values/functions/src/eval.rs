@@ -2,12 +2,14 @@
 //!
 //! The tree is interpreted for each row. Functions receive columns, parameters and constants by reference, and
 //! intermediate results stay on the stack. Three-valued logic, short-circuiting and strictness follow PostgreSQL.
+//! The commonest operators are first tried as [primitives](crate::primitive).
 
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use types::{ArrayValue, Datum, DomainConstraints, EvalContext, FunctionId, RowType, SqlType, compare, subscript};
 
 use crate::native::ArgTypes;
+use crate::primitive::{Comparison, Inputs};
 use crate::scalar::{self, Call, Native};
 use crate::{Expr, Quantifier, SliceBounds};
 
@@ -39,7 +41,11 @@ impl Expr {
     /// The value over one row.
     #[inline]
     pub fn eval(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-        self.operand(row, ctx).map(Operand::into_datum)
+        match self {
+            Expr::Column { index, .. } => Ok(row[*index].clone()),
+            Expr::Call { function, args, ty } => call(*function, args, *ty, row, ctx),
+            _ => self.operand(row, ctx).map(Operand::into_datum),
+        }
     }
 
     /// Whether a row passes a filter. Unlike the value of an AND, that is decided by the first term that is NULL.
@@ -62,6 +68,13 @@ impl Expr {
     /// The truth of a condition; `None` is unknown (NULL).
     #[inline]
     pub fn eval_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Option<bool>> {
+        match primitive_test(self, row, ctx) {
+            None => self.compute_bool(row, ctx),
+            known => Ok(known),
+        }
+    }
+
+    fn compute_bool(&self, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Option<bool>> {
         match self {
             Expr::And(args) => {
                 let mut result = Some(true);
@@ -101,13 +114,12 @@ impl Expr {
         }
     }
 
-    /// Most operands are columns and constants, which need no call.
+    /// Most operands are columns, constants and parameters, which need no call.
     #[inline]
     fn operand<'a>(&'a self, row: &'a [Datum], ctx: &'a EvalContext<'_>) -> SqlResult<Operand<'a>> {
-        match self {
-            Expr::Column { index, .. } => Ok(Operand::Borrowed(&row[*index])),
-            Expr::Const { value, .. } => Ok(Operand::Borrowed(value)),
-            _ => self.compute(row, ctx),
+        match (Inputs { row, params: ctx.params }).leaf(self) {
+            Some(value) => Ok(Operand::Borrowed(value)),
+            None => self.compute(row, ctx),
         }
     }
 
@@ -149,8 +161,8 @@ impl Expr {
             }
             Expr::NullIf { left, right, equals, .. } => {
                 let (left_value, right_value) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
-                let equal = apply(*equals, [(left, &left_value), (right, &right_value)], ctx)?;
-                if truth(&equal)? == Some(true) { Operand::Owned(Datum::Null) } else { left_value }
+                let equal = test(*equals, [left_value.get(), right_value.get()], || [left.ty(), right.ty()], ctx)?;
+                if equal == Some(true) { Operand::Owned(Datum::Null) } else { left_value }
             }
             Expr::Extreme { args, greatest, ty } => extreme(args, *greatest, *ty, row, ctx)?,
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?.within_limits()?),
@@ -177,9 +189,16 @@ impl Expr {
             | Expr::IsBool { .. }
             | Expr::IsDistinct { .. }
             | Expr::AnyAll { .. }
-            | Expr::InList { .. } => Operand::Owned(self.eval_bool(row, ctx)?.map_or(Datum::Null, Datum::Bool)),
+            | Expr::InList { .. } => Operand::Owned(self.compute_bool(row, ctx)?.map_or(Datum::Null, Datum::Bool)),
         })
     }
+}
+
+/// It is not inlined, so that it needs no large stack frame.
+#[inline(never)]
+fn primitive_test(condition: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> Option<bool> {
+    interrupt::checkpoint();
+    Inputs { row, params: ctx.params }.test(condition)
 }
 
 #[inline]
@@ -230,6 +249,21 @@ fn is_null(value: &Datum, negated: bool) -> bool {
 }
 
 fn call(function: FunctionId, args: &[Expr], ty: SqlType, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+    interrupt::checkpoint();
+    match (Inputs { row, params: ctx.params }).call(function, args) {
+        Some(value) => Ok(value),
+        None => call_function(function, args, ty, row, ctx),
+    }
+}
+
+#[inline(never)]
+fn call_function(
+    function: FunctionId,
+    args: &[Expr],
+    ty: SqlType,
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> SqlResult<Datum> {
     let info = Call { ctx, types: ArgTypes::Exprs(args), result: ty };
     let Some(native) = scalar::native(function) else {
         let values = args.iter().map(|arg| arg.operand(row, ctx)).collect::<SqlResult<SmallVec<[Operand; 4]>>>()?;
@@ -263,17 +297,26 @@ fn run(native: &Native, info: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     if native.is_constant_time { (native.run)(info, args) } else { info.invoke(native.run, args) }
 }
 
-/// Calls a binary function on operands.
-fn apply(function: FunctionId, operands: [(&Expr, &Operand<'_>); 2], ctx: &EvalContext<'_>) -> SqlResult<Datum> {
-    let types = operands.map(|(expr, _)| expr.ty());
-    scalar::call(function, &Call::new(ctx, &types, SqlType::BOOL), &operands.map(|(_, operand)| operand.get()))
+/// Applies a binary operator that returns a boolean.
+#[inline]
+fn test(
+    operator: FunctionId,
+    [a, b]: [&Datum; 2],
+    types: impl Fn() -> [SqlType; 2],
+    ctx: &EvalContext<'_>,
+) -> SqlResult<Option<bool>> {
+    interrupt::advance(16);
+    match Comparison::of(operator).and_then(|comparison| comparison.test(a, b, &types)) {
+        None => truth(&scalar::call(operator, &Call::new(ctx, &types(), SqlType::BOOL), &[a, b])?),
+        known => Ok(known),
+    }
 }
 
 fn is_distinct(left: &Expr, right: &Expr, equals: FunctionId, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
     let (a, b) = (left.operand(row, ctx)?, right.operand(row, ctx)?);
     match (a.get().is_null(), b.get().is_null()) {
         (true, true) => Ok(false),
-        (false, false) => Ok(truth(&apply(equals, [(left, &a), (right, &b)], ctx)?)? != Some(true)),
+        (false, false) => Ok(test(equals, [a.get(), b.get()], || [left.ty(), right.ty()], ctx)? != Some(true)),
         _ => Ok(true),
     }
 }
@@ -315,9 +358,8 @@ fn any_all(
         return Ok(search(value.get(), elements));
     }
     let types = [left.ty(), elements.element.with_collation(array.ty().collation)];
-    let info = Call::new(ctx, &types, SqlType::BOOL);
     quantified(
-        elements.elements.iter().map(|element| truth(&scalar::call(operator, &info, &[value.get(), element])?)),
+        elements.elements.iter().map(|element| test(operator, [value.get(), element], || types, ctx)),
         quantifier,
     )
 }
@@ -340,12 +382,8 @@ fn in_list(
     ctx: &EvalContext<'_>,
 ) -> SqlResult<Option<bool>> {
     let value = left.operand(row, ctx)?;
-    let types = [left.ty(), list.first().map_or(SqlType::UNKNOWN, Expr::ty)];
-    let info = Call::new(ctx, &types, SqlType::BOOL);
-    let results = list.iter().map(|item| {
-        let item = item.operand(row, ctx)?;
-        truth(&scalar::call(equals, &info, &[value.get(), item.get()])?)
-    });
+    let types = || [left.ty(), list[0].ty()];
+    let results = list.iter().map(|item| test(equals, [value.get(), item.operand(row, ctx)?.get()], types, ctx));
     quantified(results, Quantifier::Any)
 }
 

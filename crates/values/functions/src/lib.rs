@@ -22,6 +22,7 @@ pub mod inverted;
 mod modules;
 mod moments;
 mod native;
+mod primitive;
 pub mod resolve;
 mod scalar;
 pub mod set_returning;
