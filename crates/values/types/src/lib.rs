@@ -59,6 +59,7 @@ pub mod stored;
 mod stored_parts;
 pub mod subscript;
 pub mod table;
+mod text_sink;
 mod type_shape;
 mod variant;
 pub mod word;

@@ -135,6 +135,7 @@ fn through_text(value: &Datum, from: SqlType, to: SqlType, ctx: &EvalContext<'_>
     let to = if is_interval_literal { to } else { to.base() };
     match value {
         Datum::Text(text) => Datum::parse(text, to, ctx),
+        other if to == SqlType::TEXT => other.to_text_datum(from, ctx),
         other => Datum::parse(&other.text_form(from, ctx)?, to, ctx),
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use super::calendar::{civil_from_days, day_of_week};
 use super::digits::{digits, write_offset};
 use super::*;
+use crate::text_sink::TextSink;
 use crate::{Datum, EvalContext, Interval};
 
 pub const MONTH_NAMES: [&str; 12] = [
@@ -29,37 +30,37 @@ fn shown_year(year: i32) -> (i32, bool) {
     if year > 0 { (year, false) } else { (1 - year, true) }
 }
 
-fn write_ymd(out: &mut String, civil: &Civil, style: DateStyle) {
+fn write_ymd(out: &mut impl TextSink, civil: &Civil, style: DateStyle) {
     let (year, _) = shown_year(civil.year);
     let day_first = style.order == DateOrder::Dmy;
     let (first, second) = if day_first { (civil.day, civil.month) } else { (civil.month, civil.day) };
     match style.format {
         DateFormat::Iso => {
             digits(out, year, 4);
-            out.push('-');
+            out.push_str("-");
             digits(out, civil.month, 2);
-            out.push('-');
+            out.push_str("-");
             digits(out, civil.day, 2);
         }
         DateFormat::Sql | DateFormat::Postgres => {
-            let separator = if style.format == DateFormat::Sql { '/' } else { '-' };
+            let separator = if style.format == DateFormat::Sql { "/" } else { "-" };
             digits(out, first, 2);
-            out.push(separator);
+            out.push_str(separator);
             digits(out, second, 2);
-            out.push(separator);
+            out.push_str(separator);
             digits(out, year, 4);
         }
         DateFormat::German => {
             digits(out, civil.day, 2);
-            out.push('.');
+            out.push_str(".");
             digits(out, civil.month, 2);
-            out.push('.');
+            out.push_str(".");
             digits(out, year, 4);
         }
     }
 }
 
-pub(crate) fn write_date(out: &mut String, date: i32, ctx: &EvalContext<'_>) {
+pub(crate) fn write_date(out: &mut impl TextSink, date: i32, ctx: &EvalContext<'_>) {
     match date {
         DATE_INFINITY => out.push_str("infinity"),
         DATE_NEG_INFINITY => out.push_str("-infinity"),
@@ -74,39 +75,43 @@ pub(crate) fn write_date(out: &mut String, date: i32, ctx: &EvalContext<'_>) {
 }
 
 /// The fraction without trailing zeros, such as `.123`; nothing for zero.
-fn write_fraction(out: &mut String, micros: i32) {
+fn write_fraction(out: &mut impl TextSink, micros: i32) {
     if micros != 0 {
-        let text = format!(".{:06}", micros.unsigned_abs());
-        out.push_str(text.trim_end_matches('0'));
+        let (mut fraction, mut width) = (micros.unsigned_abs(), 6_usize);
+        while fraction.is_multiple_of(10) {
+            (fraction, width) = (fraction / 10, width.saturating_sub(1));
+        }
+        out.push_str(".");
+        out.push_padded(fraction.into(), width);
     }
 }
 
-fn write_clock(out: &mut String, civil: &Civil) {
+fn write_clock(out: &mut impl TextSink, civil: &Civil) {
     digits(out, civil.hour, 2);
-    out.push(':');
+    out.push_str(":");
     digits(out, civil.minute, 2);
-    out.push(':');
+    out.push_str(":");
     digits(out, civil.second, 2);
     write_fraction(out, civil.micros);
 }
 
-pub(crate) fn write_time(out: &mut String, time: i64) {
+pub(crate) fn write_time(out: &mut impl TextSink, time: i64) {
     let mut civil = Civil::default();
     civil.set_time(time);
     write_clock(out, &civil);
 }
 
 /// `zone` is seconds west of UTC.
-pub(crate) fn write_timetz(out: &mut String, time: i64, zone: i32) {
+pub(crate) fn write_timetz(out: &mut impl TextSink, time: i64, zone: i32) {
     write_time(out, time);
     write_offset(out, -zone);
 }
 
-pub(crate) fn write_timestamp(out: &mut String, timestamp: i64, ctx: &EvalContext<'_>) {
+pub(crate) fn write_timestamp(out: &mut impl TextSink, timestamp: i64, ctx: &EvalContext<'_>) {
     write_moment(out, timestamp, None, ctx);
 }
 
-pub(crate) fn write_timestamptz(out: &mut String, utc: i64, ctx: &EvalContext<'_>) {
+pub(crate) fn write_timestamptz(out: &mut impl TextSink, utc: i64, ctx: &EvalContext<'_>) {
     if !is_finite_timestamp(utc) {
         return write_moment(out, utc, None, ctx);
     }
@@ -159,7 +164,7 @@ pub fn write_json_moment(out: &mut String, value: &Datum, ctx: &EvalContext<'_>)
     }
 }
 
-fn write_moment(out: &mut String, local: i64, zone: Option<&zone::Offset>, ctx: &EvalContext<'_>) {
+fn write_moment(out: &mut impl TextSink, local: i64, zone: Option<&zone::Offset>, ctx: &EvalContext<'_>) {
     match local {
         TIMESTAMP_INFINITY => return out.push_str("infinity"),
         TIMESTAMP_NEG_INFINITY => return out.push_str("-infinity"),
@@ -170,7 +175,7 @@ fn write_moment(out: &mut String, local: i64, zone: Option<&zone::Offset>, ctx: 
         write_postgres(out, &civil, style);
     } else {
         write_ymd(out, &civil, style);
-        out.push(' ');
+        out.push_str(" ");
         write_clock(out, &civil);
     }
     if let Some(zone) = zone {
@@ -178,11 +183,11 @@ fn write_moment(out: &mut String, local: i64, zone: Option<&zone::Offset>, ctx: 
         if style.format == DateFormat::Iso {
             write_offset(out, zone.seconds);
         } else if zone.abbreviation.starts_with(|c: char| c.is_ascii_alphabetic()) {
-            out.push(' ');
+            out.push_str(" ");
             out.push_str(&zone.abbreviation);
         } else {
             if style.format == DateFormat::Postgres {
-                out.push(' ');
+                out.push_str(" ");
             }
             write_offset(out, zone.seconds);
         }
@@ -193,22 +198,22 @@ fn write_moment(out: &mut String, local: i64, zone: Option<&zone::Offset>, ctx: 
 }
 
 /// `Wed Dec 17 07:37:16 1997`.
-fn write_postgres(out: &mut String, civil: &Civil, style: DateStyle) {
+fn write_postgres(out: &mut impl TextSink, civil: &Civil, style: DateStyle) {
     out.push_str(&DAY_NAMES[day_of_week(civil.days()) as usize][..3]);
-    out.push(' ');
+    out.push_str(" ");
     let month = &MONTH_NAMES[(civil.month - 1) as usize][..3];
     if style.order == DateOrder::Dmy {
         digits(out, civil.day, 2);
-        out.push(' ');
+        out.push_str(" ");
         out.push_str(month);
     } else {
         out.push_str(month);
-        out.push(' ');
+        out.push_str(" ");
         digits(out, civil.day, 2);
     }
-    out.push(' ');
+    out.push_str(" ");
     write_clock(out, civil);
-    out.push(' ');
+    out.push_str(" ");
     digits(out, shown_year(civil.year).0, 4);
 }
 

@@ -11,6 +11,7 @@ mod digits;
 pub mod fields;
 mod format;
 mod interval;
+mod iso;
 mod parse;
 mod style;
 mod tokens;

@@ -5,6 +5,7 @@
 //! DateStyle determines the order of day, month and year in `1/2/03`.
 
 use super::calendar::{days_in_month, is_leap};
+use super::iso::{iso_date, iso_timestamp};
 use super::tokens::{Word, date_word};
 use super::*;
 use crate::EvalContext;
@@ -773,6 +774,9 @@ fn read<'a>(
     ctx: &'a EvalContext<'a>,
     time_only: bool,
 ) -> Result<(Reader<'a>, Result<Moment, Fault>), Trouble> {
+    if !time_only && let Some((civil, offset)) = iso_timestamp(text) {
+        return Ok((Reader { offset, ..Reader::new(ctx, time_only) }, Ok(Moment::Civil(civil))));
+    }
     let fields = fields_of(text)?;
     if fields.is_empty() {
         return Err(Fault::Format.into());
@@ -784,8 +788,8 @@ fn read<'a>(
 }
 
 pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> SqlResult<i32> {
-    if let Some(days) = iso_date(text.as_bytes()) {
-        return Ok(days);
+    if let Some(date) = iso_date(text.as_bytes()) {
+        return Ok(date.days() as i32);
     }
     let moment = read(text, ctx, false).and_then(|(_, moment)| Ok(moment?)).map_err(|t| t.error(text, "date"))?;
     let out_of_range = || SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{text}\""));
@@ -799,19 +803,6 @@ pub(crate) fn parse_date(text: &str, ctx: &EvalContext<'_>) -> SqlResult<i32> {
             .filter(|d| is_finite_date(*d))
             .ok_or_else(out_of_range),
     }
-}
-
-/// The fast path for exactly `yyyy-mm-dd`.
-fn iso_date(bytes: &[u8]) -> Option<i32> {
-    let digits = |from: usize, to: usize| {
-        bytes[from..to].iter().try_fold(0_i32, |value, b| b.is_ascii_digit().then(|| value * 10 + i32::from(b - b'0')))
-    };
-    if bytes.len() != 10 || bytes[4] != b'-' || bytes[7] != b'-' {
-        return None;
-    }
-    let (year, month, day) = (digits(0, 4)?, digits(5, 7)?, digits(8, 10)?);
-    let valid = year >= 1 && (1..=12).contains(&month) && day >= 1 && day <= days_in_month(year, month);
-    valid.then(|| days_from_civil(year, month, day) as i32)
 }
 
 pub(crate) fn parse_timestamp(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> SqlResult<i64> {

@@ -6,6 +6,8 @@ use crate::sql_type::modifier::character_length;
 use crate::{Datum, NAME_BYTES_MAX, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
+const BLANKS: &str = "                                                                ";
+
 #[inline]
 pub fn char_count(text: &str) -> usize {
     if text.is_ascii() { text.len() } else { text.chars().count() }
@@ -64,9 +66,13 @@ pub fn apply_length(text: &str, ty: SqlType, explicit: bool) -> SqlResult<Cow<'_
     if missing == 0 {
         return Ok(Cow::Borrowed(text));
     }
-    let mut padded = vec![b' '; text.len() + missing];
-    padded[..text.len()].copy_from_slice(text.as_bytes());
-    Ok(Cow::Owned(String::from_utf8(padded).expect("blanks follow a whole text")))
+    let padded_len = text.len() + missing;
+    let mut padded = String::with_capacity(padded_len);
+    padded.push_str(text);
+    while padded.len() < padded_len {
+        padded.push_str(&BLANKS[..BLANKS.len().min(padded_len - padded.len())]);
+    }
+    Ok(Cow::Owned(padded))
 }
 
 /// Hexadecimal digits, with an optional hyphen after each group of four and optional braces.

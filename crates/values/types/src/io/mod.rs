@@ -127,8 +127,7 @@ impl Datum {
             Datum::Int8(value) => number::write_int(out, *value),
             Datum::Float4(value) => write_f32(out, *value, ctx.settings.extra_float_digits),
             Datum::Float8(value) => write_f64(out, *value, ctx.settings.extra_float_digits),
-            // Writing to a string cannot fail.
-            Datum::Numeric(value) => drop(write!(out, "{value}")),
+            Datum::Numeric(value) => value.write_text(out),
             Datum::Text(text) => out.push_str(text),
             Datum::Bytea(bytes) => bytea::write(out, bytes, ctx.settings.bytea_output),
             Datum::Date(date) => write_date(out, *date, ctx),
@@ -139,6 +138,7 @@ impl Datum {
             Datum::Interval(interval) => write_interval(out, interval, ctx.settings.interval_style),
             Datum::Uuid(bytes) => character::write_uuid(out, bytes),
             Datum::Oid(oid) => reg::write(out, *oid, ty, ctx)?,
+            // Writing to a string cannot fail.
             Datum::Jsonb(document) => drop(write!(out, "{document}")),
             Datum::Array(array) if ty.entry().is_some_and(|entry| entry.is_vector()) => {
                 array::write_vector(out, array, ctx)?
@@ -159,6 +159,10 @@ impl Datum {
             Datum::Int4(value) => number::append_int(out, i64::from(*value)),
             Datum::Int8(value) if ty.oid != SqlType::TID.oid => number::append_int(out, *value),
             Datum::Bool(value) => out.push(if *value { b't' } else { b'f' }),
+            Datum::Numeric(value) if value.heap_bytes() == 0 => value.write_text(out),
+            Datum::Date(date) => write_date(out, *date, ctx),
+            Datum::Timestamp(timestamp) => write_timestamp(out, *timestamp, ctx),
+            Datum::TimestampTz(utc) => write_timestamptz(out, *utc, ctx),
             // This form may exceed the limit on a string.
             Datum::Bytea(bytes) if matches!(ctx.settings.bytea_output, crate::ByteaOutput::Hex) => {
                 bytea::append_hex(out, bytes)?
@@ -181,6 +185,16 @@ impl Datum {
                 self.to_text(ty, ctx, &mut out).map(|()| out)
             }
         }
+    }
+
+    /// The text form as a value of the type text.
+    pub fn to_text_datum(&self, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Datum> {
+        Ok(match self {
+            Datum::Text(_) => self.clone(),
+            Datum::Int4(value) => number::int_datum(i64::from(*value)),
+            Datum::Int8(value) if ty.oid != SqlType::TID.oid => number::int_datum(*value),
+            _ => Datum::text(self.text_form(ty, ctx)?),
+        })
     }
 
     /// The text form for a message, which must not fail itself. If there is none, the text says why.
@@ -235,6 +249,7 @@ mod tests {
         let mut bytes = Vec::new();
         datum.to_text_bytes(ty, &ctx, &mut bytes).unwrap();
         assert_eq!(String::from_utf8(bytes).unwrap(), expected);
+        assert!(datum.to_text_datum(ty, &ctx).unwrap().is_identical(&Datum::text(expected)), "{ty} {text:?}");
         let mut binary = Vec::new();
         datum.to_binary(ty, &ctx, &mut binary).unwrap();
         let back = Datum::from_binary(&binary, ty, &ctx).unwrap_or_else(|error| panic!("{ty} {text:?}: {error}"));
@@ -277,6 +292,10 @@ mod tests {
             (T::FLOAT4, "0.1", "0.1"),
             (T::FLOAT4, "1234567", "1.234567e+06"),
             (T::NUMERIC, "1.50", "1.50"),
+            (T::NUMERIC, "-1e-40", &format!("-0.{}1", "0".repeat(39))),
+            (T::NUMERIC, "1e-41", &format!("0.{}1", "0".repeat(40))),
+            (T::TIMESTAMP, "0001-01-02 03:04:05.000010", "0001-01-02 03:04:05.00001"),
+            (T::BPCHAR.with_typmod(204), "ä", &format!("ä{}", " ".repeat(199))),
             (T::BYTEA, "\\x00FF", "\\x00ff"),
             (T::BYTEA, "a\\000\\\\", "\\x61005c"),
             (T::DATE, "2024-02-29", "2024-02-29"),
@@ -355,6 +374,22 @@ mod tests {
             match Datum::parse(&text, SqlType::TIMESTAMP, &ctx).unwrap() {
                 Datum::Timestamp(back) => prop_assert_eq!(back, value, "{}", text),
                 other => prop_assert!(false, "{:?}", other),
+            }
+        }
+
+        /// A leading blank sends the same text through the general parser.
+        #[test]
+        fn iso_timestamps_are_read_as_by_the_general_parser(
+            text in concat!(
+                "[02][09]0[04]-[01][0-3]-[0-3][019]([ T][012][0-4]:[056][09]:[056][09](\\.[0-9]{0,7})?)?",
+                "(Z|[-+][01][056](:?[036]0)?)?",
+            ),
+        ) {
+            let settings = crate::Settings { time_zone: TimeZone::named("Europe/Oslo").unwrap(), ..Default::default() };
+            let ctx = EvalContext { settings: &settings, ..EvalContext::detached() };
+            for ty in [SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ] {
+                let read = |text: &str| format!("{:?}", Datum::parse(text, ty, &ctx).map_err(|error| error.state()));
+                prop_assert_eq!(read(&text), read(&format!(" {text}")));
             }
         }
 

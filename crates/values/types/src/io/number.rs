@@ -1,7 +1,7 @@
 //! Integers, booleans and floating point from text; integers to text.
 
 use super::invalid_syntax;
-use crate::SqlType;
+use crate::{Datum, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
 /// What C's `isspace` takes for a blank.
@@ -41,11 +41,11 @@ pub(crate) fn parse_i64(text: &str) -> SqlResult<i64> {
 
 /// Negative numbers are taken too, as their two's complement.
 pub(super) fn parse_oid(text: &str, ty: SqlType) -> SqlResult<u32> {
-    let name = ty.base().to_string();
+    let name = ty.base();
     let digits = trimmed(text);
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(digits);
     if unsigned.is_empty() || !unsigned.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(invalid_syntax(&name, text));
+        return Err(invalid_syntax(&name.to_string(), text));
     }
     let value = digits.parse::<i64>().ok().filter(|value| (i64::from(i32::MIN)..=i64::from(u32::MAX)).contains(value));
     value.map(|value| value as u32).ok_or_else(|| {
@@ -55,9 +55,11 @@ pub(super) fn parse_oid(text: &str, ty: SqlType) -> SqlResult<u32> {
 
 /// Accepts 1, 0, and any unambiguous prefix of true, false, yes, no, on and off.
 pub fn parse_bool(text: &str) -> Option<bool> {
-    let word = trimmed(text).to_ascii_lowercase();
-    let begins = |full: &str, least: usize| word.len() >= least && full.starts_with(&word);
-    if begins("true", 1) || begins("yes", 1) || word == "on" || word == "1" {
+    let word = trimmed(text);
+    let begins = |full: &str, least: usize| {
+        word.len() >= least && full.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
+    };
+    if begins("true", 1) || begins("yes", 1) || begins("on", 2) || word == "1" {
         return Some(true);
     }
     if begins("false", 1) || begins("no", 1) || begins("off", 2) || word == "0" {
@@ -114,6 +116,11 @@ pub(crate) fn parse_f32(text: &str) -> SqlResult<f32> {
         ));
     }
     Ok(value)
+}
+
+/// An integer as a value of the type text.
+pub(super) fn int_datum(value: i64) -> Datum {
+    Datum::text(std::str::from_utf8(int_digits(&mut [0; 20], value)).expect("digits are ASCII"))
 }
 
 /// The digits of `value` at the end of `buffer`.

@@ -10,6 +10,11 @@ pub fn text_of(value: Option<&Jsonb>) -> Datum {
     match value {
         None | Some(Jsonb::Null) => Datum::Null,
         Some(Jsonb::String(text)) => Datum::Text(text.clone()),
+        Some(Jsonb::Number(number)) => {
+            let mut text = String::with_capacity(32);
+            number.write_text(&mut text);
+            Datum::text(text)
+        }
         Some(other) => Datum::text(other.to_string()),
     }
 }

@@ -5,7 +5,12 @@ use std::str::FromStr;
 
 use super::digits::Digits;
 use super::{Numeric, Repr, SCALE_MAX, WEIGHT_MAX, overflow};
+use crate::text_sink::TextSink;
 use sqlstate::{SqlError, SqlResult};
+
+/// Up to this scale, the text of the fast form has at most so many bytes, with its sign and its point.
+const SHORT_SCALE_MAX: u16 = 40;
+const SHORT_BYTES: usize = 48;
 
 impl FromStr for Numeric {
     type Err = SqlError;
@@ -130,10 +135,27 @@ fn long(text: &str, negative: bool) -> SqlResult<Option<Numeric>> {
     Numeric::from_digits(value).map(Some)
 }
 
+impl Numeric {
+    /// Appends the text form.
+    pub(crate) fn write_text(&self, out: &mut impl TextSink) {
+        match self.0 {
+            Repr::Small { mantissa, scale } if scale <= SHORT_SCALE_MAX => {
+                out.push_ascii(short_text(&mut [0; SHORT_BYTES], mantissa.get(), scale.into()))
+            }
+            _ => out.push_str(&self.to_string()),
+        }
+    }
+}
+
 impl fmt::Display for Numeric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Repr::Small { mantissa, scale } => write_scaled(f, mantissa.get(), usize::from(*scale)),
+            Repr::Small { mantissa, scale } if *scale <= SHORT_SCALE_MAX => {
+                let mut buffer = [0; SHORT_BYTES];
+                let text = short_text(&mut buffer, mantissa.get(), usize::from(*scale));
+                f.write_str(std::str::from_utf8(text).map_err(|_| fmt::Error)?)
+            }
+            Repr::Small { mantissa, scale } => write_digits(f, &Digits::from_scaled(mantissa.get(), *scale)),
             Repr::Big(digits) => write_digits(f, digits),
             Repr::NegInfinity => f.write_str("-Infinity"),
             Repr::Infinity => f.write_str("Infinity"),
@@ -142,12 +164,8 @@ impl fmt::Display for Numeric {
     }
 }
 
-fn write_scaled(f: &mut fmt::Formatter<'_>, mantissa: i128, scale: usize) -> fmt::Result {
-    // The buffer holds a sign, 39 digits and a point. Larger scales take the general path.
-    let mut buffer = [b'0'; 48];
-    if scale > 40 {
-        return write_digits(f, &Digits::from_scaled(mantissa, scale as u16));
-    }
+/// The text form of `mantissa / 10^scale`, at the end of `buffer`.
+fn short_text(buffer: &mut [u8; SHORT_BYTES], mantissa: i128, scale: usize) -> &[u8] {
     let mut at = buffer.len();
     let mut put = |digit: u8, places: usize| {
         if places == scale && scale > 0 {
@@ -174,7 +192,7 @@ fn write_scaled(f: &mut fmt::Formatter<'_>, mantissa: i128, scale: usize) -> fmt
         at -= 1;
         buffer[at] = b'-';
     }
-    f.write_str(std::str::from_utf8(&buffer[at..]).unwrap_or(""))
+    &buffer[at..]
 }
 
 fn write_digits(f: &mut fmt::Formatter<'_>, value: &Digits) -> fmt::Result {
