@@ -27,7 +27,11 @@ struct Ends {
 
 impl TsQuery {
     pub fn matches(&self, vector: &TsVector) -> bool {
-        self.matches_with(&|term| {
+        let occurs = |term: &Term| {
+            let mut all = vector.find(&term.lexeme, term.is_prefix).map(|entry| entry.positions);
+            all.any(|positions| positions.is_empty() || positions.iter().any(|at| term.accepts_weight(at.weight)))
+        };
+        let lookup = |term: &Term| {
             let mut indexes: Vec<i32> = Vec::new();
             for entry in vector.find(&term.lexeme, term.is_prefix) {
                 if entry.positions.is_empty() {
@@ -38,21 +42,25 @@ impl TsQuery {
             }
             indexes.sort_unstable();
             Occurrences::At(indexes)
-        })
+        };
+        self.0.as_ref().is_some_and(|root| holds(root, &occurs, &lookup))
     }
 
     pub fn matches_with(&self, lookup: Lookup<'_>) -> bool {
-        self.0.as_ref().is_some_and(|root| holds(root, lookup))
+        let occurs = |term: &Term| !matches!(lookup(term), Occurrences::At(positions) if positions.is_empty());
+        self.0.as_ref().is_some_and(|root| holds(root, &occurs, lookup))
     }
 }
 
-fn holds(node: &Node, lookup: Lookup<'_>) -> bool {
+/// Only a phrase needs the positions of its terms.
+fn holds(node: &Node, occurs: &dyn Fn(&Term) -> bool, lookup: Lookup<'_>) -> bool {
     interrupt::checkpoint();
+    let holds = |operand: &Node| holds(operand, occurs, lookup);
     match node {
-        Node::Term(term) => !matches!(lookup(term), Occurrences::At(positions) if positions.is_empty()),
-        Node::Not { operand, .. } => !holds(operand, lookup),
-        Node::Binary { operator: Operator::And, left, right, .. } => holds(left, lookup) && holds(right, lookup),
-        Node::Binary { operator: Operator::Or, left, right, .. } => holds(left, lookup) || holds(right, lookup),
+        Node::Term(term) => occurs(term),
+        Node::Not { operand, .. } => !holds(operand),
+        Node::Binary { operator: Operator::And, left, right, .. } => holds(left) && holds(right),
+        Node::Binary { operator: Operator::Or, left, right, .. } => holds(left) || holds(right),
         Node::Binary { .. } => ends(node, lookup).is_some_and(|ends| ends.is_match()),
     }
 }
