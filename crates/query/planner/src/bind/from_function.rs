@@ -18,7 +18,7 @@ use super::stage::{Applied, apply_subqueries, new_field, substitute, substitute_
 use super::subquery::PendingSubquery;
 use super::{Binder, placeholder};
 use crate::plan::expression::map_columns;
-use crate::plan::{Apply, ApplyKind, Node, Plan, SetCall};
+use crate::plan::{Apply, ApplyKind, Callee, Node, Plan, SetCall};
 
 /// One function of a FROM item.
 struct TableFunction {
@@ -59,7 +59,10 @@ impl Binder<'_> {
         // A locking clause must not reach the tables in a function.
         let is_plain = !written.ordinality && subqueries.is_empty() && !self.level().locked.includes(&alias.name);
         let inlined = match &functions[..] {
-            [function] if is_plain => self.inlined_scan(function),
+            [function] if is_plain => match self.inlined_scan(function) {
+                None => self.lifted_search(function, &written.calls[0].expr)?,
+                inlined => inlined,
+            },
             _ => None,
         };
         let plan = inlined.unwrap_or_else(|| self.function_scan(functions, written.ordinality, &subqueries));
@@ -298,6 +301,27 @@ impl Binder<'_> {
             exprs.push(value);
         }
         Some(self.ids.project_as(query, exprs, fields))
+    }
+
+    /// One row with a lifted parameter for `FROM to_tsquery('english', 'word')`, so that searches for all words share a plan.
+    /// A value of another type stays a constant, because it may select a partial index of a later item.
+    fn lifted_search(&mut self, function: &TableFunction, written: &ast::Expr) -> SqlResult<Option<Plan>> {
+        let (Callee::Builtin(id), [(name, Expr::Column { ty: SqlType::TSQUERY, .. })]) =
+            (&function.call.function, &function.columns[..])
+        else {
+            return Ok(None);
+        };
+        if functions::by_id(*id).is_none_or(|entry| entry.returns_set) {
+            return Ok(None);
+        }
+        let mut query = Expr::Call { function: *id, args: function.call.args.clone(), ty: SqlType::TSQUERY };
+        self.in_clause(Clause::FromQuery, |binder| {
+            binder.lift(&mut query, written);
+            Ok(())
+        })?;
+        let fields = vec![new_field(name, SqlType::TSQUERY)];
+        Ok(matches!(query, Expr::Param { .. })
+            .then(|| self.ids.define(Node::Values { rows: vec![vec![query]] }, fields)))
     }
 
     /// Scans the functions side by side. Subqueries in their arguments run first and are passed in as parameters.

@@ -274,6 +274,10 @@ fn parameterize(
     depth: usize,
 ) -> Option<()> {
     let ty = expr.ty();
+    // The configuration of a text search stays a constant, while its words are lifted.
+    if matches!(expr, Expr::Const { ty: SqlType::REGCONFIG, .. }) {
+        return Some(());
+    }
     if literal::names_objects(ty) || depth > DEPTH_MAX {
         return None;
     }
