@@ -15,6 +15,9 @@ pub use self::sort_keys::SortKeys;
 pub use self::sorter::{Sorted, Sorter};
 use crate::{Batch, Context};
 
+/// So many rows fit into the processor's cache, and are sorted without a check for cancellation.
+const CACHED_ROWS: usize = 1024;
+
 /// The abbreviated key of a row, and the index of the row or of its cursor.
 pub type Entry = (u64, usize);
 
@@ -87,8 +90,55 @@ impl RowOrder {
     /// An entry for each row, in order. The sort is stable and can be cancelled.
     pub async fn sort(&self, ctx: &Context, rows: &Batch) -> SqlResult<Vec<Entry>> {
         let entries = (0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)).collect();
-        let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| self.compare(rows.row(a.1), rows.row(b.1)));
-        merge_sort::sorted(ctx, entries, compare).await
+        if rows.len() > CACHED_ROWS {
+            return Box::pin(self.sort_in_stages(ctx, rows, entries)).await;
+        }
+        merge_sort::sorted(ctx, entries, |a: &Entry, b: &Entry| self.compare_entries(rows, a, b)).await
+    }
+
+    fn compare_entries(&self, rows: &Batch, a: &Entry, b: &Entry) -> Ordering {
+        a.0.cmp(&b.0).then_with(|| self.compare(rows.row(a.1), rows.row(b.1)))
+    }
+
+    /// Sorts by the abbreviations alone, and then each group of ties. The rows of a group thus enter the processor's cache once,
+    /// and not in each pass of the merge.
+    async fn sort_in_stages(&self, ctx: &Context, rows: &Batch, entries: Vec<Entry>) -> SqlResult<Vec<Entry>> {
+        let mut entries = merge_sort::sorted(ctx, entries, |a: &Entry, b: &Entry| a.0.cmp(&b.0)).await?;
+        let mut start = 0;
+        while let Some(&(abbreviation, _)) = entries.get(start) {
+            let count = entries[start..].iter().take_while(|entry| entry.0 == abbreviation).count();
+            let ties = &mut entries[start..start + count];
+            start += count;
+            if count == 1 {
+                continue;
+            }
+            ctx.step().await?;
+            if !self.abbreviate_ties(rows, ties) {
+                continue;
+            }
+            let compare = |a: &Entry, b: &Entry| self.compare_entries(rows, a, b);
+            if count <= CACHED_ROWS {
+                ties.sort_by(compare);
+            } else {
+                let sorted = merge_sort::sorted(ctx, ties.to_vec(), compare).await?;
+                ties.copy_from_slice(&sorted);
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Abbreviates the first column in which the rows differ. Returns false if there is none.
+    fn abbreviate_ties(&self, rows: &Batch, ties: &mut [Entry]) -> bool {
+        for (number, column) in self.0.iter().enumerate() {
+            let value = |entry: &Entry| &rows.row(entry.1)[column.position];
+            if ties[1..].iter().any(|entry| column.compare(value(entry), value(&ties[0])).is_ne()) {
+                if number > 0 {
+                    ties.iter_mut().for_each(|entry| entry.0 = column.abbreviation(value(entry)));
+                }
+                return true;
+            }
+        }
+        false
     }
 }
 
@@ -107,6 +157,8 @@ impl ColumnOrder {
             Datum::Int2(number) => of_integer((*number).into()),
             Datum::Int4(number) | Datum::Date(number) => of_integer((*number).into()),
             Datum::Int8(number) | Datum::Timestamp(number) | Datum::TimestampTz(number) => of_integer(*number),
+            // Rounding to the nearest double keeps the order.
+            Datum::Numeric(number) => of_float(number.to_f64_lossy()),
             Datum::Float4(number) => of_float((*number).into()),
             Datum::Float8(number) => of_float(*number),
             Datum::Text(text) if is_plain_text() && self.ty.collation.is_linguistic() => {
