@@ -76,6 +76,16 @@ impl Membership {
         Ok((!is_unknown).then_some(false))
     }
 
+    /// [`Membership::contains`] for a subquery with one column.
+    pub fn contains_value(&mut self, operand: &Datum) -> SqlResult<Option<bool>> {
+        debug_assert_eq!(self.types.len(), 1);
+        if !operand.is_null() && self.has_key(std::slice::from_ref(operand))? {
+            return Ok(Some(true));
+        }
+        let is_unknown = !self.partial.is_empty() || operand.is_null() && !self.complete.is_empty();
+        Ok((!is_unknown).then_some(false))
+    }
+
     fn has_key(&mut self, key: &[Datum]) -> SqlResult<bool> {
         match (self.keys.find(key), &mut self.spilled) {
             (None, Some(spilled)) => spilled.contains(self.keys.last_encoded()),

@@ -117,6 +117,22 @@ impl OuterRows {
         Ok(Some(self.rows.take_row(self.position - 1).collect()))
     }
 
+    /// Moves at most `rows` rows of the current batch to `output`, each with a further value. Their subqueries must not have started.
+    pub fn extend(
+        &mut self,
+        rows: usize,
+        output: &mut Batch,
+        mut value: impl FnMut(&[Datum]) -> SqlResult<Datum>,
+    ) -> SqlResult<()> {
+        debug_assert!(self.ahead.is_empty());
+        for position in self.position..self.rows.len().min(self.position + rows) {
+            self.position += 1;
+            let value = value(self.rows.row(position))?;
+            output.push(self.rows.take_row(position).chain([value]));
+        }
+        Ok(())
+    }
+
     /// Compares the settings with those of the last call.
     fn have_settings_changed(&mut self, ctx: &Context) -> bool {
         if self.settings.as_mut().is_some_and(|mark| mark.is_current()) {

@@ -20,6 +20,9 @@ use crate::{Batch, BoxOperator, Context, Demand, NextBatch, Operator, collect};
 /// ANY and ALL ask for so many rows at first. One of these often decides the result.
 const FIRST_COMPARED_ROWS: usize = 64;
 
+/// So many rows are looked up in a hashed subquery between two checks for cancellation.
+const TESTED_ROWS: usize = 32;
+
 pub struct SubqueryValue {
     outer: OuterRows,
     subquery: Subquery,
@@ -80,12 +83,41 @@ impl SubqueryValue {
             ctx.step().await?;
             let value = self.value(ctx, &row).await?;
             output.push(row.into_iter().chain([value]));
+            while !self.outer.is_drained() && self.test_members(ctx, output)? {
+                ctx.yield_if_due().await?;
+            }
             if self.outer.is_drained() || !(self.outer.is_next_due(output.len()) || self.is_next_free(output.len())) {
                 break;
             }
         }
         self.memo.take_if(|memo| memo.is_useless());
         Ok(())
+    }
+
+    /// Looks up some more outer rows in a hashed subquery, without a future for each. Returns false if that is not possible.
+    fn test_members(&mut self, ctx: &Context, output: &mut Batch) -> SqlResult<bool> {
+        let node = &self.subquery.node;
+        let (ApplyKind::Compare { left, all, .. }, Some(members)) = (&node.kind, &mut self.members.table) else {
+            return Ok(false);
+        };
+        let [operand] = &left[..] else { return Ok(false) };
+        if self.subquery.evaluator != Evaluator::Synchronous
+            || self.outer.step.is_limited()
+            || !ctx.fast_paths().are_enabled()
+        {
+            return Ok(false);
+        }
+        let eval = ctx.eval();
+        self.outer.extend(TESTED_ROWS, output, |row| {
+            if let Some(guard) = &node.guard
+                && !guard.holds(row, &eval)?
+            {
+                return Ok(Datum::Null);
+            }
+            let found = members.contains_value(&operand.eval(row, &eval)?)?;
+            Ok(found.map_or(Datum::Null, |found| Datum::Bool(found != *all)))
+        })?;
+        Ok(true)
     }
 
     /// Whether a further row needs no run and has no side effect. Whole batches spare a join above many small requests.
