@@ -68,17 +68,20 @@ impl Sensitivity {
         let selected = self.filters.iter().map(|(filter, rows)| rows * estimator.selectivity(filter));
         let counted = self.counts.iter().filter_map(|count| estimator.count(count));
         let listed = self.lists.iter().map(|call| estimator.rows_of_calls([call], f64::MAX));
-        ParameterClass(
-            selected.chain(counted).chain(listed).map(|rows| rows.max(1.0).log(CLASS_FACTOR) as u8).collect(),
-        )
+        ParameterClass(selected.chain(counted).chain(listed).map(class_of).collect())
     }
+}
+
+fn class_of(rows: f64) -> u8 {
+    rows.max(1.0).log(CLASS_FACTOR) as u8
 }
 
 fn has_parameter(expr: &Expr) -> bool {
     expr.any(&mut |part| matches!(part, Expr::Param { .. }))
 }
 
-/// Estimates the conditions on columns that meet no parameter now, and not in each execution. Returns the others.
+/// Estimates the conditions on columns that meet no parameter now, and not in each execution. Returns the others, unless
+/// all values give them the same class, as they do for an equality on an evenly distributed column.
 fn varying_part(filter: Expr, rows: f64, sources: &Sources) -> Option<(Expr, f64)> {
     let (conditions, mut compared) = (conjuncts(filter), Vec::new());
     conditions.iter().filter(|it| has_parameter(it)).for_each(|it| columns(it, &mut |id| compared.push(id)));
@@ -87,8 +90,13 @@ fn varying_part(filter: Expr, rows: f64, sources: &Sources) -> Option<(Expr, f64
             || condition.volatility() != Volatility::Immutable
             || condition.any(&mut |part| matches!(part, Expr::Column { index, .. } if compared.contains(index)))
     });
-    let passing = Estimator::new(sources, &EvalContext::detached()).of_all(&fixed);
-    Some((conjunction(varying)?, rows * passing))
+    let eval = EvalContext::detached();
+    let estimator = Estimator::new(sources, &eval);
+    let (varying, rows) = (conjunction(varying)?, rows * estimator.of_all(&fixed));
+    let has_one_class = estimator
+        .possible_selectivities(&varying)
+        .is_some_and(|all| all.windows(2).all(|pair| class_of(rows * pair[0]) == class_of(rows * pair[1])));
+    (!has_one_class).then_some((varying, rows))
 }
 
 fn gather(plan: &Plan, filters: &mut Vec<(Expr, f64)>) {

@@ -224,6 +224,13 @@ impl<'e> Estimator<'e> {
         is_scan_constant(value).then_some((column, symbol(function)?, value))
     }
 
+    /// The selectivities that `column = value` can have, for any value. `None` for another condition.
+    pub fn possible_selectivities(self, condition: &Expr) -> Option<Vec<f64>> {
+        let (column, "=", _) = self.comparison(condition)? else { return None };
+        let uncommon = column.uncommon_fraction().max(self.floor(column)) / column.uncommon_values();
+        Some(column.common.iter().map(|(_, fraction)| *fraction).chain([uncommon, column.average_fraction()]).collect())
+    }
+
     fn bound(self, condition: &Expr) -> Option<(&'e ColumnStatistics, bool, Option<f64>)> {
         let (column, symbol, value) = self.comparison(condition)?;
         let is_lower = matches!(symbol, ">" | ">=");
