@@ -15,6 +15,14 @@ use crate::{ArrayValue, Collation, Datum, RecordValue, SqlType, keys};
 pub fn compare(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
     interrupt::advance(16);
     match (a, b) {
+        (Datum::Int4(a), Datum::Int4(b)) => a.cmp(b),
+        (Datum::Int8(a), Datum::Int8(b)) | (Datum::TimestampTz(a), Datum::TimestampTz(b)) => a.cmp(b),
+        _ => compare_other(a, b, ty),
+    }
+}
+
+fn compare_other(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
+    match (a, b) {
         (Datum::Text(a), Datum::Text(b)) if matches!(ty.base(), SqlType::BPCHAR | SqlType::CITEXT | SqlType::CHAR) => {
             compare_special_text(a, b, ty)
         }
@@ -160,18 +168,18 @@ impl Datum {
     #[inline]
     pub fn heap_bytes(&self) -> usize {
         match self {
-            Datum::Null | Datum::Int4(_) | Datum::Int8(_) => 0,
+            Datum::Null | Datum::Bool(_) | Datum::Int4(_) | Datum::Int8(_) | Datum::TimestampTz(_) => 0,
+            Datum::Numeric(value) => value.heap_bytes(),
+            Datum::Text(text) => text.len() + 16,
             _ => self.allocated_bytes(),
         }
     }
 
     fn allocated_bytes(&self) -> usize {
         match self {
-            Datum::Text(text) => text.len() + 16,
             Datum::Bytea(bytes) => bytes.len() + 16,
             Datum::Enum(value) => value.key().len() + 20,
             Datum::Custom(value) => value.heap_bytes() + 16,
-            Datum::Numeric(value) => value.heap_bytes(),
             Datum::Interval(_) => 16,
             Datum::Jsonb(document) => document.heap_bytes() + 48,
             Datum::Array(array) => {
