@@ -388,7 +388,7 @@ mod tests {
             let settings = crate::Settings { time_zone: TimeZone::named("Europe/Oslo").unwrap(), ..Default::default() };
             let ctx = EvalContext { settings: &settings, ..EvalContext::detached() };
             for ty in [SqlType::DATE, SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ] {
-                let read = |text: &str| format!("{:?}", Datum::parse(text, ty, &ctx).map_err(|error| error.state()));
+                let read = |text: &str| format!("{:?}", Datum::parse(text, ty, &ctx).map_err(|error| error.0.state));
                 prop_assert_eq!(read(&text), read(&format!(" {text}")));
             }
         }
