@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Span, Timestamp, TxnId};
 
-use crate::range::{LockSpec, LockTableId, ScanOp, Writes};
+use crate::range::{Allocation, LockSpec, LockTableId, ScanOp, SequenceRequest, Writes};
 use crate::{BoxFuture, KvResult};
 
 /// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
@@ -56,6 +56,9 @@ pub trait LocalRanges: Send + Sync + 'static {
     fn scan(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _: RowVisitor<'_>) -> Option<LocalPage> {
         None
     }
+
+    /// [`RangeBody::Sequence`](crate::range::RangeBody::Sequence).
+    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation>;
 
     /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
     fn commit<'a>(

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Timestamp};
 use rpc::local::{LocalGet, LocalPage, LocalScan, LocalValue, RowVisitor};
-use rpc::range::Writes;
+use rpc::range::{Allocation, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvResult};
 
-use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, local_scan, point, prefetch};
+use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, local_scan, point, prefetch, sequence};
 use crate::shared::Shared;
 
 fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
@@ -46,6 +46,13 @@ pub fn scan(
     let page = local_scan::scan_at_once(&request, scan, visit).ok()??;
     cost::note_scan(&request, &scan.scan.span, page.rows);
     Some(page)
+}
+
+pub fn allocate(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
+    let request = evaluation(shared, range, epoch)?;
+    let allocation = sequence::allocate_at_once(&request, wanted)?;
+    cost::note_get(&request, &wanted.key);
+    Some(allocation)
 }
 
 pub fn commit<'a>(

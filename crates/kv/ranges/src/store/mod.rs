@@ -19,7 +19,7 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
 use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
-use rpc::range::{RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, Writes};
+use rpc::range::{Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
@@ -466,6 +466,10 @@ impl LocalRanges for Store {
 
     fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
         local::scan(&self.shared, range, epoch, scan, visit)
+    }
+
+    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
+        local::allocate(&self.shared, range, epoch, wanted)
     }
 
     fn commit<'a>(
