@@ -52,13 +52,13 @@ pub trait LocalRanges: Send + Sync + 'static {
     /// [`RangeBody::LatestGet`](crate::range::RangeBody::LatestGet).
     fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>>;
 
+    /// [`RangeBody::Sequence`](crate::range::RangeBody::Sequence).
+    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation>;
+
     /// [`RangeBody::Read`](crate::range::RangeBody::Read). If the result is `None`, the rows that were visited are invalid.
     fn scan(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _: RowVisitor<'_>) -> Option<LocalPage> {
         None
     }
-
-    /// [`RangeBody::Sequence`](crate::range::RangeBody::Sequence).
-    fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation>;
 
     /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
     fn commit<'a>(

@@ -2,6 +2,7 @@
 //! The test `architecture` checks that every file is listed here.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
+mod allocations;
 mod branches;
 mod catalog_cache;
 mod catalog_changes;
@@ -11,6 +12,7 @@ mod cluster;
 mod colocation;
 mod column_cache;
 mod commit_footprints;
+mod compiled_writes;
 mod formation;
 mod forwarded_inserts;
 mod forwarding;

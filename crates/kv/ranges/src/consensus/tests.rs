@@ -195,14 +195,12 @@ impl goldenscript::Runner for Fixture {
                     member.consensus.tick(member.now, &mut draw(id))?;
                 }
             }
-            "propose" => match self
-                .member(known()?)?
-                .consensus
-                .propose(texts.iter().map(|text| text.as_bytes().to_vec()).collect())
-            {
-                Ok(_) => {}
-                Err(error) => writeln!(out, "{error}")?,
-            },
+            "propose" => {
+                match self.member(known()?)?.consensus.propose(texts.iter().map(|text| text.as_bytes().to_vec())) {
+                    Ok(_) => {}
+                    Err(error) => writeln!(out, "{error}")?,
+                }
+            }
             "read" => self.member(known()?)?.consensus.read_index(rest.ok_or("CONTEXT")?.parse()?),
             "forward" => {
                 // What raft 0.7 would send to the leader if it were asked to propose at a follower.
@@ -346,6 +344,30 @@ fn a_backlog_is_applied_before_an_election() {
     let member = fixture.member(1).unwrap();
     member.consensus.tick(now + TICK, &mut draw(1)).unwrap();
     assert!(member.consensus.is_leader(), "and then it waits for nothing more");
+}
+
+#[test]
+fn a_sole_voter_seldom_writes_its_commit_index_and_loses_no_entry() {
+    const ENTRIES: usize = 2 * WEIGHT_PER_COMMIT_INDEX + 9;
+    let (mut fixture, mut told) = (open_group(&[1]), String::new());
+    let member = fixture.member(1).unwrap();
+    member.consensus.campaign(member.now).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    let mut stored = Vec::new();
+    for _ in 0..ENTRIES {
+        fixture.member(1).unwrap().consensus.propose([b"entry".to_vec()]).unwrap();
+        fixture.run_all(&mut told).unwrap();
+        stored.push(fixture.member(1).unwrap().engine.logs().state(1).unwrap().hard_state);
+    }
+    stored.dedup();
+    assert_eq!(stored.len(), 3);
+
+    let Member { disk, now, .. } = fixture.replicas.remove(&1).unwrap();
+    disk.crash(&mut |_| 0);
+    fixture.replicas.insert(1, Member::open(1, &[1], disk, now).unwrap());
+    fixture.member(1).unwrap().consensus.campaign(now).unwrap();
+    fixture.run_all(&mut told).unwrap();
+    assert_eq!(fixture.member(1).unwrap().applied.len(), ENTRIES);
 }
 
 /// A replica can become the sole voter as a follower, with entries that still wait for its disk.

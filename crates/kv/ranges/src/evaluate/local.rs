@@ -35,6 +35,13 @@ pub fn get_undated(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, key: &Key
     Some(value)
 }
 
+pub fn allocate(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
+    let request = evaluation(shared, range, epoch)?;
+    let allocation = sequence::allocate_at_once(&request, wanted)?;
+    cost::note_get(&request, &wanted.key);
+    Some(allocation)
+}
+
 pub fn scan(
     shared: &Arc<Shared>,
     range: RangeId,
@@ -46,13 +53,6 @@ pub fn scan(
     let page = local_scan::scan_at_once(&request, scan, visit).ok()??;
     cost::note_scan(&request, &scan.scan.span, page.rows);
     Some(page)
-}
-
-pub fn allocate(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
-    let request = evaluation(shared, range, epoch)?;
-    let allocation = sequence::allocate_at_once(&request, wanted)?;
-    cost::note_get(&request, &wanted.key);
-    Some(allocation)
 }
 
 pub fn commit<'a>(

@@ -464,12 +464,12 @@ impl LocalRanges for Store {
         local::get_undated(&self.shared, range, epoch, key)
     }
 
-    fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
-        local::scan(&self.shared, range, epoch, scan, visit)
-    }
-
     fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
         local::allocate(&self.shared, range, epoch, wanted)
+    }
+
+    fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
+        local::scan(&self.shared, range, epoch, scan, visit)
     }
 
     fn commit<'a>(

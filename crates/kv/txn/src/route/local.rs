@@ -26,12 +26,12 @@ impl LocalLeader<'_> {
         self.ranges.get(self.range, self.epoch, get)
     }
 
-    pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
-        self.ranges.scan(self.range, self.epoch, scan, visit)
-    }
-
     pub fn allocate(self, wanted: &SequenceRequest) -> Option<Allocation> {
         self.ranges.allocate(self.range, self.epoch, wanted)
+    }
+
+    pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
+        self.ranges.scan(self.range, self.epoch, scan, visit)
     }
 }
 
