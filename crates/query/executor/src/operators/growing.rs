@@ -2,7 +2,6 @@
 //!
 //! The first demand is for the groups that the consumer wants, and for one row that ends the last. Each further one is twice
 //! as large. So the requests grow with the logarithm of the rows that are needed, and at most half of the rows read are surplus.
-//! Once a demand has met most of the consumer's, the next shrinks in proportion to the rest.
 
 use columnar::fragment::KeyFilter;
 use sqlstate::SqlResult;
@@ -17,9 +16,7 @@ struct Growing {
     input: BoxOperator,
     of_consumer: Demand,
     on_input: Demand,
-    /// The last demand on the input, and that of the consumer at the time.
     rows: usize,
-    wanted: usize,
     output_rows: usize,
     group_rows: usize,
 }
@@ -40,7 +37,7 @@ pub fn open(
     let group_rows = if estimate > 1 && input.is_repeatable() { estimate.min(GROUP_ROWS_MAX) } else { 1 };
     let on_input = Demand::adjustable();
     let input = opener(input, scope, &on_input)?;
-    Ok(Box::new(Growing { input, of_consumer: demand.clone(), on_input, rows: 0, wanted: 0, output_rows, group_rows }))
+    Ok(Box::new(Growing { input, of_consumer: demand.clone(), on_input, rows: 0, output_rows, group_rows }))
 }
 
 impl Operator for Growing {
@@ -55,15 +52,9 @@ impl Operator for Growing {
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        let wanted = self.of_consumer.rows();
-        let met = std::mem::replace(&mut self.wanted, wanted).saturating_sub(wanted);
-        let grown = match self.rows.saturating_mul(2) {
-            doubled if doubled < usize::MAX && met > wanted => doubled.saturating_mul(wanted) / met,
-            doubled => doubled,
-        };
-        self.rows = match wanted >= self.output_rows {
-            true => usize::MAX,
-            false => grown.max(wanted.saturating_mul(self.group_rows).saturating_add(1)),
+        self.rows = match self.of_consumer.rows() {
+            wanted if wanted >= self.output_rows => usize::MAX,
+            wanted => self.rows.saturating_mul(2).max(wanted.saturating_mul(self.group_rows).saturating_add(1)),
         };
         self.on_input.set(self.rows);
         self.input.next(ctx)
