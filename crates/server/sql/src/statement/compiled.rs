@@ -10,14 +10,14 @@ use std::sync::{Arc, Weak};
 use catalog::Catalog;
 use env::sync::Mutex;
 use env::{Budget, FastPath, FastPathMode};
-use executor::{Batch, BoxOperator, Context, Demand, OnNewer, Pace, PlanRef, Profile, Scope};
+use executor::{Batch, BoxOperator, Context, Demand, OnNewer, Pace, PlanRef, Scope};
 use foldhash::fast::FixedState;
-use gateway::Server;
+use gateway::{Server, SessionState};
 use hashbrown::HashMap;
 use settings::Active;
 use sqlstate::SqlResult;
 
-use super::{Planned, SessionContext, StatementContext};
+use super::Planned;
 
 /// A session forgets its compiled statements when their plans together exceed this size. Operators are taken to be as large as
 /// their plan, and no smaller than the minimum.
@@ -55,7 +55,7 @@ pub(super) struct Operators {
     /// `None` only while it is dropped.
     compiled: Option<Box<Compiled>>,
     /// With the epoch of the operators.
-    owner: Option<(Arc<SessionContext>, u64)>,
+    owner: Option<(Arc<CompiledStatements>, u64)>,
 }
 
 #[derive(Default)]
@@ -78,27 +78,9 @@ struct Conditions {
 }
 
 impl Operators {
-    /// Takes the operators that the plan's last execution has left, or else opens them.
-    pub fn open(
-        cx: &StatementContext,
-        catalog: &Arc<Catalog>,
-        planned: &Arc<Planned>,
-        opening: Opening,
-        profile: Option<&Profile>,
-    ) -> SqlResult<Operators> {
-        // The scope of the operators would hold the profile or the transition tables.
-        let is_shared = profile.is_none()
-            && cx.transition_tables.is_none()
-            && cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run());
-        if !is_shared {
-            return Ok(Operators { compiled: Some(Compiled::open(cx, planned, opening, profile)?), owner: None });
-        }
-        let (epoch, kept) = cx.session.compiled.take(cx, catalog, key(planned, opening));
-        let (is_reusable, compiled) = match kept.inspect(|_| cx.fast_paths().count(FastPath::CompiledStatement)) {
-            Some(compiled) => (true, compiled),
-            None => (executor::may_reset(&planned.plan), Compiled::open(cx, planned, opening, None)?),
-        };
-        Ok(Operators { compiled: Some(compiled), owner: is_reusable.then(|| (cx.session.clone(), epoch)) })
+    /// Operators that are not kept, so their scope may hold a profile or transition tables.
+    pub fn for_one_run(planned: &Arc<Planned>, opening: Opening, scope: Scope) -> SqlResult<Operators> {
+        Ok(Operators { compiled: Some(Compiled::open(planned, opening, scope)?), owner: None })
     }
 
     /// The operators are not reused if this fails or is abandoned.
@@ -130,28 +112,22 @@ impl DerefMut for Operators {
 
 impl Drop for Operators {
     fn drop(&mut self) {
-        if let (Some((session, epoch)), Some(mut compiled)) = (self.owner.take(), self.compiled.take())
+        if let (Some((owner, epoch)), Some(mut compiled)) = (self.owner.take(), self.compiled.take())
             && compiled.root.reset()
         {
             compiled.demand.set(usize::MAX);
             compiled.unchanged_for.set(usize::MAX);
-            session.compiled.keep(epoch, compiled);
+            owner.keep(epoch, compiled);
         }
     }
 }
 
 impl Compiled {
-    fn open(
-        cx: &StatementContext,
-        planned: &Arc<Planned>,
-        opening: Opening,
-        profile: Option<&Profile>,
-    ) -> SqlResult<Box<Compiled>> {
+    fn open(planned: &Arc<Planned>, opening: Opening, scope: Scope) -> SqlResult<Box<Compiled>> {
         let demand_if = |is_limited: bool| if is_limited { Demand::adjustable() } else { Demand::default() };
         let demand = demand_if(opening.is_demanded);
         let unchanged_for = demand_if(opening.is_demanded && !planned.writes && planned.setting_use.reads());
-        let scope = cx
-            .add_transition_tables(profile.map(Scope::profiled).unwrap_or_default())
+        let scope = scope
             .with_on_newer(opening.on_newer)
             .running_statements(planned.calls_volatile_routine)
             .using_settings(planned.setting_use, unchanged_for.clone());
@@ -185,14 +161,33 @@ impl Resources {
 }
 
 impl CompiledStatements {
+    /// Takes the operators that the plan's last execution has left, or else opens them.
+    pub fn open(
+        self: &Arc<Self>,
+        state: &SessionState,
+        catalog: &Arc<Catalog>,
+        planned: &Arc<Planned>,
+        opening: Opening,
+    ) -> SqlResult<Operators> {
+        if !state.fast_paths.allow(FastPath::CompiledStatement, planned.count_run()) {
+            return Operators::for_one_run(planned, opening, Scope::default());
+        }
+        let (epoch, kept) = self.take(state, catalog, key(planned, opening));
+        let (is_reusable, compiled) = match kept.inspect(|_| state.fast_paths.count(FastPath::CompiledStatement)) {
+            Some(compiled) => (true, compiled),
+            None => (executor::may_reset(&planned.plan), Compiled::open(planned, opening, Scope::default())?),
+        };
+        Ok(Operators { compiled: Some(compiled), owner: is_reusable.then(|| (self.clone(), epoch)) })
+    }
+
     /// Returns the present epoch too.
     fn take(
         &self,
-        cx: &StatementContext,
+        state: &SessionState,
         catalog: &Arc<Catalog>,
         key: (usize, Opening),
     ) -> (u64, Option<Box<Compiled>>) {
-        let (is_replica, fast_paths) = (cx.state().settings(|it| it.active().is_replica), cx.fast_paths().mode());
+        let (is_replica, fast_paths) = (state.settings(|it| it.active().is_replica), state.fast_paths.mode());
         let hold = |known: &Conditions| {
             std::ptr::eq(known.catalog.as_ptr(), Arc::as_ptr(catalog))
                 && (known.is_replica, known.fast_paths) == (is_replica, fast_paths)

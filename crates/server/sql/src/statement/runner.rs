@@ -1,6 +1,6 @@
 //! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
 
-use executor::{Context, OnNewer};
+use executor::{Context, OnNewer, Scope};
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
@@ -141,8 +141,12 @@ pub async fn open(
         on_newer => on_newer,
     };
     let opening = Opening { on_newer, is_demanded: matches!(consumer, Consumer::Portal { .. } | Consumer::Routine) };
-    let profile = if let Consumer::Profiling(profile) = consumer { Some(profile) } else { None };
-    let mut operators = Operators::open(cx, &snapshot.catalog, &planned, opening, profile)?;
+    let for_one_run = |scope| Operators::for_one_run(&planned, opening, cx.add_transition_tables(scope));
+    let mut operators = match consumer {
+        Consumer::Profiling(profile) => for_one_run(Scope::profiled(profile))?,
+        _ if cx.transition_tables.is_some() => for_one_run(Scope::default())?,
+        _ => cx.session.compiled.open(cx.state(), &snapshot.catalog, &planned, opening)?,
+    };
     let mut ctx = host::executor_context(cx, snapshot, Some(&planned), &mut operators.resources);
     ctx.params = slots;
     let mut execution = Execution::of_plan(planned, operators, ctx);

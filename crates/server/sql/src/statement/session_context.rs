@@ -48,7 +48,7 @@ pub struct SessionContext {
     transaction: Mutex<TransactionState>,
     caches: Caches,
     pub(super) compiled_routines: CompiledRoutines,
-    pub(super) compiled: CompiledStatements,
+    pub(super) compiled: Arc<CompiledStatements>,
 }
 
 /// Whether functions may read tables. See [`table_reads`](super::table_reads).
@@ -152,7 +152,7 @@ impl SessionContext {
             transaction: Mutex::default(),
             caches: Caches::default(),
             compiled_routines: CompiledRoutines::default(),
-            compiled: CompiledStatements::default(),
+            compiled: Arc::default(),
         }
     }
 
