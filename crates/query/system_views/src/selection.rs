@@ -1,7 +1,7 @@
 //! The rows and columns that a scan wants of a view.
 //!
 //! A generator asks the [`Selection`] for the values of the columns by which it can find objects, and may test further values
-//! before it builds a row. It must return every selected row, and may return others.
+//! before it generates a row. It must return every selected row, and may return others.
 
 use std::sync::Arc;
 

@@ -70,7 +70,7 @@ impl Running {
         }
     }
 
-    /// Drops up to `request.demand` entries of a scan without a filter or a lock. Returns their number.
+    /// Drops up to `request.demand` entries of a scan without a filter or a lock. Returns how many it has dropped.
     pub async fn skip(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<usize> {
         let mut left = request.demand;
         while left > 0 {
