@@ -4,7 +4,8 @@
 //! rows are derived here.
 
 use catalog::{
-    CastConversion, Catalog, Dependency, DependencyKind, FIRST_USER_OID, ObjectId, RelationKind, Table, TableDescriptor,
+    CastConversion, Catalog, Dependency, DependencyKind, Descriptor, FIRST_USER_OID, ObjectId, RelationKind, Table,
+    TableDescriptor,
 };
 use types::{Oid, Row, SqlType};
 
@@ -19,6 +20,10 @@ type Edge = (Address, Address, char);
 
 /// A lookup derives the edges of a descriptor once more. For more objects than this, reading the whole graph costs less.
 const LOOKUPS_MAX: usize = 256;
+
+/// The classes of the objects that a relation's descriptor defines, apart from the rule of a view.
+const RELATION_PARTS: [Oid; 6] =
+    [class::RELATION, class::TYPE, class::DEFAULT, class::CONSTRAINT, class::TRIGGER, class::POLICY];
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let catalog = cx.catalog;
@@ -77,11 +82,22 @@ fn graph_edges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Edge> 
         let of = |(oid, object)| edges_to(cx, object).into_iter().filter(move |edge: &Edge| edge.1.object == oid);
         return referenced.into_iter().flat_map(of).collect();
     }
-    if "naiP".chars().any(|kind| selection.admits_letter("deptype", kind)) {
-        listed_edges(cx, catalog.dependencies_in(cx.database()), &cx.own_relations())
-    } else {
-        Vec::new()
+    // The graph has no edge to an extension.
+    if !"naiP".chars().any(|kind| selection.admits_letter("deptype", kind))
+        || selection.oids("refclassid") == Some(&[class::EXTENSION])
+    {
+        return Vec::new();
     }
+    let admits = |class: Oid| selection.admits_oid("classid", class);
+    let (wants_parts, wants_rules) = (RELATION_PARTS.into_iter().any(admits), admits(class::RULE));
+    let is_wanted = |table: &Table| wants_parts || (wants_rules && table.query().is_some());
+    let stored = catalog.dependencies_among(cx.database(), |descriptor| match descriptor {
+        Descriptor::Relation(table) => is_wanted(table),
+        _ => true,
+    });
+    let mut relations = catalog.relations(cx.database());
+    relations.retain(|table| is_wanted(table));
+    listed_edges(cx, stored, &cx.unshadowed(relations))
 }
 
 /// At least the edges that start at an object or at its columns.
@@ -91,7 +107,7 @@ fn edges_from(cx: &VirtualContext<'_>, dependent: ObjectId) -> Vec<Edge> {
         table.visible_columns().map(|column| ObjectId::Column { table: table.oid, column: column.id })
     });
     let stored = [dependent].into_iter().chain(columns).flat_map(|object| cx.catalog.dependencies_of(object));
-    listed_edges(cx, stored.collect(), relation.as_slice())
+    listed_edges(cx, in_own_database(cx, stored), relation.as_slice())
 }
 
 /// At least the edges that lead to an object or to its columns.
@@ -101,7 +117,8 @@ fn edges_to(cx: &VirtualContext<'_>, referenced: ObjectId) -> Vec<Edge> {
         ObjectId::Cast(_) => listed_edges(cx, cx.catalog.dependencies_in(cx.database()), &[]),
         _ => {
             let relation = cx.own_relation(referenced.descriptor().1);
-            let mut edges = listed_edges(cx, cx.catalog.dependents(referenced), relation.as_slice());
+            let mut edges =
+                listed_edges(cx, in_own_database(cx, cx.catalog.dependents(referenced)), relation.as_slice());
             let colocated = relation.into_iter().flat_map(|target| cx.catalog.colocation_declarers(target.oid));
             edges.extend(colocated.filter_map(|table| on_colocation_target(cx.catalog, table)));
             edges
@@ -109,10 +126,13 @@ fn edges_to(cx: &VirtualContext<'_>, referenced: ObjectId) -> Vec<Edge> {
     }
 }
 
-/// The rows that some edges of the graph and some relations give in this database.
+fn in_own_database(cx: &VirtualContext<'_>, edges: impl IntoIterator<Item = Dependency>) -> Vec<Dependency> {
+    edges.into_iter().filter(|edge| cx.catalog.database_of(edge.dependent) == Some(cx.database())).collect()
+}
+
+/// The rows that some edges and relations of this database give.
 fn listed_edges(cx: &VirtualContext<'_>, mut stored: Vec<Dependency>, relations: &[&Table]) -> Vec<Edge> {
     let catalog = cx.catalog;
-    stored.retain(|edge| catalog.database_of(edge.dependent) == Some(cx.database()));
     stored.extend(on_implied_casts(cx, &stored));
     let mut edges: Vec<Edge> = stored.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
     edges.extend(relations.iter().filter_map(|table| on_colocation_target(catalog, table)));

@@ -58,9 +58,16 @@ impl Catalog {
 
     /// All edges that start in a database.
     pub fn dependencies_in(&self, database: Oid) -> Vec<Dependency> {
-        let mut edges: Vec<Dependency> = self.descriptors_of(database).flat_map(edges_of).collect();
-        let to_indexes: Vec<Dependency> = edges.iter().filter_map(|edge| self.edge_to_index(edge.dependent)).collect();
-        edges.extend(to_indexes);
+        self.dependencies_among(database, |_| true)
+    }
+
+    /// The edges of some descriptors of a database.
+    pub fn dependencies_among(&self, database: Oid, is_wanted: impl Fn(&Descriptor) -> bool) -> Vec<Dependency> {
+        let descriptors = self.descriptors_of(database).filter(|descriptor| is_wanted(descriptor));
+        let mut edges: Vec<Dependency> = descriptors.flat_map(edges_of).collect();
+        let mut dependents: Vec<ObjectId> = edges.iter().map(|edge| edge.dependent).collect();
+        dependents.dedup();
+        edges.extend(dependents.into_iter().filter_map(|dependent| self.edge_to_index(dependent)));
         edges.sort_unstable();
         keep_strongest(edges)
     }
