@@ -123,7 +123,7 @@ impl Loader<'_> {
             }
             let context = context_of(self.table, numbers);
             ctx.run_postponed(checks).await.map_err(|error| error.in_context(&context))?;
-            let rows = self.rows_of(lines).await?;
+            let rows = self.rows_of(lines).await.map_err(|error| error.in_context(&context))?;
             self.modification.enqueue(ctx, queue, rows, Some(context)).await?;
         }
     }

@@ -25,8 +25,11 @@ async fn a_view_takes_rows_only_through_a_trigger() {
 #[tokio::test(start_paused = true)]
 async fn a_violated_constraint_names_the_lines_of_its_batch() {
     let mut session = connect(&server(Vec::new()).await).await;
-    run(&mut session, "CREATE TABLE t (a int CHECK (a > 0))").await.unwrap();
-    for (data, context) in [("0\n", "COPY t, line 1"), ("1\n0\n2\n", "COPY t, lines 1 to 3")] {
+    let schema = "CREATE DOMAIN digit AS int CHECK (VALUE < 10); CREATE TABLE t (a digit CHECK (a > 0))";
+    run(&mut session, schema).await.unwrap();
+    for (data, context) in
+        [("0\n", "COPY t, line 1"), ("10\n", "COPY t, line 1"), ("1\n0\n2\n", "COPY t, lines 1 to 3")]
+    {
         let error = copy_in(&mut session, "t", data).await.unwrap_err();
         assert_eq!(error.0.context.as_deref(), Some(context), "{error}");
     }
