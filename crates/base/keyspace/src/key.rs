@@ -8,7 +8,7 @@ use std::ops::Deref;
 
 use bytes::Bytes;
 
-use crate::{IndexId, TRACKED_KEY_BYTES_MAX, TableId, encoding};
+use crate::{IndexId, TRACKED_KEY_BYTES_MAX, TableId, encoding, shared_copy};
 
 /// An order-preserving byte string; cheap to clone.
 ///
@@ -52,6 +52,15 @@ impl Key {
         let mut bytes = [0; INLINE_MAX];
         bytes[..start.len()].copy_from_slice(start);
         Some(Key(Repr::Inline { len: len as u8, bytes }))
+    }
+
+    /// A copy to keep for long. A clone may keep alive a large buffer, of which the key is a slice.
+    #[inline]
+    pub fn detached(&self) -> Key {
+        match &self.0 {
+            Repr::Inline { .. } => self.clone(),
+            Repr::Shared(bytes) => Key::from(&bytes[..]),
+        }
     }
 
     pub fn to_bytes(&self) -> Bytes {
@@ -185,7 +194,7 @@ impl From<Key> for Bytes {
 impl From<&[u8]> for Key {
     #[inline]
     fn from(bytes: &[u8]) -> Key {
-        Key::inline(bytes, 0).unwrap_or_else(|| Key(Repr::Shared(Bytes::copy_from_slice(bytes))))
+        Key::inline(bytes, 0).unwrap_or_else(|| Key(Repr::Shared(shared_copy(bytes))))
     }
 }
 
@@ -354,6 +363,7 @@ mod tests {
             let bytes = [&b"k"[..], &vec![0; len - 1]].concat();
             assert!(key < next && next < Key::MAX && next[..] == bytes && next.to_bytes() == bytes);
             assert_eq!([Key::new(bytes.clone()), Key::from(&bytes[..])], [Key::from(bytes), next.clone()]);
+            assert_eq!(next.detached(), next);
             key = next;
         }
     }

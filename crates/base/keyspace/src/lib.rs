@@ -24,10 +24,13 @@ mod locality;
 mod lock;
 mod packed_map;
 mod packed_write;
+mod shared_copy;
 mod slices;
 mod small_map;
 mod span_set;
 mod timestamp;
+
+use std::sync::LazyLock;
 
 pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
@@ -36,6 +39,7 @@ pub use locality::{Constraint, Constraints, Locality, PlacementRules};
 pub use lock::{LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
+pub use shared_copy::shared_copy;
 pub use slices::Slices;
 pub use small_map::{SmallMap, SmallMapRange};
 pub use span_set::SpanSet;
@@ -61,7 +65,8 @@ pub const CATALOG_VERSION_TABLE: TableId = TableId(1);
 
 /// The key that every catalog change writes. Its value is the change's commit timestamp, as 8 bytes in big-endian order.
 pub fn catalog_version_key() -> Key {
-    version_table_key(0)
+    static KEY: LazyLock<Key> = LazyLock::new(|| version_table_key(0));
+    KEY.clone()
 }
 
 /// The key at which a catalog change lists what it changed. Like the version key, it is written without a conflict check.

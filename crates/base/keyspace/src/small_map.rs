@@ -1,25 +1,22 @@
 //! An ordered map that usually has few entries, such as the writes of a transaction or the locks of a range.
 //!
-//! It is a sorted array until it outgrows [`ARRAY_LEN_MAX`], and then a B-tree until it is empty again. One entry needs no
-//! allocation. The methods are those of [`BTreeMap`].
+//! It is a sorted array until it outgrows [`ARRAY_LEN_MAX`], and then a B-tree until it is empty again. An array keeps its
+//! memory when it is emptied. The methods are those of [`BTreeMap`].
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, btree_map};
 use std::ops::{Bound, Index, RangeBounds};
 
-use smallvec::SmallVec;
+use crate::{Key, compare_keys};
 
 const ARRAY_LEN_MAX: usize = 16;
-
-/// The capacity of the array's first allocation.
-const ARRAY_CAPACITY_MIN: usize = 6;
 
 #[derive(Debug)]
 pub struct SmallMap<K, V>(Repr<K, V>);
 
 #[derive(Debug)]
 enum Repr<K, V> {
-    Array(SmallVec<[(K, V); 1]>),
+    Array(Vec<(K, V)>),
     Tree(BTreeMap<K, V>),
 }
 
@@ -32,13 +29,19 @@ pub enum SmallMapRange<'m, K, V> {
 impl<K, V> Default for SmallMap<K, V> {
     #[inline]
     fn default() -> SmallMap<K, V> {
-        SmallMap(Repr::Array(SmallVec::new()))
+        SmallMap(Repr::Array(Vec::new()))
     }
 }
 
 #[inline]
 fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize> {
     entries.binary_search_by(|(other, _)| other.borrow().cmp(key))
+}
+
+/// A few tests for equality cost less than a binary search.
+#[inline]
+fn find<K: Borrow<Q>, V, Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Option<usize> {
+    entries.iter().position(|(other, _)| other.borrow() == key)
 }
 
 impl<K: Ord, V> SmallMap<K, V> {
@@ -61,7 +64,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         K: Borrow<Q>,
     {
         match &self.0 {
-            Repr::Array(entries) => search(entries, key).ok().map(|position| &entries[position].1),
+            Repr::Array(entries) => find(entries, key).map(|position| &entries[position].1),
             Repr::Tree(tree) => tree.get(key),
         }
     }
@@ -72,11 +75,12 @@ impl<K: Ord, V> SmallMap<K, V> {
         K: Borrow<Q>,
     {
         match &mut self.0 {
-            Repr::Array(entries) => search(entries, key).ok().map(|position| &mut entries[position].1),
+            Repr::Array(entries) => find(entries, key).map(|position| &mut entries[position].1),
             Repr::Tree(tree) => tree.get_mut(key),
         }
     }
 
+    #[inline]
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: Borrow<Q>,
@@ -89,6 +93,12 @@ impl<K: Ord, V> SmallMap<K, V> {
     where
         V: Default,
     {
+        self.get_or_insert_with(key, V::default)
+    }
+
+    /// The value of `key`, which is added with the result of `new` if it is missing.
+    #[inline]
+    pub fn get_or_insert_with(&mut self, key: K, new: impl FnOnce() -> V) -> &mut V {
         if let Repr::Array(entries) = &mut self.0
             && entries.len() == ARRAY_LEN_MAX
         {
@@ -97,15 +107,12 @@ impl<K: Ord, V> SmallMap<K, V> {
         match &mut self.0 {
             Repr::Array(entries) => {
                 let position = search(entries, &key).unwrap_or_else(|position| {
-                    if entries.len() == entries.capacity() {
-                        entries.grow(if entries.spilled() { ARRAY_LEN_MAX } else { ARRAY_CAPACITY_MIN });
-                    }
-                    entries.insert(position, (key, V::default()));
+                    entries.insert(position, (key, new()));
                     position
                 });
                 &mut entries[position].1
             }
-            Repr::Tree(tree) => tree.entry(key).or_default(),
+            Repr::Tree(tree) => tree.entry(key).or_insert_with(new),
         }
     }
 
@@ -114,7 +121,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         K: Borrow<Q>,
     {
         match &mut self.0 {
-            Repr::Array(entries) => search(entries, key).ok().map(|position| entries.remove(position).1),
+            Repr::Array(entries) => find(entries, key).map(|position| entries.remove(position).1),
             Repr::Tree(tree) => {
                 let value = tree.remove(key);
                 if tree.is_empty() {
@@ -125,9 +132,23 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
+    /// Lets `is_removed` change the value of `key`, if there is one, and removes the entry if it returns true.
+    #[inline]
+    pub fn remove_if(&mut self, key: &K, is_removed: impl FnOnce(&mut V) -> bool) {
+        if let Repr::Array(entries) = &mut self.0 {
+            if let Some(position) = find(entries, key)
+                && is_removed(&mut entries[position].1)
+            {
+                entries.remove(position);
+            }
+        } else if self.get_mut(key).is_some_and(is_removed) {
+            self.remove(key);
+        }
+    }
+
     pub fn retain(&mut self, mut is_kept: impl FnMut(&K, &mut V) -> bool) {
         match &mut self.0 {
-            Repr::Array(entries) => entries.retain(|(key, value)| is_kept(key, value)),
+            Repr::Array(entries) => entries.retain_mut(|(key, value)| is_kept(key, value)),
             Repr::Tree(tree) => {
                 tree.retain(is_kept);
                 if tree.is_empty() {
@@ -137,8 +158,12 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
+    #[inline]
     pub fn clear(&mut self) {
-        *self = SmallMap::default();
+        match &mut self.0 {
+            Repr::Array(entries) => entries.clear(),
+            Repr::Tree(_) => *self = SmallMap::default(),
+        }
     }
 
     #[inline]
@@ -162,16 +187,34 @@ impl<K: Ord, V> SmallMap<K, V> {
         let count_below = |key: &Q| search(entries, key).unwrap_or_else(|position| position);
         let count_up_to = |key: &Q| search(entries, key).map_or_else(|position| position, |position| position + 1);
         let start = match bounds.start_bound() {
+            Bound::Included(key) if entries.first().is_none_or(|(first, _)| key <= first.borrow()) => 0,
             Bound::Included(key) => count_below(key),
             Bound::Excluded(key) => count_up_to(key),
             Bound::Unbounded => 0,
         };
         let end = match bounds.end_bound() {
+            Bound::Excluded(key) if entries.last().is_none_or(|(last, _)| last.borrow() < key) => entries.len(),
             Bound::Included(key) => count_up_to(key),
             Bound::Excluded(key) => count_below(key),
             Bound::Unbounded => entries.len(),
         };
         SmallMapRange::Array(entries[start..end].iter())
+    }
+}
+
+impl<V> SmallMap<Key, V> {
+    /// The value of the highest key at or below `key`.
+    #[inline]
+    pub fn at_or_below(&self, key: &[u8]) -> Option<&V> {
+        match &self.0 {
+            Repr::Array(entries) => {
+                let count = entries.partition_point(|(other, _)| compare_keys(other, key).is_le());
+                entries[..count].last().map(|(_, value)| value)
+            }
+            Repr::Tree(tree) => {
+                tree.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back().map(|(_, value)| value)
+            }
+        }
     }
 }
 
@@ -227,6 +270,17 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn an_array_and_a_tree_find_the_key_at_or_below() {
+        let mut map = SmallMap::<Key, u8>::default();
+        for last in (2..=4 * ARRAY_LEN_MAX as u8).step_by(2) {
+            map.get_or_insert_with(Key::from(&[last][..]), || last);
+            for byte in 0..=last + 2 {
+                assert_eq!(map.at_or_below(&[byte]).copied(), (byte >= 2).then(|| last.min(byte - byte % 2)));
+            }
+        }
+    }
+
     proptest! {
         #[test]
         fn it_behaves_like_a_b_tree(steps in proptest::collection::vec((0..40_u8, 0..30_u8, 0..30_u8), 0..200)) {
@@ -237,7 +291,11 @@ mod tests {
                         map.retain(|it, _| *it < key / 4);
                         tree.retain(|it, _| *it < key / 4);
                     }
-                    1..10 => assert_eq!(map.remove(&key), tree.remove(&key)),
+                    1..4 => {
+                        map.remove_if(&key, |count| *count > 1);
+                        tree.retain(|it, count| *it != key || *count <= 1);
+                    }
+                    4..10 => assert_eq!(map.remove(&key), tree.remove(&key)),
                     _ => {
                         *map.get_or_default(key) += 1;
                         *tree.entry(key).or_default() += 1;

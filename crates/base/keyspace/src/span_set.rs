@@ -62,6 +62,16 @@ impl SpanSet {
         self.span_at(key).is_some()
     }
 
+    /// Like [`SpanSet::contains`]. Two [`Key`]s compare faster than their bytes.
+    #[inline]
+    pub fn contains_key(&self, key: &Key) -> bool {
+        let span = match &*self.0 {
+            [only] => Some(only),
+            spans => spans.get(spans.partition_point(|span| span.end <= *key)),
+        };
+        span.is_some_and(|span| span.start <= *key && *key < span.end)
+    }
+
     /// True if one span contains all of `other`. An empty `other` may be at its end.
     pub fn contains_span(&self, other: &Span) -> bool {
         self.0.get(self.0.partition_point(|span| span.end < other.end)).is_some_and(|span| span.contains_span(other))
@@ -195,6 +205,7 @@ mod tests {
             assert_eq!(left.difference(&right), set(a & !b));
             assert_eq!(left.contains_set(&right), a & b == b);
             assert_eq!(left.overlaps_set(&right), a & b != 0);
+            assert!((0..=KEYS).all(|bit| left.contains_key(&key(bit)) == ((a >> bit) & 1 == 1)));
         }
     }
 
