@@ -3,11 +3,9 @@
 //! Of two descriptors that contain a key, the one with the higher `epoch.span` is the later one. So a descriptor is cached only
 //! for the keys that no later one is known to hold, and it evicts the earlier ones that it overlaps.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use keyspace::{Key, NodeId, RangeId, Span, SpanSet};
+use keyspace::{Key, NodeId, RangeId, SmallMap, Span, SpanSet, compare_keys};
 use rpc::range::RangeDescriptor;
 
 use super::Route;
@@ -15,7 +13,7 @@ use super::Route;
 /// Entries do not overlap. A route that has any entry has one for its lowest key.
 #[derive(Default)]
 pub(super) struct RangeCache {
-    by_start: BTreeMap<Key, Entry>,
+    by_start: SmallMap<Key, Entry>,
 }
 
 struct Entry {
@@ -25,8 +23,8 @@ struct Entry {
 
 impl RangeCache {
     pub fn at(&self, key: &[u8]) -> Option<&Arc<Route>> {
-        let (_, entry) = self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
-        (*key < *entry.end).then_some(&entry.route)
+        let entry = self.by_start.at_or_below(key)?;
+        compare_keys(key, &entry.end).is_lt().then_some(&entry.route)
     }
 
     /// The route of the keys just below `end`.
@@ -36,7 +34,7 @@ impl RangeCache {
     }
 
     pub fn of_range(&self, range: RangeId) -> Option<&Arc<Route>> {
-        self.by_start.values().map(|entry| &entry.route).find(|route| route.descriptor.id == range)
+        self.by_start.iter().map(|(_, entry)| &entry.route).find(|route| route.descriptor.id == range)
     }
 
     pub fn learn(&mut self, descriptor: RangeDescriptor, leader: Option<NodeId>) {
@@ -64,7 +62,8 @@ impl RangeCache {
         let route = Arc::new(Route::new(descriptor, leader));
         for span in &held {
             debug_assert!(self.routes_in(span).next().is_none(), "the entries of the range cache overlap in {span}");
-            self.by_start.insert(span.start.clone(), Entry { end: span.end.clone(), route: route.clone() });
+            let entry = || Entry { end: span.end.clone(), route: route.clone() };
+            self.by_start.get_or_insert_with(span.start.clone(), entry);
         }
     }
 
