@@ -1,6 +1,6 @@
 //! [`TxnClient`], which begins transactions. A node has one, which all its sessions share.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use env::sync::Mutex;
@@ -17,19 +17,22 @@ use crate::lease::Lease;
 use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
-use crate::options::{Isolation, Modes, TxnOptions};
+use crate::options::{Isolation, TxnOptions};
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::readers::ReadProtection;
+use crate::reuse::SpareCores;
 use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
 use crate::shared::Client;
-use crate::state::{Core, State};
+use crate::state::Core;
 use crate::{Transaction, TxnError, TxnResult};
 
 /// A node's entry point to transactions. It is cheap to clone.
 #[derive(Clone)]
 pub struct TxnClient {
     pub(crate) shared: Arc<Client>,
+    /// `None` in the client that a transaction uses for work of its own.
+    spares: Option<Arc<SpareCores>>,
 }
 
 impl TxnClient {
@@ -62,11 +65,11 @@ impl TxnClient {
             budget: None,
             pinned_memory: PinnedMemory::default(),
         };
-        TxnClient { shared: Arc::new(client) }
+        TxnClient { shared: Arc::new(client), spares: Some(Arc::default()) }
     }
 
     pub(crate) fn of(shared: Arc<Client>) -> TxnClient {
-        TxnClient { shared }
+        TxnClient { shared, spares: None }
     }
 
     /// Lets transactions call the replicas of this node directly.
@@ -147,9 +150,9 @@ impl TxnClient {
                 return Err(TxnError::NotSupported { what: format!("reading at {at}, which is in the future") });
             }
         };
-        let settled = self.shared.settled_before(fresh.at);
-        let is_long_past = options.as_of.is_some_and(|at| at <= settled) && options.reads_for.is_none();
-        Ok(self.open(fresh.at.into(), timestamp, is_long_past.then_some(settled), options))
+        let as_of = options.as_of.filter(|_| options.reads_for.is_none());
+        let settled = as_of.and_then(|at| Some(self.shared.settled_before(fresh.at)).filter(|settled| at <= *settled));
+        Ok(self.open(fresh.at.into(), timestamp, settled, options))
     }
 
     pub(crate) fn open(
@@ -159,34 +162,27 @@ impl TxnClient {
         settled: Option<Timestamp>,
         options: TxnOptions,
     ) -> Transaction {
-        Transaction::new(Arc::new(self.core(id, timestamp, settled, options)), Some(self.protect_reads(timestamp.at)))
+        let core = self.core(id, timestamp, options, |core| core.settled = settled);
+        Transaction::new(core, Some(self.protect_reads(timestamp.at)))
     }
 
+    /// The state of a new transaction, which `adjust` may change before it is shared.
     #[inline]
     pub(crate) fn core(
         &self,
         id: TxnId,
         timestamp: CatalogTimestamp,
-        settled: Option<Timestamp>,
         options: TxnOptions,
-    ) -> Core {
-        Core {
-            client: self.shared.clone(),
-            id,
-            began_at: id.start().max(timestamp.at),
-            modes: Modes::new(options.isolation, options.read_only || options.as_of.is_some()),
-            historic: options.as_of.is_some(),
-            is_undated: false,
-            settled,
-            reads_for: options.reads_for,
-            state: Mutex::new(State::new(
-                timestamp,
-                options.lock_timeout,
-                self.shared.buffer().with_fast_paths(&options.fast_paths),
-                self.shared.pinned_memory.charge(),
-            )),
-            fast_paths: options.fast_paths,
-        }
+        adjust: impl FnOnce(&mut Core),
+    ) -> Arc<Core> {
+        let mut core = match &self.spares {
+            Some(spares) if options.fast_paths.are_enabled() => spares.take(&self.shared),
+            _ => Core::new(&self.shared, Weak::new()),
+        };
+        let unshared = Arc::get_mut(&mut core).expect("nothing else refers to a new or spare core");
+        unshared.begin(id, timestamp, options);
+        adjust(unshared);
+        core
     }
 
     /// Keeps the GC threshold below `at`, for a timestamp that is used outside a transaction. A fresh timestamp is safe until

@@ -58,6 +58,7 @@ use smallvec::SmallVec;
 
 use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
+use crate::emptied_list::take_emptied;
 use crate::route::{Route, Shardable};
 use crate::state::{Core, Phase};
 use crate::touched_ranges::TouchedRanges;
@@ -213,14 +214,15 @@ impl<'a> Commit<'a> {
         }
         let (mut mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
-        let first = mutations[0].key.clone();
-        let anchor = self.short_anchor(first.clone()).await?;
         let may_skip_intents = rest.is_none() && self.core.fast_paths.are_enabled();
         if may_skip_intents && let Some(at) = self.in_one_range(&mut mutations).await? {
             metrics.commits_one_range.inc();
             self.core.fast_paths.count(FastPath::OneRangeCommit);
+            self.core.state.lock().spare_mutations = take_emptied(&mut mutations);
             return Ok(at);
         }
+        let first = mutations[0].key.clone();
+        let anchor = self.short_anchor(first.clone()).await?;
         if may_skip_intents
             && self.attempt == 0
             && self.may_be_colocated(&first)
@@ -379,14 +381,17 @@ impl<'a> Commit<'a> {
 
     /// The mutations from `from` on that fit into one request, and the key to resume at.
     fn batch(&self, from: &Key) -> TxnResult<(Vec<Mutation>, Option<Key>)> {
-        let state = self.core.state.lock();
+        let mut state = self.core.state.lock();
+        let mut batch = Batch::new(if self.is_eager && *from == Key::MIN { 0 } else { self.request_bytes });
+        batch.writes = std::mem::take(&mut state.spare_mutations);
         let is_repeatable_read = self.core.modes.isolation() == Isolation::RepeatableRead;
         let changes_key = self.version_key.as_ref().map(|_| keyspace::catalog_changes_key());
         let mutation = |key: Key, write: Write| {
             let is_version = self.version_key.as_ref() == Some(&key);
             let value = if is_version { Some(self.version()) } else { write.value };
-            let (lock_table, seen) = state.locks.table_of(&key).unzip();
-            let seen = match state.locks.seen_latest(&key) {
+            let lock = state.locks.write_lock(&key);
+            let (lock_table, seen) = lock.table.unzip();
+            let seen = match lock.seen_latest {
                 // Blind writes: concurrent catalog changes conflict on their descriptors, not here (rule 33).
                 _ if is_version || changes_key.as_ref() == Some(&key) => Some(Timestamp::MAX),
                 Some(seen) => Some(seen),
@@ -401,7 +406,7 @@ impl<'a> Commit<'a> {
                 && value.is_some()
                 && !write.changes_key
                 && !write.must_be_absent
-                && state.locks.is_no_key_update(&key);
+                && lock.is_no_key_update;
             Mutation {
                 key,
                 value,
@@ -411,7 +416,6 @@ impl<'a> Commit<'a> {
                 seen,
             }
         };
-        let mut batch = Batch::new(if self.is_eager && *from == Key::MIN { 0 } else { self.request_bytes });
         let mut from = from;
         for done in self.skipped_spans.iter().filter(|done| done.end > *from) {
             let gap = Span::new(from.clone(), done.start.clone());

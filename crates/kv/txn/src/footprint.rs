@@ -1,18 +1,18 @@
 //! The ranges and nodes that a commit touches, for EXPLAIN ANALYZE and the statement statistics.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use env::BoxFuture;
 use keyspace::{Key, Span};
 use rpc::leader::Backoff;
 
+use crate::reuse::CoreHandle;
 use crate::state::Core;
 use crate::touched_ranges::{Footprint, TouchedRanges};
 use crate::{CommandId, Transaction, TxnResult};
 
 /// Outlives [`Transaction::commit`], to tell what the commit has touched. It keeps the transaction's memory.
-pub struct CommitReport(Arc<Core>);
+pub struct CommitReport(CoreHandle);
 
 impl CommitReport {
     /// `None` unless the transaction has committed a write.
@@ -23,7 +23,7 @@ impl CommitReport {
 
 impl Transaction {
     pub fn commit_report(&self) -> CommitReport {
-        CommitReport(self.core().clone())
+        CommitReport(CoreHandle::new(self.core().clone()))
     }
 
     /// What a commit would touch now, according to this node's range cache. `None` if the transaction has no writes.

@@ -4,7 +4,6 @@
 //! session takes them on its behalf through a [`LockHandle`]. A session that wants to lock a table exclusively first
 //! enqueues the table's current users in this way.
 
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use env::BoxFuture;
@@ -13,6 +12,7 @@ use rpc::leader::Backoff;
 use rpc::range::{LockMode, LockSpec, LockWait, RangeBody, RangeReply, ReadOp, ReadReply};
 
 use crate::error::unexpected;
+use crate::reuse::WeakCore;
 use crate::route::Sent;
 use crate::state::{Core, Phase};
 use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
@@ -31,7 +31,7 @@ pub enum Keep {
 
 /// A weak reference to a transaction, for inspecting it and taking locks on its behalf.
 #[derive(Clone)]
-pub struct LockHandle(Weak<Core>);
+pub struct LockHandle(WeakCore);
 
 impl Transaction {
     /// Locks `key`, which is never written. Returns true if it had to wait.
@@ -98,7 +98,7 @@ impl Transaction {
     }
 
     pub fn lock_handle(&self) -> LockHandle {
-        LockHandle(Arc::downgrade(self.core()))
+        LockHandle(WeakCore::of(self.core()))
     }
 }
 

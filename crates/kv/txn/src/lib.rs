@@ -24,6 +24,7 @@
 //! | --- | --- |
 //! | `client.rs`, `options.rs`, `transaction.rs`, `snapshot.rs` | the public interface |
 //! | `shared.rs`, `state.rs`, `lazy.rs` | the state of the node, and of one transaction |
+//! | `reuse.rs`, `emptied_list.rs` | passing that state's memory to the next transaction |
 //! | `readers.rs` | the timestamps that garbage collection must spare |
 //! | `load_control.rs` | how many transactions run at once under contention |
 //! | `route/` | the range cache, sending requests to leaders, and merging a branch with its bases |
@@ -50,10 +51,12 @@
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
+mod emptied_list;
 mod lazy;
 mod options;
 mod readers;
 mod registered_snapshot;
+mod reuse;
 mod shared;
 mod snapshot;
 mod splits;

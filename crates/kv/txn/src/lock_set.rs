@@ -18,6 +18,7 @@ use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
+use crate::emptied_list::take_emptied;
 use crate::lazy::Lazy;
 use crate::vacancies::Vacancies;
 
@@ -62,11 +63,11 @@ pub(crate) struct LockSet {
     /// The last command that has added a grant to `packed`.
     last_packing: Option<CommandId>,
     /// The command and key of each grant in `keys`, in order, so that a rollback visits only the locks that it affects.
-    journal: SmallVec<[(CommandId, Key); 4]>,
+    journal: Vec<(CommandId, Key)>,
     /// The spans in which locks were requested. Beyond [`REQUESTED_SPANS_MAX`], adjacent spans are merged.
-    requested_spans: SmallVec<[Span; 4]>,
+    requested_spans: Vec<Span>,
     /// The spans of lock requests that failed or are outstanding. They may have granted locks that are not in `keys`.
-    unanswered: SmallVec<[Span; 1]>,
+    unanswered: Vec<Span>,
     /// The keys for which [`crate::Transaction::hold`] waits, or has stopped waiting. Their leaders may still have
     /// the requests queued.
     pub awaited: Lazy<BTreeSet<Key>>,
@@ -165,7 +166,29 @@ fn strongest(grants: &[Grant]) -> Option<LockMode> {
     grants.iter().map(|grant| grant.mode).reduce(LockMode::with)
 }
 
+/// What the commit of a write needs to know of its key's lock.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WriteLock {
+    /// See [`LockSet::table_of`].
+    pub table: Option<(LockTableId, Timestamp)>,
+    /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest data.
+    pub seen_latest: Option<Timestamp>,
+    /// True if it is the lock of an update that keeps the row's keys, and no stronger one.
+    pub is_no_key_update: bool,
+}
+
 impl LockSet {
+    pub fn clear(&mut self) {
+        self.keys.clear();
+        *self = LockSet {
+            keys: std::mem::take(&mut self.keys),
+            journal: take_emptied(&mut self.journal),
+            requested_spans: take_emptied(&mut self.requested_spans),
+            unanswered: take_emptied(&mut self.unanswered),
+            ..LockSet::default()
+        };
+    }
+
     pub fn is_empty(&self) -> bool {
         self.len() == 0 && self.requested_spans.is_empty()
     }
@@ -193,7 +216,7 @@ impl LockSet {
             if joined.len() > REQUESTED_SPANS_MAX * 3 / 4 {
                 joined = self.requested_spans.chunks(2).map(hull).collect();
             }
-            self.requested_spans = joined.into();
+            self.requested_spans = joined;
         }
     }
 
@@ -212,7 +235,7 @@ impl LockSet {
 
     /// The spans that may contain unknown locks, ordered and disjoint.
     pub fn take_unanswered(&mut self) -> Vec<Span> {
-        without_overlaps(std::mem::take(&mut self.unanswered).into_vec())
+        without_overlaps(std::mem::take(&mut self.unanswered))
     }
 
     /// Removes a page from the front of `spans`, and returns it with the known locks in it. Only a span that is alone in its
@@ -307,7 +330,7 @@ impl LockSet {
             }
             None if self.packs(since) => SmallVec::from_buf([new]),
             None => {
-                self.keys.get_or_default(key.clone()).push(new);
+                self.keys.get_or_insert_with(key.clone(), || SmallVec::from_buf([new]));
                 self.journal.push((since, key.clone()));
                 return true;
             }
@@ -329,22 +352,20 @@ impl LockSet {
         self.table_of(key).is_some_and(|(table, seen)| table != current && seen < at)
     }
 
-    /// True if `key` has the lock of an update that keeps the row's keys, and no stronger one.
-    pub fn is_no_key_update(&self, key: &Key) -> bool {
-        self.grants(key).and_then(strongest) == Some(LockMode::NoKeyUpdate)
+    pub fn write_lock(&self, key: &Key) -> WriteLock {
+        let Some(grants) = self.keys.get(key).or_else(|| self.packed.get(key)) else { return WriteLock::default() };
+        let counting = grants.iter().rev().find(|grant| grant.counts);
+        WriteLock {
+            table: table_of(grants),
+            seen_latest: counting.filter(|grant| grant.reads_latest).map(|grant| grant.seen),
+            is_no_key_update: strongest(grants) == Some(LockMode::NoKeyUpdate),
+        }
     }
 
     /// [`LockSet::table_of`] for strictly ascending keys, with fewer searches.
     pub fn tables(&self) -> impl FnMut(&[u8]) -> Option<(LockTableId, Timestamp)> {
         let mut packed = self.packed.ascending_lookup();
         move |key| table_of(packed(key).or_else(|| self.keys.get(key))?)
-    }
-
-    /// The timestamp up to which the key's versions are known, if it was locked by a statement that read the latest
-    /// data.
-    pub fn seen_latest(&self, key: &Key) -> Option<Timestamp> {
-        let grant = self.grants(key.as_ref())?.iter().rev().find(|grant| grant.counts)?;
-        grant.reads_latest.then_some(grant.seen)
     }
 
     /// Exempts the row locks taken at or after `from` from validation. They are still held. Table locks stay validated, because
@@ -453,7 +474,7 @@ impl LockSet {
 
     /// The spans whose ranges may have locks of this transaction, ordered and disjoint.
     pub fn touched(&self) -> Vec<Span> {
-        without_overlaps(self.requested_spans.to_vec())
+        without_overlaps(self.requested_spans.clone())
     }
 }
 

@@ -7,7 +7,8 @@
 //! The reads of the running statement are kept separate, because a restart discards them.
 
 use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX};
-use smallvec::SmallVec;
+
+use crate::emptied_list::take_emptied;
 
 /// The most spans that are kept exactly.
 pub(crate) const SPANS_MAX: usize = 4096;
@@ -37,7 +38,7 @@ impl Read {
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     /// In the order they were made; those before `statement` belong to earlier statements.
-    reads: SmallVec<[Read; 2]>,
+    reads: Vec<Read>,
     statement: usize,
     /// The length at which the list is next condensed.
     condense_at: usize,
@@ -48,6 +49,10 @@ pub(crate) struct ReadSet {
 }
 
 impl ReadSet {
+    pub fn clear(&mut self) {
+        *self = ReadSet { reads: take_emptied(&mut self.reads), ..ReadSet::default() };
+    }
+
     pub fn is_empty(&self) -> bool {
         self.reads.is_empty() && self.provisional.as_ref().is_none_or(|reads| reads.is_empty())
     }
@@ -148,7 +153,7 @@ impl ReadSet {
 
     /// All reads as ordered, disjoint spans.
     pub fn spans(&self) -> Vec<Span> {
-        let mut reads = self.reads.to_vec();
+        let mut reads = self.reads.clone();
         reads.extend(self.provisional.iter().flat_map(|provisional| provisional.reads.iter().cloned()));
         reads.sort_by(|a, b| a.start().cmp(b.start()));
         coalesce(reads.into_iter().map(Read::into_span))
@@ -160,8 +165,8 @@ impl ReadSet {
             return;
         }
         let running = self.reads.drain(self.statement..).collect();
-        let earlier = std::mem::take(&mut self.reads).into_vec();
-        self.reads = condense(earlier).into();
+        let earlier = std::mem::take(&mut self.reads);
+        self.reads = condense(earlier);
         self.statement = self.reads.len();
         self.reads.extend(condense(running));
         self.condense_at = self.reads.len() + SPANS_MAX;

@@ -10,13 +10,13 @@ mod locker;
 mod schema;
 mod timestamps;
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use env::sync::Mutex;
+use env::sync::{CachePadded, Mutex};
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, Timestamp, TxnId, system_span};
+use rpc::range::Mutation;
 
 pub(crate) use self::locker::Reread;
 
@@ -30,7 +30,7 @@ use crate::buffer::{Buffer, Write};
 use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
-use crate::options::Modes;
+use crate::options::{Modes, TxnOptions};
 use crate::owned::Owned;
 use crate::read_set::ReadSet;
 use crate::shared::Client;
@@ -53,7 +53,15 @@ pub(crate) struct Core {
     pub reads_for: Option<TxnId>,
     pub fast_paths: FastPaths,
     pub state: Mutex<State>,
+    /// The spares to which the core returns after its transaction, if it is reused.
+    pub home: Weak<CoreStack>,
+    /// The count of earlier transactions that have used the core.
+    pub generation: u64,
+    /// What all weak references to the core go through, so that one assignment ends them.
+    pub link: Arc<Mutex<Weak<Core>>>,
 }
+
+pub(crate) type CoreStack = CachePadded<Mutex<Vec<Arc<Core>>>>;
 
 pub(crate) struct State {
     pub timestamps: Timestamps,
@@ -73,6 +81,8 @@ pub(crate) struct State {
     pub has_read_undated: bool,
     /// Set while the transaction counts for load control.
     pub slot: Option<Slot>,
+    /// An empty list, whose memory the next commit uses.
+    pub spare_mutations: Vec<Mutation>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,28 +94,57 @@ pub(crate) enum Phase {
 }
 
 impl State {
-    pub fn new(
-        timestamp: CatalogTimestamp,
-        lock_timeout: Option<Duration>,
-        buffer: Buffer,
-        lock_memory: PinnedCharge,
-    ) -> State {
+    fn new(buffer: Buffer, lock_memory: PinnedCharge) -> State {
+        let never = CatalogTimestamp { at: Timestamp::ZERO, catalog: Timestamp::ZERO, unsettled: true };
         State {
-            timestamps: Timestamps::new(timestamp),
+            timestamps: Timestamps::new(never),
             commands: Commands::new(),
             buffer,
             owned: Owned::default(),
             reads: ReadSet::default(),
             dependencies: Dependencies::default(),
             locks: LockSet::default(),
-            locker: Locker::new(lock_timeout, lock_memory),
+            locker: Locker::new(lock_memory),
             inserts: Inserts::default(),
             schema: Schema::default(),
             counters: Counters::default(),
             phase: Phase::Open,
             has_read_undated: false,
             slot: None,
+            spare_mutations: Vec::new(),
         }
+    }
+
+    /// Returns to [`State::new`], except for the timestamps, which [`Core::begin`] replaces. Short lists keep their memory.
+    fn clear(&mut self) {
+        let State {
+            timestamps: _,
+            commands,
+            buffer,
+            owned,
+            reads,
+            dependencies,
+            locks,
+            locker,
+            inserts,
+            schema,
+            counters,
+            phase,
+            has_read_undated,
+            slot,
+            spare_mutations: _,
+        } = self;
+        *commands = Commands::new();
+        buffer.clear();
+        *owned = Owned::default();
+        reads.clear();
+        *dependencies = Dependencies::default();
+        locks.clear();
+        locker.clear();
+        *inserts = Inserts::default();
+        *schema = Schema::default();
+        *counters = Counters::default();
+        (*phase, *has_read_undated, *slot) = (Phase::Open, false, None);
     }
 
     pub fn snapshot(&self) -> Snapshot {
@@ -152,6 +191,54 @@ impl State {
 }
 
 impl Core {
+    /// A core without a transaction; see [`Core::begin`].
+    pub fn new(client: &Arc<Client>, home: Weak<CoreStack>) -> Arc<Core> {
+        Arc::new(Core {
+            client: client.clone(),
+            id: TxnId::default(),
+            began_at: Timestamp::ZERO,
+            modes: Modes::new(Isolation::Serializable, true),
+            historic: false,
+            is_undated: false,
+            settled: None,
+            reads_for: None,
+            fast_paths: FastPaths::ALWAYS_ON,
+            state: Mutex::new(State::new(client.buffer(), client.pinned_memory.charge())),
+            home,
+            generation: 0,
+            link: Arc::default(),
+        })
+    }
+
+    /// Gives a new or cleared core to a transaction.
+    pub fn begin(&mut self, id: TxnId, timestamp: CatalogTimestamp, options: TxnOptions) {
+        let TxnOptions { isolation, read_only, as_of, reads_for, lock_timeout, fast_paths } = options;
+        let state = self.state.get_mut();
+        state.timestamps = Timestamps::new(timestamp);
+        state.locker.timeout = lock_timeout;
+        state.buffer.set_fast_paths(&fast_paths);
+        (self.id, self.began_at) = (id, id.start().max(timestamp.at));
+        self.modes = Modes::new(isolation, read_only || as_of.is_some());
+        (self.historic, self.is_undated, self.settled) = (as_of.is_some(), false, None);
+        (self.reads_for, self.fast_paths) = (reads_for, fast_paths);
+    }
+
+    /// Does all that a drop would do, but leaves the core fit for [`Core::begin`].
+    pub fn clear(&mut self) {
+        self.unregister();
+        self.state.get_mut().clear();
+        self.generation += 1;
+    }
+
+    fn unregister(&mut self) {
+        if self.state.get_mut().locker.is_registered() {
+            self.client.lockers.remove(self.id);
+        }
+        if self.state.get_mut().inserts.is_registered {
+            self.client.inserters.lock().remove(&self.id);
+        }
+    }
+
     /// The timestamp at which a read with `snapshot` is sent.
     pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
         match self.modes.isolation() {
@@ -231,11 +318,6 @@ impl Core {
 
 impl Drop for Core {
     fn drop(&mut self) {
-        if self.state.get_mut().locker.is_registered() {
-            self.client.lockers.remove(self.id);
-        }
-        if self.state.get_mut().inserts.is_registered {
-            self.client.inserters.lock().remove(&self.id);
-        }
+        self.unregister();
     }
 }

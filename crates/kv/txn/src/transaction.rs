@@ -14,6 +14,7 @@ use crate::read::ReducedRows;
 use crate::read_counts::ReadCounts;
 use crate::readers::ReadProtection;
 use crate::registered_snapshot::RegisteredSnapshot;
+use crate::reuse::CoreHandle;
 use crate::scan::{Scan, ScanSpec};
 use crate::snapshot::WrittenBy;
 use crate::state::{Core, Phase};
@@ -28,13 +29,13 @@ pub struct Savepoint(pub CommandId);
 /// An open transaction. All methods take `&self`, because the operators of a statement share it. Dropping it without a
 /// commit rolls it back in the background.
 pub struct Transaction {
-    core: Arc<Core>,
+    core: CoreHandle,
     protection: Option<ReadProtection>,
 }
 
 impl Transaction {
     pub(crate) fn new(core: Arc<Core>, protection: Option<ReadProtection>) -> Transaction {
-        Transaction { core, protection }
+        Transaction { core: CoreHandle::new(core), protection }
     }
 
     /// Lets the GC threshold pass this transaction, for one that stays open only to own locks.
@@ -544,8 +545,8 @@ impl Transaction {
     /// True if a constraint check has locked `key`, which may have a version above the read timestamp. It sends no request.
     pub fn is_locked_above_snapshot(&self, key: &Key) -> bool {
         let state = self.core.state.lock();
-        state.locks.table_of(key).is_some_and(|(_, seen)| seen > state.timestamps.read().at)
-            && state.locks.seen_latest(key).is_none()
+        let lock = state.locks.write_lock(key);
+        lock.table.is_some_and(|(_, seen)| seen > state.timestamps.read().at) && lock.seen_latest.is_none()
     }
 
     /// Those of `keys` that the transaction has not locked.

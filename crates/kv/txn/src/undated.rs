@@ -16,9 +16,9 @@ impl TxnClient {
     /// still the latest one after the read. The transaction's id is not unique.
     pub fn begin_undated(&self, known: CatalogTimestamp, options: TxnOptions) -> Transaction {
         assert!(options.as_of.is_none(), "a historical read has its timestamp");
-        let mut core = self.core(TxnId(known.at.0 + 1), known, None, TxnOptions { read_only: true, ..options });
-        core.is_undated = true;
-        Transaction::new(core.into(), None)
+        let options = TxnOptions { read_only: true, ..options };
+        let core = self.core(TxnId(known.at.0 + 1), known, options, |core| core.is_undated = true);
+        Transaction::new(core, None)
     }
 }
 

@@ -161,9 +161,9 @@ async fn a_point_read() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (1, 1));
-    // The stub range allocates a future, the list of results and the list of rows. The coordinator allocates the
-    // transaction, two futures, the list of reads and the list of values.
-    assert!(cost.allocations <= 3 + 5, "{}", cost.allocations);
+    // The stub range allocates a future, the list of results and the list of rows. The coordinator allocates two
+    // futures, the list of reads and the list of values.
+    assert!(cost.allocations <= 3 + 4, "{}", cost.allocations);
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,22 +181,26 @@ async fn a_point_write() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (2, 1));
-    // As above, plus one more future in the stub. The coordinator adds two futures, the list of mutations and the
-    // copy that is sent.
-    assert!(cost.allocations <= 8 + 1 + 4, "{}", cost.allocations);
+    // As above, plus one more future in the stub. The coordinator adds two futures and the list of mutations that is
+    // sent.
+    assert!(cost.allocations <= 7 + 1 + 3, "{}", cost.allocations);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_local_point_read_allocates_only_its_transaction() {
+async fn a_local_point_read_allocates_nothing() {
     let cost = cost(true, |client| async move {
         let txn = client.begin(TxnOptions::default()).await?;
         txn.begin_statement().await?;
         let snapshot = txn.register(txn.snapshot());
         assert!(txn.get_now(snapshot.get(), b"k", None).unwrap()?.is_some());
+        drop(snapshot);
+        // A session keeps both beyond the commit.
+        let _handle = txn.lock_handle();
+        let _report = txn.commit_report();
         txn.commit().await.map(drop)
     })
     .await;
-    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 1, 1));
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 1, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -209,7 +213,7 @@ async fn an_undated_read_fetches_no_timestamp() {
         txn.commit().await.map(drop)
     })
     .await;
-    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 0, 1));
+    assert_eq!((cost.messages, cost.numbers, cost.allocations), (0, 0, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,6 +228,6 @@ async fn a_local_update_sends_no_request() {
     })
     .await;
     assert_eq!((cost.messages, cost.numbers), (0, 1));
-    // The stub range allocates a future. The coordinator allocates the transaction, a future and the list of mutations.
-    assert!(cost.allocations <= 1 + 3, "{}", cost.allocations);
+    // The stub range allocates a future. So does the coordinator.
+    assert!(cost.allocations <= 1 + 1, "{}", cost.allocations);
 }

@@ -28,6 +28,7 @@ use self::backlog::Backlog;
 use self::emptied::EmptiedSpans;
 use self::run::{PackedVersion, Run};
 use self::tail::Tail;
+use crate::emptied_list::take_emptied;
 use crate::scratch::Scratch;
 use crate::snapshot::Boundaries;
 use crate::{CommandId, TxnError, TxnResult};
@@ -43,7 +44,7 @@ pub(crate) struct Write {
 
 impl Write {
     fn copy_of(PackedWrite { value, changes_key, must_be_absent, .. }: PackedWrite<'_>) -> Write {
-        Write { value: value.map(Bytes::copy_from_slice), changes_key, must_be_absent }
+        Write { value: value.map(keyspace::shared_copy), changes_key, must_be_absent }
     }
 
     /// Combines this write with an earlier one to the same key.
@@ -94,7 +95,7 @@ const UNCHARGED_BYTES: usize = 1 << 20;
 pub(crate) struct Buffer {
     keys: SmallMap<Key, Versions>,
     /// Every write in `keys` in order, so that a rollback visits only the keys that it affects.
-    journal: SmallVec<[(CommandId, Key); 4]>,
+    journal: Vec<(CommandId, Key)>,
     /// The entries of `journal` whose versions have been discarded.
     stale_entries: usize,
     /// Memory that `keys` and `journal` take.
@@ -137,7 +138,7 @@ impl Buffer {
     pub fn new(limit_bytes: usize, scratch: Option<Arc<dyn Scratch>>, budget: Option<&Budget>) -> Buffer {
         Buffer {
             keys: SmallMap::default(),
-            journal: SmallVec::new(),
+            journal: Vec::new(),
             stale_entries: 0,
             bytes: 0,
             spilled_bytes: 0,
@@ -158,13 +159,28 @@ impl Buffer {
         }
     }
 
+    /// Returns to [`Buffer::new`], except for what [`Buffer::set_fast_paths`] sets.
+    pub fn clear(&mut self) {
+        self.emptied = EmptiedSpans::default();
+        if self.write_count == 0 && self.is_empty() {
+            return;
+        }
+        self.keys.clear();
+        self.reserved.iter_mut().for_each(Reservation::clear);
+        *self = Buffer {
+            keys: std::mem::take(&mut self.keys),
+            journal: take_emptied(&mut self.journal),
+            reserved: self.reserved.take(),
+            ..Buffer::new(self.limit_bytes, self.scratch.take(), None)
+        };
+    }
+
     /// The buffer keeps the present mode, because a backlog relies on a constant threshold for tails.
-    pub fn with_fast_paths(mut self, fast_paths: &FastPaths) -> Buffer {
+    pub fn set_fast_paths(&mut self, fast_paths: &FastPaths) {
         let threshold = |path| fast_paths.threshold(path).unwrap_or(usize::MAX);
         self.tail_keys_min = threshold(FastPath::BufferTail);
         self.backlog_writes_min = threshold(FastPath::BufferBacklog);
         self.fast_paths = fast_paths.are_enabled().then(|| fast_paths.clone());
-        self
     }
 
     fn count_use(&self, path: FastPath) {

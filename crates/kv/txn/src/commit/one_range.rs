@@ -18,7 +18,7 @@ impl Commit<'_> {
         let router = &self.core.client.router;
         let mut backoff = Backoff::new();
         loop {
-            let (first, last) = (mutations[0].key.clone(), &mutations[mutations.len() - 1].key);
+            let first = mutations[0].key.clone();
             let route = match router.route(&first, &mut backoff).await {
                 Ok(route) => route,
                 // An earlier copy of the request may have been executed.
@@ -28,8 +28,8 @@ impl Commit<'_> {
                 Err(error) => return Err(error.into()),
             };
             let Some(locked) = self.only_lock_page()? else { return Ok(None) };
-            let has_writes = route.span_at(&first).contains(last) || mutations.iter().all(|it| route.contains(&it.key));
-            if !has_writes || !locked.iter().all(|locked| route.contains(&locked.key)) {
+            let is_inside = |key: &Key| route.spans().contains_key(key);
+            if !mutations.iter().all(|it| is_inside(&it.key)) || !locked.iter().all(|it| is_inside(&it.key)) {
                 return Ok(None);
             }
             self.attempt += 1;

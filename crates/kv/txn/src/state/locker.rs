@@ -40,9 +40,9 @@ pub(crate) struct Reread {
 }
 
 impl Locker {
-    pub fn new(timeout: Option<Duration>, memory: PinnedCharge) -> Locker {
+    pub fn new(memory: PinnedCharge) -> Locker {
         Locker {
-            timeout,
+            timeout: None,
             pinned_table: None,
             leased_since: None,
             reread: None,
@@ -52,6 +52,25 @@ impl Locker {
             memory,
             is_registered: false,
         }
+    }
+
+    /// Returns to [`Locker::new`].
+    pub fn clear(&mut self) {
+        let Locker {
+            timeout,
+            pinned_table,
+            leased_since,
+            reread,
+            contended,
+            is_id_revealed,
+            unvalidated,
+            memory,
+            is_registered,
+        } = self;
+        (*timeout, *pinned_table, *leased_since, *reread, *contended) = (None, None, None, None, None);
+        (*is_id_revealed, *is_registered) = (false, false);
+        *unvalidated = Lazy::default();
+        memory.set(0);
     }
 
     /// Returns true the first time, when the caller must add the transaction to the client's list.
