@@ -15,6 +15,7 @@
 //! A write of many ordered keys is registered as one *run*, because map insertions would dominate a bulk load. A run
 //! may also stand for every key of its span.
 
+use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering, fence};
@@ -39,10 +40,18 @@ struct State {
     runs: Vec<Run>,
     /// The time at which the last reservation expires.
     refused_until: Option<Mono>,
+    last_id: WriteId,
+    waiters: Waiters,
 }
 
-#[derive(Debug)]
+/// Identifies one registration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct WriteId(u64);
+
+/// One key of a write.
+#[derive(Clone, Copy, Debug)]
 struct Entry {
+    id: WriteId,
     txn: TxnId,
     /// True if the row is deleted or a column of one of its keys changes (rule 20).
     changes_key: bool,
@@ -50,26 +59,34 @@ struct Entry {
     lowest: Timestamp,
     /// The expiry of a reservation. `None` for an active write.
     until: Option<Mono>,
-    waiters: Waiters,
 }
 
 /// Many keys of one writer.
 #[derive(Debug)]
 struct Run {
+    id: WriteId,
     txn: TxnId,
     lowest: Timestamp,
     /// In ascending order.
     keys: Keys,
     /// True if it also counts for all keys between its first and its last, as one that changes them.
     is_span: bool,
-    waiters: Waiters,
 }
 
 /// Each key with its `changes_key` flag.
 type Keys = Arc<[(Key, bool)]>;
 
-/// The waiters for one writer, shared by all its keys.
-type Waiters = Arc<Mutex<Vec<oneshot::Sender<()>>>>;
+/// The waiters of each write that has any. They are woken whenever one of its keys is removed or becomes a reservation.
+#[derive(Debug, Default)]
+struct Waiters(BTreeMap<WriteId, Vec<oneshot::Sender<()>>>);
+
+/// A write that a request has to wait for.
+#[derive(Clone, Copy)]
+struct Blocker {
+    id: WriteId,
+    txn: TxnId,
+    until: Option<Mono>,
+}
 
 /// A wait that ends when the write is unregistered or rejected. For a reservation it ends at `until` at the latest.
 #[derive(Debug)]
@@ -85,7 +102,7 @@ pub struct InFlightWrite {
     home: Arc<InFlightWrites>,
     keys: Keys,
     is_run: bool,
-    waiters: Waiters,
+    id: WriteId,
 }
 
 impl InFlightWrites {
@@ -99,29 +116,30 @@ impl InFlightWrites {
         run_min: usize,
     ) -> Result<InFlightWrite, Waiting> {
         let is_run = keys.len() >= run_min.max(1) && keys.is_sorted_by(|(left, _), (right, _)| left < right);
-        let waiters = Waiters::default();
-        let mut state = self.in_flight_write.lock();
+        let mut guard = self.in_flight_write.lock();
+        let state = &mut *guard;
+        let id = state.next_id();
         if is_run {
-            let run = Run { txn, lowest, keys: keys.clone(), is_span: false, waiters: waiters.clone() };
-            if let Some(waiting) = state.active_within(&run) {
-                return Err(waiting);
+            let run = Run { id, txn, lowest, keys: keys.clone(), is_span: false };
+            if let Some(blocker) = state.active_within(&run) {
+                return Err(state.waiters.add(blocker));
             }
             state.replace_refused(&run);
             state.runs.push(run);
         } else {
-            if let Some(waiting) = keys.iter().find_map(|(key, _)| state.active(key, |_, _| true)) {
-                return Err(waiting);
+            if let Some(blocker) = keys.iter().find_map(|(key, _)| state.active(key, |_, _| true)) {
+                return Err(state.waiters.add(blocker));
             }
             for (key, changes_key) in keys.iter() {
                 let entries = state.keys.get_or_default(key.clone());
-                remove_of(txn, entries);
-                entries.push(Entry { txn, changes_key: *changes_key, lowest, until: None, waiters: waiters.clone() });
+                state.waiters.remove_entries(entries, |entry| entry.txn == txn);
+                entries.push(Entry { id, txn, changes_key: *changes_key, lowest, until: None });
             }
         }
         self.count.store(state.len(), Ordering::SeqCst);
-        drop(state);
+        drop(guard);
         fence(Ordering::SeqCst);
-        Ok(InFlightWrite { home: self.clone(), keys, is_run, waiters })
+        Ok(InFlightWrite { home: self.clone(), keys, is_run, id })
     }
 
     /// Like [`InFlightWrites::register_write`], for all keys from `first` to `last`. It cannot become a reservation.
@@ -132,17 +150,18 @@ impl InFlightWrites {
         first: &Key,
         last: &Key,
     ) -> Result<InFlightWrite, Waiting> {
-        let (keys, waiters) = (Keys::from([(first.clone(), true), (last.clone(), true)]), Waiters::default());
-        let run = Run { txn, lowest, keys: keys.clone(), is_span: true, waiters: waiters.clone() };
+        let keys = Keys::from([(first.clone(), true), (last.clone(), true)]);
         let mut state = self.in_flight_write.lock();
-        if let Some(waiting) = state.active_within(&run) {
-            return Err(waiting);
+        let id = state.next_id();
+        let run = Run { id, txn, lowest, keys: keys.clone(), is_span: true };
+        if let Some(blocker) = state.active_within(&run) {
+            return Err(state.waiters.add(blocker));
         }
         state.runs.push(run);
         self.count.store(state.len(), Ordering::SeqCst);
         drop(state);
         fence(Ordering::SeqCst);
-        Ok(InFlightWrite { home: self.clone(), keys, is_run: true, waiters })
+        Ok(InFlightWrite { home: self.clone(), keys, is_run: true, id })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -151,14 +170,24 @@ impl InFlightWrites {
 
     /// A writer that may commit `key` at or below `at`, other than `reader` itself.
     pub fn below(&self, key: &Key, at: Timestamp, reader: Option<TxnId>, now: impl Fn() -> Mono) -> Option<Waiting> {
+        self.wait_for(|state| state.below(key, at, reader, &now))
+    }
+
+    /// True if [`InFlightWrites::below`] would return a wait.
+    #[inline]
+    pub fn has_write_below(&self, key: &Key, at: Timestamp, reader: Option<TxnId>, now: impl Fn() -> Mono) -> bool {
+        !self.is_empty() && self.in_flight_write.lock().below(key, at, reader, &now).is_some()
+    }
+
+    /// The wait for the write that `find` returns.
+    #[inline]
+    fn wait_for(&self, find: impl FnOnce(&State) -> Option<Blocker>) -> Option<Waiting> {
         if self.is_empty() {
             return None;
         }
-        let state = self.in_flight_write.lock();
-        if let Some(run) = state.runs.iter().find(|run| run.concerns(at, reader) && run.find(key).is_some()) {
-            return Some(run.wait());
-        }
-        conflicting(state.keys.get(key)?, at, reader, &now, &|_| false).map(Entry::wait)
+        let mut state = self.in_flight_write.lock();
+        let blocker = find(&state)?;
+        Some(state.waiters.add(blocker))
     }
 
     /// Like `below`, for all keys of `span`.
@@ -186,32 +215,27 @@ impl InFlightWrites {
         now: impl Fn() -> Mono,
         passes_by: impl Fn(TxnId) -> bool,
     ) -> Option<Waiting> {
-        if self.is_empty() || span.is_empty() {
+        if span.is_empty() {
             return None;
         }
-        let state = self.in_flight_write.lock();
-        if let Some(run) = state.runs.iter().find(|run| run.concerns(at, reader) && run.has_keys_in(span)) {
-            return Some(run.wait());
-        }
-        let mut keys = state.keys.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
-        keys.find_map(|(_, entries)| conflicting(entries, at, reader, &now, &passes_by)).map(Entry::wait)
+        self.wait_for(|state| {
+            if let Some(run) = state.runs.iter().find(|run| run.concerns(at, reader) && run.has_keys_in(span)) {
+                return Some(run.blocker());
+            }
+            let mut keys = state.keys.range::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
+            keys.find_map(|(_, entries)| conflicting(entries, at, reader, &now, &passes_by)).map(Entry::blocker)
+        })
     }
 
     /// The wait for this transaction's own active write of `key`, if there is one.
     pub fn active(&self, key: &Key) -> Option<Waiting> {
-        if self.is_empty() {
-            return None;
-        }
-        self.in_flight_write.lock().active(key, |_, _| true)
+        self.wait_for(|state| state.active(key, |_, _| true))
     }
 
     /// The wait for another transaction's active write of `key`, optionally only for one that changes the row's keys.
     pub fn active_of_others(&self, key: &Key, txn: TxnId, only_if_key_changes: bool) -> Option<Waiting> {
-        if self.is_empty() {
-            return None;
-        }
         let counts = |writer, changes_key| writer != txn && (changes_key || !only_if_key_changes);
-        self.in_flight_write.lock().active(key, counts)
+        self.wait_for(|state| state.active(key, counts))
     }
 
     /// Drops the reservations of a transaction that has ended.
@@ -223,16 +247,7 @@ impl InFlightWrites {
         if state.refused_until.is_none_or(|until| now >= until) {
             return;
         }
-        state.keys.retain(|_, entries| {
-            entries.retain(|entry| {
-                let stays = entry.txn != txn || entry.until.is_none();
-                if !stays {
-                    wake(&entry.waiters);
-                }
-                stays
-            });
-            !entries.is_empty()
-        });
+        state.remove_entries(|entry| entry.txn == txn && entry.until.is_some());
         self.count.store(state.len(), Ordering::SeqCst);
     }
 
@@ -242,10 +257,7 @@ impl InFlightWrites {
             return;
         }
         let mut state = self.in_flight_write.lock();
-        state.keys.retain(|_, entries| {
-            entries.retain(|entry| entry.until.is_none_or(|until| now < until));
-            !entries.is_empty()
-        });
+        state.remove_entries(|entry| entry.until.is_some_and(|until| now >= until));
         self.count.store(state.len(), Ordering::SeqCst);
     }
 }
@@ -255,23 +267,35 @@ impl State {
         self.keys.len() + self.runs.len()
     }
 
+    fn next_id(&mut self) -> WriteId {
+        self.last_id.0 += 1;
+        self.last_id
+    }
+
+    fn below(&self, key: &Key, at: Timestamp, reader: Option<TxnId>, now: &impl Fn() -> Mono) -> Option<Blocker> {
+        if let Some(run) = self.runs.iter().find(|run| run.concerns(at, reader) && run.find(key).is_some()) {
+            return Some(run.blocker());
+        }
+        conflicting(self.keys.get(key)?, at, reader, now, &|_| false).map(Entry::blocker)
+    }
+
     /// An active write of `key` that passes a filter on its transaction and its `changes_key` flag.
-    fn active(&self, key: &Key, counts: impl Fn(TxnId, bool) -> bool) -> Option<Waiting> {
+    fn active(&self, key: &Key, counts: impl Fn(TxnId, bool) -> bool) -> Option<Blocker> {
         let is_meant = |run: &&Run| run.find(key).is_some_and(|changes_key| counts(run.txn, changes_key));
         if let Some(run) = self.runs.iter().find(is_meant) {
-            return Some(run.wait());
+            return Some(run.blocker());
         }
         let is_meant = |entry: &&Entry| entry.until.is_none() && counts(entry.txn, entry.changes_key);
-        self.keys.get(key)?.iter().find(is_meant).map(Entry::wait)
+        self.keys.get(key)?.iter().find(is_meant).map(Entry::blocker)
     }
 
     /// An active write of any key of a run that is about to be registered.
-    fn active_within(&self, new: &Run) -> Option<Waiting> {
+    fn active_within(&self, new: &Run) -> Option<Blocker> {
         if let Some(run) = self.runs.iter().find(|run| run.shares_a_key_with(new)) {
-            return Some(run.wait());
+            return Some(run.blocker());
         }
         let mut near = self.keys.range::<Key, _>(new.bounds()).filter(|(key, _)| new.find(key).is_some());
-        near.find_map(|(_, entries)| entries.iter().find(|entry| entry.until.is_none())).map(Entry::wait)
+        near.find_map(|(_, entries)| entries.iter().find(|entry| entry.until.is_none())).map(Entry::blocker)
     }
 
     /// Drops the transaction's reservations on the keys of a new run.
@@ -279,40 +303,52 @@ impl State {
         let near = self.keys.range::<Key, _>(new.bounds()).map(|(key, _)| key);
         let registered: Vec<Key> = near.filter(|key| new.find(key).is_some()).cloned().collect();
         for key in registered {
-            let entries = self.keys.get_mut(&key).expect("the key was just listed");
-            remove_of(new.txn, entries);
-            if entries.is_empty() {
-                self.keys.remove(&key);
-            }
+            self.keys.remove_if(&key, |entries| {
+                self.waiters.remove_entries(entries, |entry| entry.txn == new.txn);
+                entries.is_empty()
+            });
         }
     }
 
-    fn take_run(&mut self, waiters: &Waiters) -> Option<Run> {
-        let place = self.runs.iter().position(|run| Arc::ptr_eq(&run.waiters, waiters))?;
-        Some(self.runs.swap_remove(place))
+    fn remove_entries(&mut self, is_removed: impl Fn(&Entry) -> bool) {
+        self.keys.retain(|_, entries| {
+            self.waiters.remove_entries(entries, &is_removed);
+            !entries.is_empty()
+        });
+    }
+
+    fn take_run(&mut self, id: WriteId) -> Option<Run> {
+        let position = self.runs.iter().position(|run| run.id == id)?;
+        Some(self.runs.swap_remove(position))
     }
 }
 
-fn remove_of(txn: TxnId, entries: &mut SmallVec<[Entry; 1]>) {
-    entries.retain(|entry| {
-        let stays = entry.txn != txn;
-        if !stays {
-            wake(&entry.waiters);
+impl Waiters {
+    fn add(&mut self, Blocker { id, txn, until }: Blocker) -> Waiting {
+        let (tell, changed) = oneshot::channel();
+        self.0.entry(id).or_default().push(tell);
+        Waiting { writer: txn, until, changed }
+    }
+
+    #[inline]
+    fn take(&mut self, id: WriteId) -> Option<Vec<oneshot::Sender<()>>> {
+        if self.0.is_empty() { None } else { self.0.remove(&id) }
+    }
+
+    /// Removes some entries of a key, and wakes their waiters.
+    #[inline]
+    fn remove_entries(&mut self, entries: &mut SmallVec<[Entry; 1]>, is_removed: impl Fn(&Entry) -> bool) {
+        while let Some(position) = entries.iter().position(&is_removed) {
+            wake(self.take(entries.remove(position).id));
         }
-        stays
-    });
+    }
 }
 
-fn wake(waiters: &Waiters) {
-    for waiter in waiters.lock().drain(..) {
+fn wake(waiters: Option<Vec<oneshot::Sender<()>>>) {
+    let Some(waiters) = waiters else { return };
+    for waiter in waiters {
         let _gone = waiter.send(());
     }
-}
-
-fn wait_for(writer: TxnId, until: Option<Mono>, waiters: &Waiters) -> Waiting {
-    let (tell, changed) = oneshot::channel();
-    waiters.lock().push(tell);
-    Waiting { writer, until, changed }
 }
 
 /// The first writer of a key that a reader must wait for, except for reservations that it `passes_by`. If two rejected
@@ -337,8 +373,8 @@ impl Entry {
         Some(self.txn) != reader && self.lowest <= at && self.until.is_none_or(|until| now() < until)
     }
 
-    fn wait(&self) -> Waiting {
-        wait_for(self.txn, self.until, &self.waiters)
+    fn blocker(&self) -> Blocker {
+        Blocker { id: self.id, txn: self.txn, until: self.until }
     }
 }
 
@@ -347,8 +383,8 @@ impl Run {
         Some(self.txn) != reader && self.lowest <= at
     }
 
-    fn wait(&self) -> Waiting {
-        wait_for(self.txn, None, &self.waiters)
+    fn blocker(&self) -> Blocker {
+        Blocker { id: self.id, txn: self.txn, until: None }
     }
 
     /// The `changes_key` flag for `key`, if the run contains it.
@@ -392,22 +428,26 @@ impl InFlightWrite {
         let (lowest, until) = (Timestamp(bound.0.saturating_add(1)), Some(until));
         let mut state = self.home.in_flight_write.lock();
         state.refused_until = state.refused_until.max(until);
-        if let Some(Run { txn, waiters, .. }) = state.take_run(&self.waiters) {
+        if let Some(Run { id, txn, .. }) = state.take_run(self.id) {
             for (key, changes_key) in keys.iter() {
-                let entry = Entry { txn, changes_key: *changes_key, lowest, until, waiters: waiters.clone() };
-                state.keys.get_or_default(key.clone()).push(entry);
+                state.keys.get_or_default(key.clone()).push(Entry {
+                    id,
+                    txn,
+                    changes_key: *changes_key,
+                    lowest,
+                    until,
+                });
             }
             self.home.count.store(state.len(), Ordering::SeqCst);
-            wake(&waiters);
-            return;
-        }
-        for (key, _) in keys.iter() {
-            let entries = state.keys.get_mut(key).expect("what was announced stands until it is withdrawn");
-            for entry in entries.iter_mut().filter(|entry| Arc::ptr_eq(&entry.waiters, &self.waiters)) {
-                (entry.lowest, entry.until) = (lowest, until);
-                wake(&entry.waiters);
+        } else {
+            for (key, _) in keys.iter() {
+                let entries = state.keys.get_mut(key).expect("a key stays registered while its write is active");
+                for entry in entries.iter_mut().filter(|entry| entry.id == self.id) {
+                    (entry.lowest, entry.until) = (lowest, until);
+                }
             }
         }
+        wake(state.waiters.take(self.id));
     }
 }
 
@@ -419,19 +459,22 @@ impl Drop for InFlightWrite {
         }
         let mut state = self.home.in_flight_write.lock();
         if self.is_run {
-            state.take_run(&self.waiters);
+            state.take_run(self.id);
         } else {
             for (key, _) in self.keys.iter() {
-                let Some(entries) = state.keys.get_mut(key) else { continue };
-                entries.retain(|entry| !Arc::ptr_eq(&entry.waiters, &self.waiters));
-                if entries.is_empty() {
-                    state.keys.remove(key);
-                }
+                state.keys.remove_if(key, |entries| {
+                    if entries.iter().all(|entry| entry.id == self.id) {
+                        return true;
+                    }
+                    entries.retain(|entry| entry.id != self.id);
+                    false
+                });
             }
         }
         self.home.count.store(state.len(), Ordering::SeqCst);
+        let waiters = state.waiters.take(self.id);
         drop(state);
-        wake(&self.waiters);
+        wake(waiters);
     }
 }
 
@@ -464,6 +507,20 @@ mod tests {
         assert!(wait.changed.try_recv().is_ok());
         assert!(home.below(&key, Timestamp(10), None, NOW).is_none());
         assert_eq!(home.count.load(Ordering::SeqCst), 0);
+    }
+
+    #[test]
+    fn only_a_request_that_waits_is_listed_and_only_while_its_write_exists() {
+        let (home, key) = (Arc::new(InFlightWrites::default()), Key::from("a"));
+        let awaited = || home.in_flight_write.lock().waiters.0.len();
+        let writer = home.register_write(TxnId(1), Timestamp(10), keys(&["a"]), usize::MAX).unwrap();
+        assert_eq!([9, 10].map(|at| home.has_write_below(&key, Timestamp(at), None, NOW)), [false, true]);
+        assert_eq!(awaited(), 0);
+        writer.refuse(Timestamp(20), Mono(200));
+        let mut wait = home.below(&key, Timestamp(30), None, NOW).unwrap();
+        assert_eq!(awaited(), 1);
+        home.expire(Mono(200));
+        assert_eq!((awaited(), wait.changed.try_recv()), (0, Ok(())));
     }
 
     #[test]
