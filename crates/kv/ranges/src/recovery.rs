@@ -204,7 +204,7 @@ pub fn mark_lost(engine: &Arc<dyn Engine>, nodes: &BTreeSet<NodeId>, batch: &mut
 }
 
 /// The network of a stopped store.
-struct NoNetwork;
+pub(crate) struct NoNetwork;
 
 impl Network for NoNetwork {
     fn call(&self, to: NodeId, _: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {

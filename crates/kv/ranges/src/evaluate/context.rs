@@ -84,9 +84,14 @@ impl<'a> Evaluation<'a> {
 
     /// Returns a ticket if this replica may serve the request. Waits briefly for a new leader to become ready.
     pub async fn admit(&self) -> KvResult<Ticket> {
-        if let Some(ticket) = self.replica.leadership.ticket() {
-            return self.check_epoch(ticket);
+        match self.replica.leadership.ticket() {
+            Some(ticket) => self.check_epoch(ticket),
+            // Boxed, because the future of every request would contain it.
+            None => Box::pin(self.await_ticket()).await,
         }
+    }
+
+    async fn await_ticket(&self) -> KvResult<Ticket> {
         if let Some(defect) = self.replica.defect() {
             // The sender should try the other replicas.
             let is_alone = self.replica.descriptor().replicas.len() < 2;
@@ -141,8 +146,7 @@ impl<'a> Evaluation<'a> {
 
     /// Fails if a key is outside the range, which means that the sender has a stale descriptor.
     pub fn check_keys_inside<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> KvResult<()> {
-        let descriptor = self.replica.descriptor();
-        if keys.into_iter().all(|key| descriptor.spans.contains(key)) { Ok(()) } else { Err(self.stale_epoch()) }
+        if self.replica.contains_all(keys) { Ok(()) } else { Err(self.stale_epoch()) }
     }
 
     /// After a read, checks that the ticket is still valid and that no other leader can exist, by the lease or else by

@@ -18,7 +18,8 @@ fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Eval
 pub fn get(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue> {
     let request = evaluation(shared, range, epoch)?;
     if let (Some(lock), Some(txn)) = (get.lock, get.txn) {
-        let needs_inquiry = implicit_locks::may_be_locked(&request.replica, txn, get.key, lock);
+        let needs_inquiry = request.replica.locks.has_intentions()
+            && implicit_locks::may_be_locked(&request.replica, txn, get.key, lock);
         if needs_inquiry || shared.pinned_memory.check().is_err() && request.replica.locks.is_large(txn) {
             return None;
         }

@@ -108,7 +108,7 @@ fn fence_at_once<'f, 'k>(
 ) -> Option<Fenced<'f>> {
     let is_lockable = |key: &Key, lock: LockSpec| {
         matches!(lock.wait, LockWait::Block { .. })
-            && read.reader.is_some_and(|txn| request.replica.locks.conflicting_holders(txn, key, lock.mode).is_empty())
+            && read.reader.is_some_and(|txn| !request.replica.locks.is_blocked(txn, key, lock.mode))
             && !buggify!(&request.shared.env, "fast_path_declined", 0.3)
     };
     if !keys.clone().all(|key| is_ready(request, key) && lock.is_none_or(|lock| is_lockable(key, lock))) {
@@ -126,8 +126,12 @@ pub fn is_ready(request: &Evaluation<'_>, key: &Key) -> bool {
 
 pub fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Option<TxnId>) -> bool {
     let replica = &request.replica;
-    replica.in_flight.below(key, at, reader, || request.shared.env.now()).is_some()
-        || replica.intents.get(key).is_some()
+    replica.in_flight.has_write_below(key, at, reader, || request.shared.env.now()) || has_intent(request, key)
+}
+
+#[inline]
+fn has_intent(request: &Evaluation<'_>, key: &Key) -> bool {
+    !request.replica.intents.is_empty() && request.replica.intents.get(key).is_some()
 }
 
 /// Takes the lock that `get` asks for, if any, and returns the id of its table. `None` if the key is not available, is being
@@ -135,13 +139,13 @@ pub fn has_writer(request: &Evaluation<'_>, key: &Key, at: Timestamp, reader: Op
 fn lock_at_once(request: &Evaluation<'_>, get: LocalGet<'_>, has_row: bool) -> KvResult<Option<LockTableId>> {
     let LocalGet { key, at, txn: Some(txn), lock: Some(lock) } = get else { return Ok(Some(LockTableId::NONE)) };
     let replica = &request.replica;
-    let lock_table = replica.locks.table_ids(txn).at(key);
-    let is_free = || replica.intents.foreign_lock(key, txn, lock.mode).is_none();
+    let lock_table = replica.locks.table_id(txn, key);
+    let is_free = || replica.intents.is_empty() || replica.intents.foreign_lock(key, txn, lock.mode).is_none();
     let is_done = !(has_row || lock.absent_too)
         || is_free()
             && replica.locks.acquire_now(txn, request.from, key, lock.mode)?.is_ok()
             && replica.in_flight.active_of_others(key, txn, false).is_none()
-            && replica.intents.get(key).is_none()
+            && !has_intent(request, key)
             && is_free()
             && !has_version_above(request, key, at)?;
     Ok(is_done.then_some(lock_table))
@@ -176,7 +180,7 @@ async fn senders_timestamp(request: &Evaluation<'_>) -> KvResult<TimestampReply>
 pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> KvResult<RangeReply> {
     let timestamp = senders_timestamp(request).await?;
     let (at, txn) = (timestamp.first, TxnId::from(timestamp.first));
-    if !request.replica.locks.conflicting_holders(txn, &key, mode).is_empty() {
+    if request.replica.locks.is_blocked(txn, &key, mode) {
         return Ok(RangeReply::FreshLock { timestamp, read: None });
     }
     probe!("locked_at_leaders_timestamp");
@@ -257,7 +261,7 @@ async fn queue(
     request.admit().await?;
     request.check_keys_inside([key])?;
     let locks = &request.replica.locks;
-    if locks.conflicting_holders(txn, key, lock.mode).is_empty()
+    if !locks.is_blocked(txn, key, lock.mode)
         || locks.holds(txn, key, LockMode::KeyShare)
         || layer::get(&request.latest(), read, key)?.is_none()
     {

@@ -9,6 +9,9 @@
 //!      rejected  → after a push, the registration stays briefly as a reservation (rule 11)
 //! ```
 
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use env::{buggify, probe};
@@ -178,7 +181,7 @@ impl Evaluation<'_> {
             Taken::New => false,
             Taken::Busy { .. } => locks.holds(writes.txn, key, LockMode::KeyShare),
         };
-        if (is_there && locks.table_ids(writes.txn).at(key) == table) || self.is_prewritten(key, writes.txn) {
+        if (is_there && locks.table_id(writes.txn, key) == table) || self.is_prewritten(key, writes.txn) {
             return Ok(());
         }
         // A committed transaction has released its locks too.
@@ -273,6 +276,9 @@ impl Evaluation<'_> {
     }
 
     fn is_clear(&self, writes: &Writes) -> bool {
+        if self.replica.intents.is_empty() {
+            return true;
+        }
         let is_free = |key: &Key, mode| self.foreign_intent(key, writes.txn, mode).is_none();
         writes.mutations.iter().all(|mutation| is_free(&mutation.key, mutation.lock_mode()))
             && writes.locked.iter().all(|locked| is_free(&locked.key, locked.mode))
@@ -383,11 +389,9 @@ impl Evaluation<'_> {
 
     /// True if there are many keys to write and their span has no versions.
     fn is_vacant(&self, snapshot: &dyn Snapshot, writes: &Writes) -> KvResult<bool> {
-        match hull(writes) {
-            Some((first, last)) if writes.mutations.len() >= self.many() => {
-                mvcc::is_vacant(snapshot, first, last).map_err(engine_error)
-            }
-            _ => Ok(false),
+        match Some(writes).filter(|writes| writes.mutations.len() >= self.many()).and_then(hull) {
+            Some((first, last)) => mvcc::is_vacant(snapshot, first, last).map_err(engine_error),
+            None => Ok(false),
         }
     }
 

@@ -13,6 +13,7 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, NodeId, Span};
 use rpc::load::{HOP, Work};
+use smallvec::SmallVec;
 
 /// The target count of samples per second.
 const SAMPLES: u64 = 64;
@@ -40,7 +41,7 @@ impl Cost {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Commit {
     /// A few of its keys, evenly spaced.
-    pub keys: Vec<Key>,
+    pub keys: SmallVec<[Key; 4]>,
     /// The transaction's anchor, unless it commits in one range.
     pub anchor: Option<Key>,
 }

@@ -153,7 +153,12 @@ impl Replica {
 
     /// True if `key` is in the range's spans.
     pub fn contains(&self, key: &Key) -> bool {
-        self.descriptor.read().spans.contains(key)
+        self.descriptor.read().spans.contains_key(key)
+    }
+
+    pub fn contains_all<'k>(&self, keys: impl IntoIterator<Item = &'k Key>) -> bool {
+        let descriptor = self.descriptor.read();
+        keys.into_iter().all(|key| descriptor.spans.contains_key(key))
     }
 
     pub fn gc_threshold(&self) -> Timestamp {

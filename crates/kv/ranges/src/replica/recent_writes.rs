@@ -91,6 +91,11 @@ impl State {
         if self.gaps.iter().any(|gap| gap.at > from && is_in_spans(gap)) {
             return None;
         }
+        self.listed_above(from, limit)
+    }
+
+    /// Like [`State::above`], regardless of the gaps.
+    fn listed_above(&self, from: Timestamp, limit: usize) -> Option<impl Iterator<Item = &Write> + use<'_>> {
         let beyond_limit = self.writes.len().checked_sub(limit + 1).map(|position| self.writes[position].highest);
         let is_known = self.is_complete && from >= self.horizon.max(beyond_limit.unwrap_or_default());
         let candidates = self.writes.iter().rev().take_while(move |write| write.highest > from);
@@ -245,7 +250,8 @@ impl RecentWrites {
     /// Calls `visit` with each version above `from`. Returns false instead if the engine must be asked.
     pub fn visit_above(&self, from: Timestamp, mut visit: impl FnMut(&[u8], VersionHead)) -> bool {
         let state = self.0.read();
-        let Some(writes) = state.above(from, &[Span::all()], VISITED_MAX) else { return false };
+        let has_gap = state.gaps.iter().any(|gap| gap.at > from);
+        let Some(writes) = state.listed_above(from, VISITED_MAX).filter(|_| !has_gap) else { return false };
         writes.for_each(|write| visit(&write.key, write.head));
         true
     }

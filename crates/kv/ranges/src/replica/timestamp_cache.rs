@@ -213,9 +213,13 @@ impl<E: Entries> Generations<E> {
 
     /// The timestamp of the read that forbids `writer` to commit at `at`. A generation of older reads is not searched.
     fn obstacle(&self, at: Timestamp, writer: TxnId, get: impl Fn(&E) -> Read) -> Option<Timestamp> {
-        let generations = [(&self.young, self.young_max), (&self.old, self.old_max)].into_iter();
-        let reads = generations.filter(|(_, highest)| highest.forbids(at, writer)).map(|(entries, _)| get(entries));
-        let highest = reads.fold(self.low_water, Read::merge);
+        let mut highest = self.low_water;
+        if self.young_max.forbids(at, writer) {
+            highest = highest.merge(get(&self.young));
+        }
+        if self.old_max.forbids(at, writer) {
+            highest = highest.merge(get(&self.old));
+        }
         highest.forbids(at, writer).then_some(highest.at)
     }
 }
@@ -230,6 +234,9 @@ impl Points {
     }
 
     fn get(&self, hash: u64) -> Read {
+        if self.0.is_empty() {
+            return Read::default();
+        }
         self.0.find(hash, |(known, _)| *known == hash).map_or(Read::default(), |(_, read)| *read)
     }
 }

@@ -29,6 +29,7 @@ use rpc::range::{LockMode, LockTableId, LockWait, Mutation};
 pub use deadlocks::{Deadlocks, Wait};
 use deadlocks::{Outcome, SessionsOver, Signals};
 pub use intentions::WriteIntention;
+use table::Access;
 pub use table::{Acquired, Changes, LockTable, WaitId};
 use table_ids::TableIds;
 pub use table_ids::TxnTableIds;
@@ -141,7 +142,8 @@ struct Ended {
 impl Ended {
     fn insert(&mut self, txn: TxnId) {
         if self.young.len() >= ENDED_MIN {
-            self.old = std::mem::take(&mut self.young);
+            std::mem::swap(&mut self.old, &mut self.young);
+            self.young.clear();
         }
         self.young.insert(txn);
     }
@@ -175,6 +177,11 @@ impl Locks {
     /// The table's ids for `txn`. A lock that is found under the id that granted it has been held continuously.
     pub fn table_ids(&self, txn: TxnId) -> TxnTableIds {
         self.state.lock().ids.of(txn)
+    }
+
+    /// The table's id for one key of `txn`.
+    pub fn table_id(&self, txn: TxnId, key: &Key) -> LockTableId {
+        self.state.lock().ids.at(txn, key)
     }
 
     /// One id for a request that cannot be divided. If its keys differ, those that `txn` does not hold get the current id, and
@@ -232,7 +239,7 @@ impl Locks {
         if state.is_over(txn, node) {
             return Err(KvError::TxnAborted);
         }
-        let held = state.table.held(txn, key);
+        let held = state.table.access(txn, key, mode).held;
         if held.is_some_and(|held| held.includes(mode)) {
             return Ok(Taken::Held);
         }
@@ -275,15 +282,15 @@ impl Locks {
     /// transaction holds a conflicting one.
     pub fn coverage(&self, txn: TxnId, mutations: &[Mutation]) -> Option<Coverage> {
         let state = self.state.lock();
-        let (ids, mut coverage) = (state.ids.of(txn), Coverage::AllHeld);
+        let mut coverage = Coverage::AllHeld;
         for mutation in mutations {
             let (key, mode) = (&mutation.key, mutation.lock_mode());
-            let held = state.table.held(txn, key);
-            if mutation.lock_table != LockTableId::NONE && (held.is_none() || ids.at(key) != mutation.lock_table) {
+            let (Access { held, is_blocked }, table) = (state.table.access(txn, key, mode), mutation.lock_table);
+            if table != LockTableId::NONE && (held.is_none() || state.ids.at(txn, key) != table) {
                 return None;
             }
             if held.is_none_or(|held| !held.includes(mode)) {
-                if state.table.blocker(txn, key, mode).is_some() {
+                if is_blocked {
                     return None;
                 }
                 coverage = Coverage::SomeFree;
@@ -301,6 +308,10 @@ impl Locks {
         let is_shared = state.table.is_shared(intention.txn, &intention.index);
         state.table.intentions.add(intention);
         Ok(!is_shared)
+    }
+
+    pub fn has_intentions(&self) -> bool {
+        !self.state.lock().table.intentions.list().is_empty()
     }
 
     pub fn intentions(&self) -> Vec<WriteIntention> {
@@ -328,7 +339,7 @@ impl Locks {
     /// True if no other transaction has an explicit lock on one of `keys`.
     pub fn are_free_for(&self, txn: TxnId, keys: &[Key]) -> bool {
         let state = self.state.lock();
-        keys.iter().all(|key| state.table.blocker(txn, key, LockMode::Update).is_none())
+        keys.iter().all(|key| !state.table.access(txn, key, LockMode::Update).is_blocked)
     }
 
     /// Starts tracking the locks that a commit request of `txn` takes.
@@ -348,6 +359,11 @@ impl Locks {
     /// True if `txn` holds `key` in `mode` or a stronger one.
     pub fn holds(&self, txn: TxnId, key: &[u8], mode: LockMode) -> bool {
         self.state.lock().table.held(txn, key).is_some_and(|held| held.includes(mode))
+    }
+
+    /// True if a holder of `key` conflicts with `txn`.
+    pub fn is_blocked(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
+        self.state.lock().table.access(txn, key, mode).is_blocked
     }
 
     /// The holders of `key` that conflict with `txn`, each with its node.

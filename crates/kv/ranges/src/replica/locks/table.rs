@@ -64,6 +64,15 @@ pub enum Acquired {
     },
 }
 
+/// The result of [`LockTable::access`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Access {
+    /// The mode in which the transaction holds the key.
+    pub held: Option<LockMode>,
+    /// True if another transaction holds it in a conflicting mode.
+    pub is_blocked: bool,
+}
+
 /// The transactions that keep a wait from being granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blockers {
@@ -139,11 +148,10 @@ impl Owner {
 impl LockTable {
     /// Requests `key`. If it is unavailable, the request queues under the id `wait`, or fails without one.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
-        if self.acquire_packed(key, PackedLock { txn, node, mode }) {
+        if self.acquire_unused(txn, node, key, mode) || self.acquire_packed(key, PackedLock { txn, node, mode }) {
             return Acquired::Granted;
         }
-        // The table keeps a copy: the key may be a slice of a large network buffer.
-        let key = &Key::from(&key[..]);
+        let key = &key.detached();
         let locks = self.keys.get_or_default(key.clone());
         let held = locks.mode_of(txn);
         if held.is_some_and(|held| held.includes(mode)) {
@@ -168,6 +176,22 @@ impl LockTable {
         assert!(known.is_none(), "a wait id is used once");
         self.owners.entry(txn).or_insert_with(|| Owner::new(node)).waits.push(id);
         Acquired::Waiting { blockers }
+    }
+
+    /// The usual case: grants a key that has neither a holder nor a waiter, while no locks are packed or due to be.
+    fn acquire_unused(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> bool {
+        if !self.packed.by_key().is_empty() || self.keys.contains_key(key) {
+            return false;
+        }
+        let owner = self.owners.entry(txn).or_insert_with(|| Owner::new(node));
+        if owner.keys.len() >= UNPACKED_KEYS_MAX {
+            return false;
+        }
+        let key = key.detached();
+        owner.keys.push(key.clone());
+        let locks = || KeyLocks { holders: SmallVec::from_buf([Holder { txn, mode }]), queue: VecDeque::new() };
+        self.keys.get_or_insert_with(key, locks);
+        true
     }
 
     /// Grants or upgrades a packed lock if that is possible. Otherwise the key is not packed afterwards.
@@ -316,17 +340,15 @@ impl LockTable {
         }
     }
 
-    /// The transaction that would block a request of `txn` for `key`.
-    pub fn blocker(&self, txn: TxnId, key: &[u8], mode: LockMode) -> Option<TxnId> {
+    /// What a request of `txn` for `key` would find.
+    #[inline]
+    pub fn access(&self, txn: TxnId, key: &Key, mode: LockMode) -> Access {
         if let Some(lock) = self.packed.by_key().get(key) {
-            return lock.blocks(txn, mode).then_some(lock.txn);
+            return Access { held: (lock.txn == txn).then_some(lock.mode), is_blocked: lock.blocks(txn, mode) };
         }
-        let locks = self.keys.get(key)?;
-        let held = locks.mode_of(txn);
-        if held.is_some_and(|held| held.includes(mode)) {
-            return None;
-        }
-        locks.blockers(txn, mode, 0).first().copied()
+        let Some(locks) = self.keys.get(key) else { return Access { held: None, is_blocked: false } };
+        let is_blocked = locks.holders.iter().any(|holder| holder.txn != txn && !mode.is_compatible_with(holder.mode));
+        Access { held: locks.mode_of(txn), is_blocked }
     }
 
     /// The holders of `key` that conflict with `txn`, each with its node.
@@ -459,12 +481,14 @@ impl LockTable {
         if self.packed.by_key().get(key).is_some_and(|lock| lock.txn == txn) {
             return self.packed.remove(key);
         }
-        let Some(locks) = self.keys.get_mut(key) else { return };
-        let before = locks.holders.len();
-        locks.holders.retain(|holder| holder.txn != txn);
-        if locks.holders.is_empty() && locks.queue.is_empty() {
-            self.keys.remove(key);
-        } else if locks.holders.len() != before {
+        let mut may_unblock = false;
+        self.keys.remove_if(key, |locks| {
+            let Some(position) = locks.holders.iter().position(|holder| holder.txn == txn) else { return false };
+            locks.holders.remove(position);
+            may_unblock = !locks.queue.is_empty();
+            locks.holders.is_empty() && locks.queue.is_empty()
+        });
+        if may_unblock {
             self.settle(key, changes);
         }
     }

@@ -33,6 +33,11 @@ impl TableIds {
         TxnTableIds { current: self.current, inherited: self.inherited.get(&txn).cloned().unwrap_or_default() }
     }
 
+    /// [`TxnTableIds::at`] without a copy of the transaction's ids.
+    pub fn at(&self, txn: TxnId, key: &Key) -> LockTableId {
+        self.inherited.get(&txn).and_then(|inherited| id_among(inherited, key)).unwrap_or(self.current)
+    }
+
     /// Keeps the ids that `owners` have for `spans` in one side of a merge.
     pub fn inherit(&mut self, side: &TableIds, spans: &SpanSet, owners: impl Iterator<Item = TxnId>) {
         for txn in owners.collect::<BTreeSet<_>>() {
@@ -60,9 +65,13 @@ impl TableIds {
     }
 }
 
+fn id_among(inherited: &Inherited, key: &Key) -> Option<LockTableId> {
+    inherited.iter().find(|(keys, _)| keys.contains(key)).map(|(_, id)| *id)
+}
+
 impl TxnTableIds {
     pub fn at(&self, key: &Key) -> LockTableId {
-        self.inherited.iter().find(|(keys, _)| keys.contains(key)).map_or(self.current, |(_, id)| *id)
+        id_among(&self.inherited, key).unwrap_or(self.current)
     }
 
     /// Shortens a scan's span, from the end that the scan reaches last, until all its keys have one id.

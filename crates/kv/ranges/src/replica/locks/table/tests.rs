@@ -57,7 +57,7 @@ proptest! {
                 let mut holders = table.holders();
                 holders.sort_by(|a, b| a.0.cmp(&b.0));
                 let other = key(step as u16);
-                let conflicts = (table.blocker(txn, &other, mode), table.conflicting_holders(txn, &other, mode));
+                let conflicts = (table.access(txn, &other, mode), table.conflicting_holders(txn, &other, mode));
                 (holders, conflicts, table.held(txn, &other), table.len())
             });
             prop_assert_eq!(left, right);
