@@ -58,7 +58,7 @@ use smallvec::SmallVec;
 
 use self::undecided::Undecided;
 use crate::buffer::{Batch, Write};
-use crate::emptied_list::take_emptied;
+use crate::emptied_list::empty;
 use crate::route::{Route, Shardable};
 use crate::state::{Core, Phase};
 use crate::touched_ranges::TouchedRanges;
@@ -107,9 +107,8 @@ pub(crate) fn commit(core: &Arc<Core>) -> BoxFuture<'_, TxnResult<Timestamp>> {
         if outcome.is_err() && commit.was_pushed {
             commit.note_pushing_ranges();
         }
-        let wrote = !core.state.lock().buffer.is_empty();
         let has_locks = commit.settle(&outcome);
-        if has_locks && !wrote {
+        if has_locks && core.state.lock().buffer.is_empty() {
             // A NOWAIT request that follows the response must find the rows unlocked. Locks of written keys are released
             // with their intents.
             release::all(core).await;
@@ -196,15 +195,20 @@ impl<'a> Commit<'a> {
 
     async fn run(&mut self) -> TxnResult<Timestamp> {
         let metrics = &self.core.client.metrics;
-        if self.core.state.lock().buffer.is_empty() {
+        let (has_writes, owns_spans, positions) = {
+            let state = self.core.state.lock();
+            (!state.buffer.is_empty(), !state.owned.is_empty(), state.counters.positions)
+        };
+        if !has_writes {
             Box::pin(self.validate_locks()).await?;
             metrics.commits_read_only.inc();
             return Ok(self.timestamp.at);
         }
         self.within_deadline(self.timestamp)?;
         self.core.confirm_lease().await?;
-        self.write_ahead().await?;
-        let positions = self.core.state.lock().counters.positions;
+        if owns_spans {
+            self.write_ahead().await?;
+        }
         let needs_space = positions >= Timestamp::SPACING as usize;
         if needs_space {
             self.core.client.oracle.skip(positions + Timestamp::IDLE_SPACING as usize).await?;
@@ -218,7 +222,8 @@ impl<'a> Commit<'a> {
         if may_skip_intents && let Some(at) = self.in_one_range(&mut mutations).await? {
             metrics.commits_one_range.inc();
             self.core.fast_paths.count(FastPath::OneRangeCommit);
-            self.core.state.lock().spare_mutations = take_emptied(&mut mutations);
+            empty(&mut mutations);
+            self.core.state.lock().spare_mutations = mutations;
             return Ok(at);
         }
         let first = mutations[0].key.clone();

@@ -3,9 +3,12 @@
 /// A larger list is freed, so that a spare transaction stays small.
 const KEPT_ITEMS_MAX: usize = 32;
 
-/// Takes `list` without its items.
+/// Removes all items of `list`, which keeps its memory if that is small.
 #[inline]
-pub(crate) fn take_emptied<T>(list: &mut Vec<T>) -> Vec<T> {
-    list.clear();
-    Some(std::mem::take(list)).filter(|list| list.capacity() <= KEPT_ITEMS_MAX).unwrap_or_default()
+pub(crate) fn empty<T>(list: &mut Vec<T>) {
+    if list.capacity() > KEPT_ITEMS_MAX {
+        *list = Vec::new();
+    } else if !list.is_empty() {
+        list.clear();
+    }
 }

@@ -18,7 +18,7 @@ use rpc::range::{LockMode, LockTableId, LockedKey};
 use smallvec::SmallVec;
 
 use crate::CommandId;
-use crate::emptied_list::take_emptied;
+use crate::emptied_list::empty;
 use crate::lazy::Lazy;
 use crate::vacancies::Vacancies;
 
@@ -179,14 +179,27 @@ pub(crate) struct WriteLock {
 
 impl LockSet {
     pub fn clear(&mut self) {
-        self.keys.clear();
-        *self = LockSet {
-            keys: std::mem::take(&mut self.keys),
-            journal: take_emptied(&mut self.journal),
-            requested_spans: take_emptied(&mut self.requested_spans),
-            unanswered: take_emptied(&mut self.unanswered),
-            ..LockSet::default()
-        };
+        let LockSet {
+            keys,
+            packed,
+            last_packing,
+            journal,
+            requested_spans,
+            unanswered,
+            awaited,
+            awaited_tables,
+            reads_latest,
+            vacancies,
+        } = self;
+        keys.clear();
+        packed.reset();
+        empty(journal);
+        empty(requested_spans);
+        empty(unanswered);
+        awaited.reset();
+        awaited_tables.reset();
+        vacancies.clear();
+        (*last_packing, *reads_latest) = (None, false);
     }
 
     pub fn is_empty(&self) -> bool {

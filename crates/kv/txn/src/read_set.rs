@@ -8,7 +8,7 @@
 
 use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX};
 
-use crate::emptied_list::take_emptied;
+use crate::emptied_list::empty;
 
 /// The most spans that are kept exactly.
 pub(crate) const SPANS_MAX: usize = 4096;
@@ -50,7 +50,10 @@ pub(crate) struct ReadSet {
 
 impl ReadSet {
     pub fn clear(&mut self) {
-        *self = ReadSet { reads: take_emptied(&mut self.reads), ..ReadSet::default() };
+        let ReadSet { reads, statement, condense_at, untracked, provisional } = self;
+        empty(reads);
+        empty(untracked);
+        (*statement, *condense_at, *provisional) = (0, 0, None);
     }
 
     pub fn is_empty(&self) -> bool {

@@ -138,7 +138,7 @@ impl State {
         buffer.clear();
         *owned = Owned::default();
         reads.clear();
-        *dependencies = Dependencies::default();
+        dependencies.clear();
         locks.clear();
         locker.clear();
         *inserts = Inserts::default();

@@ -28,7 +28,7 @@ use self::backlog::Backlog;
 use self::emptied::EmptiedSpans;
 use self::run::{PackedVersion, Run};
 use self::tail::Tail;
-use crate::emptied_list::take_emptied;
+use crate::emptied_list::empty;
 use crate::scratch::Scratch;
 use crate::snapshot::Boundaries;
 use crate::{CommandId, TxnError, TxnResult};
@@ -166,10 +166,11 @@ impl Buffer {
             return;
         }
         self.keys.clear();
+        empty(&mut self.journal);
         self.reserved.iter_mut().for_each(Reservation::clear);
         *self = Buffer {
             keys: std::mem::take(&mut self.keys),
-            journal: take_emptied(&mut self.journal),
+            journal: std::mem::take(&mut self.journal),
             reserved: self.reserved.take(),
             ..Buffer::new(self.limit_bytes, self.scratch.take(), None)
         };

@@ -3,6 +3,7 @@
 use keyspace::{Span, Timestamp};
 
 use crate::copies::Copies;
+use crate::emptied_list::empty;
 use crate::{CommandId, Isolation};
 
 /// The most reads whose refresh may be skipped because their rows are locked.
@@ -22,6 +23,15 @@ pub(crate) struct Dependencies {
 }
 
 impl Dependencies {
+    pub fn clear(&mut self) {
+        let Dependencies { copies, replaced_tables, derived, pins, unrefreshed } = self;
+        copies.clear();
+        empty(replaced_tables);
+        empty(derived);
+        empty(pins);
+        empty(unrefreshed);
+    }
+
     pub fn pins(&self) -> &[(CommandId, Timestamp, Span)] {
         &self.pins
     }

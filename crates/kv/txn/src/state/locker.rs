@@ -69,7 +69,7 @@ impl Locker {
         } = self;
         (*timeout, *pinned_table, *leased_since, *reread, *contended) = (None, None, None, None, None);
         (*is_id_revealed, *is_registered) = (false, false);
-        *unvalidated = Lazy::default();
+        unvalidated.reset();
         memory.set(0);
     }
 
