@@ -60,7 +60,7 @@ pub async fn commit(request: &Evaluation<'_>, writes: &Writes) -> KvResult<Times
         if batch.is_empty() {
             // Only locks are validated. Those that were held stay until they are released, and those that were
             // reacquired are released at once.
-            if request.confirm(&ticket).await {
+            if Box::pin(request.confirm(&ticket)).await {
                 return Ok(writes.at);
             }
             continue;

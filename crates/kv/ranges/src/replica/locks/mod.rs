@@ -239,6 +239,10 @@ impl Locks {
         if state.is_over(txn, node) {
             return Err(KvError::TxnAborted);
         }
+        if state.table.acquire_unused(txn, node, key, mode) {
+            state.charge();
+            return Ok(Taken::New);
+        }
         let held = state.table.access(txn, key, mode).held;
         if held.is_some_and(|held| held.includes(mode)) {
             return Ok(Taken::Held);

@@ -148,7 +148,7 @@ impl Owner {
 impl LockTable {
     /// Requests `key`. If it is unavailable, the request queues under the id `wait`, or fails without one.
     pub fn acquire(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode, wait: Option<WaitId>) -> Acquired {
-        if self.acquire_unused(txn, node, key, mode) || self.acquire_packed(key, PackedLock { txn, node, mode }) {
+        if self.acquire_packed(key, PackedLock { txn, node, mode }) {
             return Acquired::Granted;
         }
         let key = &key.detached();
@@ -179,7 +179,7 @@ impl LockTable {
     }
 
     /// The usual case: grants a key that has neither a holder nor a waiter, while no locks are packed or due to be.
-    fn acquire_unused(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> bool {
+    pub fn acquire_unused(&mut self, txn: TxnId, node: NodeId, key: &Key, mode: LockMode) -> bool {
         if !self.packed.by_key().is_empty() || self.keys.contains_key(key) {
             return false;
         }

@@ -30,7 +30,9 @@ proptest! {
                 },
                 0..7 => {
                     let acquire = |table: &mut LockTable| table.acquire(txn, NODE, &keys[0], mode, Some(WaitId(step)));
-                    prop_assert_eq!(acquire(&mut packed), acquire(&mut single));
+                    let is_unused = packed.acquire_unused(txn, NODE, &keys[0], mode);
+                    let acquired = if is_unused { Acquired::Granted } else { acquire(&mut packed) };
+                    prop_assert_eq!(acquired, acquire(&mut single));
                 }
                 _ => {
                     let [left, right] = [&mut packed, &mut single].map(|table| {
