@@ -102,10 +102,8 @@ impl LogStorage {
         std::mem::take(self.outgoing.get_mut())
     }
 
-    pub fn append(&mut self, entries: Vec<Entry>, batch: &mut Batch) {
-        for entry in entries {
-            self.log.append(&[to_log(entry)], batch);
-        }
+    pub fn append(&mut self, entry: Entry, batch: &mut Batch) {
+        self.log.append(&[to_log(entry)], batch);
     }
 
     pub fn set_hard_state(&mut self, state: &HardState, batch: &mut Batch) {
@@ -216,7 +214,7 @@ fn to_log(entry: Entry) -> LogEntry {
     LogEntry { index, term, kind, data }
 }
 
-fn from_log(entry: &LogEntry) -> raft::Result<Entry> {
+pub fn from_log(entry: &LogEntry) -> raft::Result<Entry> {
     let mut raft = Entry { term: entry.term, index: entry.index, ..Entry::default() };
     match entry.kind {
         NORMAL => raft.data = entry.data.to_vec(),

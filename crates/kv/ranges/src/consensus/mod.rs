@@ -20,6 +20,7 @@
 //! Only this module and its children name the `raft` crate.
 
 mod backfill;
+mod handoff;
 mod log;
 mod logger;
 mod messages;
@@ -43,6 +44,7 @@ use thiserror::Error;
 
 use crate::format::state::{INITIAL_INDEX, INITIAL_TERM, Members};
 pub use backfill::{SentEntries, WantedEntries};
+use handoff::Handoff;
 use log::{LogStorage, decode_hard_state, encode_hard_state, from_conf_state};
 pub use log::{Outgoing, command_in};
 pub use messages::{
@@ -187,6 +189,7 @@ pub type RandomBelow<'a> = &'a mut dyn FnMut(u64) -> u64;
 
 pub struct Consensus {
     raft: RawNode<LogStorage>,
+    handoff: Handoff,
     timing: Timing,
     /// The ticks without a leader after which this replica campaigns in this term.
     election_timeout: u64,
@@ -222,9 +225,8 @@ struct KnownCommit {
 }
 
 const ENTRY_BYTES_PER_MESSAGE: u64 = 1 << 20;
-const APPLY_BYTES_PER_POLL: u64 = 4 << 20;
 const MESSAGES_IN_FLIGHT: usize = 64;
-const UNCOMMITTED_BYTES_MAX: u64 = 256 << 20;
+const UNCOMMITTED_BYTES_MAX: usize = 256 << 20;
 /// The ticks between the first attempts of two followers.
 const FAILOVER_STAGGER_TICKS: u64 = 2;
 /// A sole voter writes its commit index after entries of this weight.
@@ -279,8 +281,6 @@ impl Consensus {
             max_inflight_msgs: MESSAGES_IN_FLIGHT,
             check_quorum: true,
             pre_vote: true,
-            max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
-            max_committed_size_per_ready: APPLY_BYTES_PER_POLL,
             // Must stay off: raft 0.7 batches entries into any empty message, whatever its index. After a rejection
             // they are off by one, and the follower acknowledges entries that it lacks
             // (testscripts/consensus/misplaced_entries). `propose` batches the proposals of a turn instead.
@@ -311,8 +311,19 @@ impl Consensus {
             number: 0,
             weight_since: 0,
         };
-        let mut consensus =
-            Consensus { raft, timing, election_timeout, standing, elapsed, lacks_state, refusal, known, defect };
+        let handoff = Handoff::new(&raft.raft, applied);
+        let mut consensus = Consensus {
+            raft,
+            handoff,
+            timing,
+            election_timeout,
+            standing,
+            elapsed,
+            lacks_state,
+            refusal,
+            known,
+            defect,
+        };
         consensus.draw_timeout(draw);
         Ok(consensus)
     }
@@ -483,22 +494,32 @@ impl Consensus {
     }
 
     /// Appends all of the commands in order, or none if this replica is not the leader. Returns the index of the first.
-    pub fn propose(&mut self, commands: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, NotProposed> {
-        if !self.is_leader() && !env::sabotage("forward_proposals") {
+    pub fn propose(
+        &mut self,
+        commands: impl IntoIterator<Item = Vec<u8>> + AsRef<[Vec<u8>]>,
+    ) -> Result<u64, NotProposed> {
+        assert!(!commands.as_ref().is_empty(), "something is proposed");
+        if !self.is_leader() {
+            if env::sabotage("forward_proposals") {
+                commands.into_iter().for_each(|command| drop(self.deferred(|raft| raft.propose(Vec::new(), command))));
+            }
             return Err(NotProposed::NotLeader);
+        }
+        let has_space = self.has_space_for(commands.as_ref().iter().map(Vec::len).sum());
+        // A leader may have been removed from its range.
+        if !has_space || self.is_transferring() || !self.is_member(ReplicaId(self.raft.raft.id)) {
+            return Err(NotProposed::Busy);
         }
         let first = self.last_index() + 1;
-        let entries = commands.into_iter().map(|data| raft::prelude::Entry { data, ..Default::default() });
-        let mut message = Message { from: self.raft.raft.id, entries: entries.collect(), ..Message::default() };
-        let count = message.entries.len() as u64;
-        assert!(count > 0, "something is proposed");
-        message.set_msg_type(MessageType::MsgPropose);
-        self.deferred(|raft| raft.raft.step(message)).and_then(Result::ok).ok_or(NotProposed::Busy)?;
-        if !self.is_leader() && env::sabotage("forward_proposals") {
-            return Err(NotProposed::NotLeader);
-        }
-        assert!(self.last_index() + 1 == first + count, "a leader appends what it accepts");
+        self.handoff.propose(&mut self.raft.raft, commands.into_iter());
+        self.deferred(|raft| raft.raft.bcast_append());
         Ok(first)
+    }
+
+    /// True if commands of that size stay within the limit of uncommitted bytes, or would be the only uncommitted ones.
+    fn has_space_for(&self, bytes: usize) -> bool {
+        let uncommitted = self.handoff.uncommitted_bytes(&self.raft.raft);
+        uncommitted == 0 || uncommitted + bytes <= UNCOMMITTED_BYTES_MAX
     }
 
     /// Proposes a configuration change. It uses joint consensus if more than one replica changes.
@@ -594,75 +615,70 @@ impl Consensus {
 
     /// True if [`poll`](Consensus::poll) would return an output.
     pub fn has_output(&self) -> bool {
-        self.defect.is_some() || self.known.is_due || self.raft.has_ready()
+        self.defect.is_some() || self.known.is_due || self.has_news()
+    }
+
+    fn has_news(&self) -> bool {
+        let raft = &self.raft.raft;
+        self.handoff.has_changes(raft)
+            || !raft.msgs.is_empty()
+            || !raft.read_states.is_empty()
+            || self.standing != self.current_standing()
     }
 
     /// Returns the effects of the events so far, and adds their log writes to `batch`.
     pub fn poll(&mut self, batch: &mut Batch) -> Result<Option<Output>, Defect> {
-        if let Some(defect) = self.defect.clone() {
-            return Err(defect);
+        if let Some(defect) = &self.defect {
+            return Err(defect.clone());
         }
-        if !self.raft.has_ready() {
-            if !std::mem::take(&mut self.known.is_due) {
-                return Ok(None);
-            }
-            self.write_hard_state(batch);
-            return Ok(Some(Output { number: self.known.number, must_sync: true, ..Output::default() }));
+        if !self.has_output() {
+            return Ok(None);
         }
-        let raft = &mut self.raft;
-        let mut ready = guarded(|| raft.ready())?;
-        self.known.number = ready.number();
+        self.known.number += 1;
         let is_commit_due = std::mem::take(&mut self.known.is_due);
-        let must_sync = is_commit_due || ready.must_sync();
-        let mut output = Output { number: ready.number(), must_sync, ..Output::default() };
-        let store = self.raft.mut_store();
-        if !ready.snapshot().is_empty() {
-            let metadata = ready.snapshot().get_metadata();
-            let at = SnapshotAt { index: metadata.index, term: metadata.term };
-            store.log_mut().reset(at.index, at.term, batch);
-            store.set_members(from_conf_state(metadata.get_conf_state()));
+        let mut output = Output { number: self.known.number, must_sync: is_commit_due, ..Output::default() };
+        self.handoff.take_unstable(&mut self.raft.raft, &mut output, batch);
+        if let Some(at) = output.snapshot {
             self.known.members_since = at.index;
-            output.snapshot = Some(at);
             self.lacks_state = false;
         }
-        let entries = ready.take_entries();
-        let weight: usize = entries.iter().map(|entry| entry_weight(entry.data.len())).sum();
-        output.to_sync = Volume { entries: entries.len(), weight };
-        store.append(entries, batch);
         // A commit index alone is not worth a write, because the next leader recovers it. It is included in every other
         // write. A log with a membership change thus records that the previous change is committed, and a restarted
         // replica never campaigns under a configuration that is two changes old.
-        self.known.weight_since += weight;
-        if is_commit_due || must_sync && !self.may_omit_hard_state() {
+        self.known.weight_since += output.to_sync.weight;
+        if is_commit_due || output.must_sync && !self.may_omit_hard_state() {
             self.write_hard_state(batch);
         }
-        output.messages = ready.take_messages();
-        output.after_sync = ready.take_persisted_messages();
-        let well_placed = output.messages.iter().chain(&output.after_sync).all(is_contiguous);
-        assert!(well_placed, "entries are sent with the place that they follow");
-        let is_leader_transfer = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
-        output.transfers_in =
-            output.messages.iter().chain(&output.after_sync).find(is_leader_transfer).map(|message| message.term);
-        if env::sabotage("respond_before_sync") {
-            output.messages.append(&mut output.after_sync);
+        if !self.raft.raft.msgs.is_empty() {
+            self.take_messages(&mut output);
         }
-        output.reads = ready.take_read_states().iter().filter_map(|read| read_context(&read.request_ctx)).collect();
-        let mut committed = ready.take_committed_entries();
+        for read in std::mem::take(&mut self.raft.raft.read_states) {
+            output.reads.extend(read_context(&read.request_ctx));
+        }
+        self.handoff.take_committed(&self.raft.raft, &mut output)?;
         if self.lacks_state {
-            committed.clear();
-        }
-        for entry in committed {
-            output.committed.push(committed_entry(entry)?);
+            output.committed.clear();
         }
         output.outgoing = self.raft.mut_store().take_outgoing();
-        let raft = &mut self.raft;
-        guarded(|| raft.advance_append_async(ready))?;
         let standing = self.current_standing();
         if standing != self.standing {
             self.standing = standing;
             output.standing = Some(standing);
         }
         Ok(Some(output))
+    }
+
+    /// A leader replicates its entries while it syncs them (section 10.2.1 of the Raft thesis). Any other message may be a promise.
+    fn take_messages(&mut self, output: &mut Output) {
+        let messages = std::mem::take(&mut self.raft.raft.msgs);
+        assert!(messages.iter().all(is_contiguous), "entries are sent with the place that they follow");
+        let is_leader_transfer = |message: &&Message| message.msg_type() == MessageType::MsgTimeoutNow;
+        output.transfers_in = messages.iter().find(is_leader_transfer).map(|message| message.term);
+        if self.is_leader() || env::sabotage("respond_before_sync") {
+            output.messages = messages;
+        } else {
+            output.after_sync = messages;
+        }
     }
 
     /// True for most appends of a sole voter whose term and vote are written. After a restart it commits its whole log anyway. The
@@ -696,8 +712,7 @@ impl Consensus {
         if let Some((_, commit)) = self.known.written.take_if(|(written, _)| *written <= number) {
             self.known.kept = self.known.kept.max(commit);
         }
-        let raft = &mut self.raft;
-        guarded(|| raft.on_persist_ready(number))
+        guarded(|| self.handoff.persisted(&mut self.raft.raft, number))
     }
 
     /// Reports that another thread writes committed entries to the engine, until the next call of [`Consensus::applied`].
@@ -786,7 +801,7 @@ impl Consensus {
     /// True if this leader accepts a command of that size now, and needs no other replica to commit it.
     pub fn commits_alone(&self, bytes: usize) -> bool {
         let raft = &self.raft.raft;
-        let has_space = (raft.uncommitted_size() + bytes) as u64 <= UNCOMMITTED_BYTES_MAX;
+        let has_space = self.handoff.uncommitted_bytes(raft) + bytes <= UNCOMMITTED_BYTES_MAX;
         self.is_sole_voter() && !raft.has_pending_conf() && !self.is_transferring() && has_space
     }
 
@@ -955,19 +970,6 @@ pub fn acknowledged_index(message: &Message) -> Option<u64> {
 
 fn read_context(context: &[u8]) -> Option<u64> {
     context.try_into().ok().map(u64::from_be_bytes)
-}
-
-fn committed_entry(entry: raft::prelude::Entry) -> Result<Committed, Defect> {
-    let (index, term) = (entry.index, entry.term);
-    let content = match entry.entry_type() {
-        EntryType::EntryNormal if entry.data.is_empty() => Content::Empty,
-        EntryType::EntryNormal => Content::Command(entry.data.into()),
-        EntryType::EntryConfChangeV2 | EntryType::EntryConfChange => {
-            let change = messages::decode_change(&entry.data).map_err(|error| Defect::Unreadable(error.to_string()))?;
-            Content::Members { change: MemberChange(Box::new(change)), command: entry.context.into() }
-        }
-    };
-    Ok(Committed { index, term, content })
 }
 
 /// Turns a panic of raft into a defect, which stops this replica instead of the node.

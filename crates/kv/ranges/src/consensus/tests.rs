@@ -196,7 +196,8 @@ impl goldenscript::Runner for Fixture {
                 }
             }
             "propose" => {
-                match self.member(known()?)?.consensus.propose(texts.iter().map(|text| text.as_bytes().to_vec())) {
+                let commands: Vec<Vec<u8>> = texts.iter().map(|text| text.as_bytes().to_vec()).collect();
+                match self.member(known()?)?.consensus.propose(commands) {
                     Ok(_) => {}
                     Err(error) => writeln!(out, "{error}")?,
                 }
@@ -414,4 +415,41 @@ fn no_replica_campaigns_two_membership_changes_behind() {
         assert_eq!(consensus.raft.raft.state, if changes == 1 { standing } else { StateRole::Follower });
         assert_eq!(consensus.committed_index(), index + changes - 1);
     }
+}
+
+/// A sole voter that leads, and has applied its log.
+fn sole_leader() -> Fixture {
+    let mut fixture = Fixture::default();
+    let mut member = Member::open(1, &[1], MemoryDisk::new(), Mono::default()).unwrap();
+    member.consensus.campaign(member.now).unwrap();
+    fixture.replicas.insert(1, member);
+    fixture.run_all(&mut String::new()).unwrap();
+    fixture
+}
+
+#[test]
+fn a_command_is_committed_after_its_sync_without_a_copy() {
+    let mut fixture = sole_leader();
+    let (consensus, command) = (&mut fixture.member(1).unwrap().consensus, b"command".to_vec());
+    let address = command.as_ptr();
+    consensus.propose([command]).unwrap();
+    let appended = consensus.poll(&mut Batch::new()).unwrap().unwrap();
+    assert!(appended.must_sync && appended.committed.is_empty() && !consensus.has_output());
+    consensus.persisted(appended.number).unwrap();
+    let output = consensus.poll(&mut Batch::new()).unwrap().unwrap();
+    assert!(!output.must_sync && !consensus.has_output());
+    let [Committed { content: Content::Command(bytes), .. }] = &output.committed[..] else { panic!("one command") };
+    assert_eq!(bytes.as_ptr(), address);
+}
+
+#[test]
+fn uncommitted_commands_count_against_the_limit() {
+    let mut fixture = sole_leader();
+    let consensus = &mut fixture.member(1).unwrap().consensus;
+    consensus.propose([vec![b'x'; 10]]).unwrap();
+    assert!(consensus.commits_alone(UNCOMMITTED_BYTES_MAX - 10));
+    assert!(!consensus.commits_alone(UNCOMMITTED_BYTES_MAX - 9));
+    assert_eq!(consensus.propose([vec![0; UNCOMMITTED_BYTES_MAX]]), Err(NotProposed::Busy));
+    fixture.run_all(&mut String::new()).unwrap();
+    assert!(fixture.member(1).unwrap().consensus.commits_alone(UNCOMMITTED_BYTES_MAX));
 }

@@ -33,7 +33,7 @@ const SLOW_SYNCS_MAX: u8 = 8;
 pub struct Unsynced {
     /// A later replica of the same range has another id, and ignores this.
     pub replica: ReplicaId,
-    /// The number of raft's last `Ready` that is covered, or 0 for none.
+    /// The number of the last output that is covered, or 0 for none.
     pub number: u64,
     pub after_sync: Vec<RaftMessage>,
     pub snapshot: Option<Box<Installing>>,
@@ -91,7 +91,7 @@ impl SyncPipeline {
                 stages.waiting.insert(range, output);
                 continue;
             };
-            assert!(earlier.number <= output.number, "raft's Ready numbers never decrease");
+            assert!(earlier.number <= output.number, "the numbers of outputs never decrease");
             earlier.number = output.number;
             earlier.after_sync.extend(output.after_sync);
             earlier.snapshot = earlier.snapshot.take().or(output.snapshot);
@@ -187,7 +187,7 @@ impl SyncPipeline {
         self.stages.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
     }
 
-    /// A replica has a new raft instance, which counts its `Ready`s from 1. Queued messages are still sent.
+    /// A replica has a new raft instance, which counts its outputs from 1. Queued messages are still sent.
     pub fn reset_numbers(&mut self, range: RangeId) {
         assert!(self.polled.is_empty(), "entries are applied after the log is written");
         let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();

@@ -186,10 +186,11 @@ impl Turn<'_> {
             let unsynced = Unsynced { replica, number, after_sync, snapshot: None };
             return snapshot::accept_snapshot(self.replicas, range, at, snapshot_log, unsynced);
         }
-        let waits = must_sync || self.replicas.syncs.holds(range);
-        if !waits {
-            // Neither this output nor an earlier one waits for a sync.
-            self.persisted(range, replica, number);
+        if !must_sync && after_sync.is_empty() {
+            return;
+        }
+        if !must_sync && !self.replicas.syncs.holds(range) {
+            // The writes of all earlier outputs are durable.
             return self.enqueue_raft(range, after_sync, Vec::new());
         }
         let unsynced = Unsynced { replica, number, after_sync, snapshot: None };
