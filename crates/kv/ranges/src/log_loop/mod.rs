@@ -65,6 +65,7 @@ mod outbox;
 mod peer;
 mod peers;
 mod pool;
+mod range_map;
 mod removals;
 mod replicas;
 mod sleep;
@@ -305,7 +306,7 @@ impl LogLoop {
                 callback(replicas);
             }
             // The replicas that have waited for these writes.
-            replicas.dirty.extend(&replicas.to_apply);
+            replicas.dirty.extend(replicas.to_apply.iter().copied());
             return Ok(());
         }
         // Started last, so that its changes to a log follow those of this turn.

@@ -16,6 +16,7 @@ use super::node_ranking::NodeRanking;
 use super::outbox::Outbox;
 use super::peer::Peer;
 use super::peers::Peers;
+use super::range_map::RangeSet;
 use super::state_writer::StateWriter;
 use super::sync_pipeline::SyncPipeline;
 use crate::consensus::{Consensus, Defect, Outgoing, RaftMessage};
@@ -35,9 +36,9 @@ pub struct Replicas {
     /// Ranges that were merged into others, with the descriptor to send to their remaining replicas.
     pub subsumed: BTreeMap<RangeId, RangeDescriptor>,
     /// Replicas to poll in the next turn.
-    pub dirty: BTreeSet<RangeId>,
+    pub dirty: RangeSet,
     /// Replicas with entries to apply.
-    pub to_apply: BTreeSet<RangeId>,
+    pub to_apply: RangeSet,
     /// Replicas that tick.
     pub awake: BTreeSet<RangeId>,
     /// The ticks since the loop started.
@@ -63,23 +64,14 @@ pub struct SnapshotRequest {
     pub state: Option<Outgoing>,
 }
 
-/// Empties a set of ranges, and returns them in order. Unlike [`std::mem::take`], it leaves the set its memory.
-pub fn take_ranges(ranges: &mut BTreeSet<RangeId>) -> SmallVec<[RangeId; 8]> {
-    let mut taken = SmallVec::new();
-    while !ranges.is_empty() {
-        taken.extend(ranges.pop_first());
-    }
-    taken
-}
-
 impl Replicas {
     pub fn new(shared: Arc<Shared>) -> Replicas {
         Replicas {
             peers: Peers::default(),
             broken: BTreeMap::new(),
             subsumed: BTreeMap::new(),
-            dirty: BTreeSet::new(),
-            to_apply: BTreeSet::new(),
+            dirty: RangeSet::default(),
+            to_apply: RangeSet::default(),
             awake: BTreeSet::new(),
             ticks: 0,
             has_followers: false,
@@ -103,8 +95,8 @@ impl Replicas {
     /// Takes the replicas of `other`, and everything that a turn can queue there.
     pub fn absorb(&mut self, other: &mut Replicas) {
         self.peers.absorb(&mut other.peers);
-        self.dirty.extend(std::iter::from_fn(|| other.dirty.pop_last()));
-        self.to_apply.extend(std::iter::from_fn(|| other.to_apply.pop_last()));
+        self.dirty.absorb(&mut other.dirty);
+        self.to_apply.absorb(&mut other.to_apply);
         self.awake.extend(std::iter::from_fn(|| other.awake.pop_last()));
         self.has_followers |= std::mem::take(&mut other.has_followers);
         self.outbox.absorb(&mut other.outbox);
@@ -221,7 +213,7 @@ impl Replicas {
     pub fn unload(&mut self, range: RangeId) -> Option<Box<Peer>> {
         self.shared.remove_replica(range);
         self.broken.remove(&range);
-        self.dirty.remove(&range);
+        self.dirty.remove(range);
         self.awake.remove(&range);
         self.syncs.remove(range);
         let mut peer = self.peers.remove(&range)?;

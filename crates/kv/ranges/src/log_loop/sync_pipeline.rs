@@ -8,7 +8,6 @@
 //!          ▲ the thread has written its batch to the log
 //! ```
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use smallvec::SmallVec;
 use storage::Engine;
 
 use super::job::Job;
+use super::range_map::RangeMap;
 use crate::consensus::{RaftMessage, Volume};
 use crate::format::state::Installing;
 use crate::inbox::SyncLength;
@@ -40,7 +40,7 @@ pub struct Unsynced {
 }
 
 /// The writes that one sync covers.
-type SyncGroup = BTreeMap<RangeId, Unsynced>;
+type SyncGroup = RangeMap<Unsynced>;
 
 /// One thread's handle to the node's log syncs.
 #[derive(Default)]
@@ -87,8 +87,8 @@ impl SyncPipeline {
         for (range, output, volume) in self.polled.drain(..) {
             stages.waiting_volume.entries += volume.entries;
             stages.waiting_volume.weight += volume.weight;
-            let Some(earlier) = stages.waiting.get_mut(&range) else {
-                stages.waiting.insert(range, output);
+            let Some(earlier) = stages.waiting.get_mut(range) else {
+                stages.waiting.get_or_insert_with(range, || output);
                 continue;
             };
             assert!(earlier.number <= output.number, "the numbers of outputs never decrease");
@@ -106,7 +106,7 @@ impl SyncPipeline {
     /// True if a published output of the range has not taken effect yet.
     pub fn holds(&self, range: RangeId) -> bool {
         let Stages { waiting, running, synced, .. } = &*self.stages.lock();
-        waiting.contains_key(&range) || running.contains_key(&range) || synced.iter().any(|(it, _)| *it == range)
+        waiting.contains(range) || running.contains(range) || synced.iter().any(|(it, _)| *it == range)
     }
 
     /// When the running sync began, if there is one.
@@ -169,7 +169,7 @@ impl SyncPipeline {
             let stages = &mut *self.stages.lock();
             let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
             shared.disk_speed.end_sync(took);
-            stages.synced.extend(std::iter::from_fn(|| stages.running.pop_first()));
+            stages.synced.extend(stages.running.drain());
             stages.slow_syncs_left =
                 if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
             took
@@ -192,7 +192,7 @@ impl SyncPipeline {
         assert!(self.polled.is_empty(), "entries are applied after the log is written");
         let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();
         let synced = synced.iter_mut().filter(|(it, _)| *it == range).map(|(_, output)| output);
-        for output in synced.chain(waiting.get_mut(&range)).chain(running.get_mut(&range)) {
+        for output in synced.chain(waiting.get_mut(range)).chain(running.get_mut(range)) {
             output.number = 0;
         }
     }
@@ -201,8 +201,8 @@ impl SyncPipeline {
     pub fn remove(&mut self, range: RangeId) {
         self.polled.retain(|(it, ..)| *it != range);
         let mut stages = self.stages.lock();
-        stages.waiting.remove(&range);
-        stages.running.remove(&range);
+        stages.waiting.remove(range);
+        stages.running.remove(range);
         stages.synced.retain(|(it, _)| *it != range);
     }
 }

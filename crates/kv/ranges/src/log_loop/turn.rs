@@ -6,7 +6,7 @@ use storage::{Batch, Durability};
 
 use super::colocated::Colocated;
 use super::peer::Peer;
-use super::replicas::{Replicas, SnapshotRequest, take_ranges};
+use super::replicas::{Replicas, SnapshotRequest};
 use super::sync_pipeline::{Unsynced, sync_log};
 use super::{apply, election, messages, snapshot};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
@@ -54,7 +54,7 @@ impl Turn<'_> {
         // Read before any message of this turn is sent, because leases start here.
         let now = self.replicas.shared.env.now();
         self.colocated.propose(self.replicas);
-        for range in take_ranges(&mut self.replicas.dirty) {
+        for range in self.replicas.dirty.take() {
             self.poll(range, now, log);
         }
         self.colocated.check_polled(self.replicas)
@@ -96,9 +96,12 @@ impl Turn<'_> {
 
     /// Keeps only those replicas dirty for which another poll would return an output.
     pub fn settle(&mut self) {
+        if self.replicas.dirty.is_empty() {
+            return;
+        }
         let (now, mut dirty) = (self.replicas.shared.env.now(), std::mem::take(&mut self.replicas.dirty));
         dirty.retain(|range| {
-            let Some(peer) = self.prepare(*range, now) else { return false };
+            let Some(peer) = self.prepare(range, now) else { return false };
             let has_output = peer.consensus.has_output();
             if !has_output {
                 peer.check_invariants();

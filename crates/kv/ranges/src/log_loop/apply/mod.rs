@@ -11,7 +11,7 @@ mod job;
 mod merge;
 mod run;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,7 +26,8 @@ use super::changes::{ApplyResult, Changes, Effect};
 use super::election;
 use super::lifecycle::{self, Lifecycle};
 use super::peer::{IngestedRun, Ingestion, Peer, content_bytes};
-use super::replicas::{Replicas, take_ranges};
+use super::range_map::RangeSet;
+use super::replicas::Replicas;
 use super::state_writer::StateWriter;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};
 use crate::format::command::{self, Body, Command, MetadataChange, sets_metadata};
@@ -116,8 +117,8 @@ fn apply_in_stall(replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage
         let must_ingest = peer.ingestion.is_none() && matches!(next, Some(Content::Command(it)) if command::is_run(it));
         (is_paused || ignores_stalls(peer.replica.range)) && !must_ingest
     };
-    let (urgent, mut postponed): (BTreeSet<RangeId>, BTreeSet<RangeId>) =
-        replicas.to_apply.iter().partition(|range| replicas.peers.get(range).is_some_and(is_urgent));
+    let (urgent, mut postponed): (RangeSet, RangeSet) =
+        replicas.to_apply.iter().copied().partition(|range| replicas.peers.get(range).is_some_and(is_urgent));
     if !postponed.is_empty() {
         probe!("apply_postponed_by_write_stall");
     }
@@ -127,7 +128,7 @@ fn apply_in_stall(replicas: &mut Replicas, lifecycle: &mut Lifecycle) -> storage
     probe!("applied_during_write_stall");
     replicas.to_apply = urgent;
     let created = apply_now(replicas, Some(lifecycle));
-    replicas.to_apply.append(&mut postponed);
+    replicas.to_apply.absorb(&mut postponed);
     created
 }
 
@@ -178,7 +179,7 @@ fn apply_now(replicas: &mut Replicas, mut lifecycle: Option<&mut Lifecycle>) -> 
     let Some(_no_ingestion) = shared.ingesting.try_read() else { return Ok(Vec::new()) };
     let mut changes = std::mem::take(&mut replicas.changes);
     let (mut applied, mut defects) = (SmallVec::<[(RangeId, u64); 4]>::new(), Vec::new());
-    for range in take_ranges(&mut replicas.to_apply) {
+    for range in replicas.to_apply.take() {
         let Some(peer) = replicas.peers.get_mut(&range).filter(|peer| peer.halted.is_none()) else { continue };
         if peer.consensus.is_applying() {
             // The range is scheduled again when its job ends.

@@ -3,7 +3,7 @@
 //! A thread claims ranges in rotation until they have `Knobs::turn_entries` entries of work, and wakes another thread if it
 //! leaves any. So the count of busy threads follows the backlog.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use env::probe;
@@ -14,19 +14,20 @@ use tokio::sync::Notify;
 use crate::inbox::{PoolMode, SyncLength};
 use crate::input::{Input, RaftInput};
 use crate::log_loop::apply::{self, ApplyJob};
+use crate::log_loop::range_map::{RangeMap, RangeSet};
 use crate::log_loop::replicas::Replicas;
 use crate::proposal::Proposal;
 
 pub struct Scheduler {
     /// A range is dirty here if it has work of any kind, also while a thread holds it.
     idle: Replicas,
-    mailboxes: BTreeMap<RangeId, Mailbox>,
+    mailboxes: RangeMap<Mailbox>,
     /// The buffer of an emptied mailbox, for the next one.
     spare_inputs: Vec<RaftInput>,
     /// Proposals that need all their ranges in one turn.
     groups: Vec<Vec<Proposal>>,
     jobs: VecDeque<ApplyJob>,
-    claimed: BTreeSet<RangeId>,
+    claimed: RangeSet,
     /// The range at which the next claim begins.
     next_range: RangeId,
     busy_threads: usize,
@@ -74,11 +75,11 @@ impl Scheduler {
     pub fn new(idle: Replicas, drained: Arc<Notify>) -> Scheduler {
         Scheduler {
             idle,
-            mailboxes: BTreeMap::new(),
+            mailboxes: RangeMap::default(),
             spare_inputs: Vec::new(),
             groups: Vec::new(),
             jobs: VecDeque::new(),
-            claimed: BTreeSet::new(),
+            claimed: RangeSet::default(),
             next_range: RangeId(0),
             busy_threads: 0,
             allows_jobs: false,
@@ -103,7 +104,7 @@ impl Scheduler {
             if is_running {
                 claim.inputs.drain(..).for_each(|input| self.deliver(input));
                 let Replicas { syncs, dirty, .. } = &mut self.idle;
-                syncs.visit_synced(|range| dirty.extend([range]));
+                syncs.visit_synced(|range| dirty.insert(range));
             }
             if is_running
                 && has_worked
@@ -132,7 +133,7 @@ impl Scheduler {
 
     pub fn release(&mut self, held: &mut Replicas, claim: &mut Claim) {
         for range in claim.ranges.drain(..) {
-            assert!(self.claimed.remove(&range), "a thread releases what it has claimed");
+            assert!(self.claimed.remove(range), "a thread releases what it has claimed");
         }
         for range in claim.finished_jobs.drain(..) {
             self.mailbox(range).has_finished_job = true;
@@ -187,7 +188,7 @@ impl Scheduler {
     fn mailbox(&mut self, range: RangeId) -> &mut Mailbox {
         self.idle.dirty.insert(range);
         let new = || Mailbox { inputs: std::mem::take(&mut self.spare_inputs), ..Mailbox::default() };
-        self.mailboxes.entry(range).or_insert_with(new)
+        self.mailboxes.get_or_insert_with(range, new)
     }
 
     /// The most entries in one claim. There is no limit if there is only one thread.
@@ -208,13 +209,11 @@ impl Scheduler {
     }
 
     fn claim_ranges(&mut self, held: &mut Replicas, claim: &mut Claim) -> bool {
-        let reserved = if self.groups.is_empty() { BTreeSet::new() } else { self.claim_groups(held, claim) };
+        let reserved = if self.groups.is_empty() { RangeSet::default() } else { self.claim_groups(held, claim) };
         let mut entries = 0;
         while !self.idle.dirty.is_empty() && entries < self.entries_max() {
-            let mut dirty = self.idle.dirty.range(self.next_range..).chain(self.idle.dirty.range(..self.next_range));
-            let Some(&range) = dirty.find(|range| !self.claimed.contains(*range) && !reserved.contains(*range)) else {
-                break;
-            };
+            let is_free = |range: &RangeId| !self.claimed.contains(*range) && !reserved.contains(*range);
+            let Some(range) = self.idle.dirty.rotation(self.next_range).find(is_free) else { break };
             self.next_range = RangeId(range.0.wrapping_add(1));
             entries += self.claim_range(range, held, claim);
         }
@@ -222,18 +221,18 @@ impl Scheduler {
     }
 
     /// Returns the ranges of the groups that wait for another thread. Claiming those could starve the groups.
-    fn claim_groups(&mut self, held: &mut Replicas, claim: &mut Claim) -> BTreeSet<RangeId> {
-        let mut reserved = BTreeSet::new();
+    fn claim_groups(&mut self, held: &mut Replicas, claim: &mut Claim) -> RangeSet {
+        let mut reserved = RangeSet::default();
         for group in std::mem::take(&mut self.groups) {
             let ranges = || group.iter().map(|proposal| proposal.range);
-            let is_taken = |range: RangeId| self.claimed.contains(&range) || reserved.contains(&range);
+            let is_taken = |range: RangeId| self.claimed.contains(range) || reserved.contains(range);
             if ranges().any(|range| is_taken(range) && !claim.ranges.contains(&range)) {
                 reserved.extend(ranges());
                 self.groups.push(group);
                 continue;
             }
             for range in ranges() {
-                if !self.claimed.contains(&range) {
+                if !self.claimed.contains(range) {
                     self.claim_range(range, held, claim);
                 }
             }
@@ -244,10 +243,11 @@ impl Scheduler {
 
     /// Returns an estimate of the range's work, in entries.
     fn claim_range(&mut self, range: RangeId, held: &mut Replicas, claim: &mut Claim) -> usize {
-        assert!(self.claimed.insert(range), "one thread holds a range at a time");
+        assert!(!self.claimed.contains(range), "one thread holds a range at a time");
+        self.claimed.insert(range);
         claim.ranges.push(range);
-        self.idle.dirty.remove(&range);
-        let mut mailbox = self.mailboxes.remove(&range).unwrap_or_default();
+        self.idle.dirty.remove(range);
+        let mut mailbox = self.mailboxes.remove(range).unwrap_or_default();
         let mut entries = mailbox.inputs.len() + mailbox.messages.len();
         if let Some(peer) = self.idle.peers.remove(&range) {
             entries += peer.consensus.last_index().saturating_sub(peer.applied.index) as usize;
@@ -263,7 +263,7 @@ impl Scheduler {
     }
 
     fn has_claimable_ranges(&self) -> bool {
-        let is_free = |range: &RangeId| !self.claimed.contains(range);
+        let is_free = |range: &RangeId| !self.claimed.contains(*range);
         self.idle.dirty.iter().any(is_free)
             || self.groups.first().is_some_and(|group| group.iter().all(|proposal| is_free(&proposal.range)))
     }
@@ -288,9 +288,7 @@ impl Scheduler {
             return Some(Err(failure.clone()));
         }
         let mut all = Claim::default();
-        std::mem::take(&mut self.mailboxes)
-            .into_iter()
-            .for_each(|(range, mut mailbox)| mailbox.empty_into(range, replicas, &mut all));
+        self.mailboxes.drain().for_each(|(range, mut mailbox)| mailbox.empty_into(range, replicas, &mut all));
         all.inputs.extend(self.groups.drain(..).map(RaftInput::ProposeTogether));
         all.finished_jobs.into_iter().for_each(|range| apply::finish_job(replicas, range));
         Some(Ok(all.inputs))
@@ -300,7 +298,7 @@ impl Scheduler {
     pub fn resume(&mut self, replicas: &mut Replicas, to_apply: Vec<RangeId>, allows_jobs: bool) -> bool {
         to_apply.into_iter().for_each(|range| self.mailbox(range).must_apply = true);
         self.idle.peers.absorb(&mut replicas.peers);
-        self.idle.dirty.append(&mut replicas.dirty);
+        self.idle.dirty.absorb(&mut replicas.dirty);
         (self.idle.has_followers, self.allows_jobs, self.is_pausing) = (replicas.has_followers, allows_jobs, false);
         self.flush_after_bytes = replicas.flushes.bytes_until_due(&replicas.shared.env);
         self.switch_to(PoolMode::Running);
