@@ -45,19 +45,23 @@ pub fn put_version(
     changes_key: bool,
 ) {
     assert!(!key.is_empty(), "the empty key is only a bound");
-    let mut stored = Vec::with_capacity(HEADER_LEN + value.map_or(0, <[u8]>::len));
-    append_version(&mut stored, writer, value, changes_key);
-    batch.put(Family::Data, data_key(key, at), stored);
+    let header = header(writer, value.is_none(), changes_key);
+    batch.put_parts(Family::Data, &[key, &suffix(at)], &[&header, value.unwrap_or_default()]);
 }
 
 /// Appends a version in its stored form.
 #[inline]
 pub fn append_version(stored: &mut Vec<u8>, writer: TxnId, value: Option<&[u8]>, changes_key: bool) {
-    let deleted = if value.is_none() { DELETED } else { 0 };
-    stored.push(FORMAT);
-    stored.push(deleted | if changes_key { CHANGES_KEY } else { 0 });
-    stored.extend_from_slice(&writer.0.to_be_bytes());
+    stored.extend_from_slice(&header(writer, value.is_none(), changes_key));
     stored.extend_from_slice(value.unwrap_or_default());
+}
+
+#[inline]
+fn header(writer: TxnId, is_deletion: bool, changes_key: bool) -> [u8; HEADER_LEN] {
+    let mut header = [FORMAT; HEADER_LEN];
+    header[1] = (if is_deletion { DELETED } else { 0 }) | (if changes_key { CHANGES_KEY } else { 0 });
+    header[2..].copy_from_slice(&writer.0.to_be_bytes());
+    header
 }
 
 /// The keys at which `batch` writes a version that is not a deletion.

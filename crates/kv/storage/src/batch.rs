@@ -1,8 +1,9 @@
 //! Atomic batches of writes.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::{Family, LogChange};
 
@@ -76,6 +77,12 @@ impl Batch {
         self.operations.push(Operation::Put { family, key, value });
     }
 
+    /// Like [`Batch::put`] for a key and a value that are given in parts. Small ones need no allocation of their own.
+    #[inline]
+    pub fn put_parts(&mut self, family: Family, key: &[&[u8]], value: &[&[u8]]) {
+        self.put(family, concat(key), concat(value));
+    }
+
     pub fn delete(&mut self, family: Family, key: impl Into<Bytes>) {
         let key = key.into();
         self.bytes += key.len();
@@ -125,5 +132,40 @@ impl Batch {
         self.log_changes.clear();
         self.log_changes.shrink_to(CAPACITY_KEPT);
         self.bytes = 0;
+    }
+}
+
+/// Joins `parts`. Short results share a chunk with the others of this thread, so they are meant to be dropped soon.
+fn concat(parts: &[&[u8]]) -> Bytes {
+    const CHUNK_BYTES: usize = 4 << 10;
+    thread_local! {
+        static CHUNK: RefCell<BytesMut> = RefCell::default();
+    }
+    let len: usize = parts.iter().map(|part| part.len()).sum();
+    if len > CHUNK_BYTES / 8 {
+        return parts.concat().into();
+    }
+    CHUNK.with_borrow_mut(|chunk| {
+        if chunk.capacity() < len && !chunk.try_reclaim(len) {
+            *chunk = BytesMut::with_capacity(CHUNK_BYTES);
+        }
+        parts.iter().for_each(|part| chunk.extend_from_slice(part));
+        chunk.split().freeze()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_are_joined_whatever_their_size() {
+        let (mut joined, mut expected) = (Batch::new(), Batch::new());
+        for len in 0..600 {
+            let part = vec![len as u8; len];
+            joined.put_parts(Family::Data, &[b"key", &part], &[&part]);
+            expected.put(Family::Data, [&b"key"[..], &part].concat(), part);
+        }
+        assert_eq!(joined, expected);
     }
 }
