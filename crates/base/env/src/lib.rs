@@ -41,7 +41,7 @@ pub use probe::{PROBES, ProbePlace, probe_hits, sabotage_reached};
 pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
-pub use task_priority::{TaskPriority, urgent};
+pub use task_priority::{TaskPriority, UrgentJob, urgent};
 pub use workers::{STACK_BYTES, node_runtime};
 
 use std::fmt;

@@ -12,6 +12,7 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
+use std::sync::{Arc, mpsc};
 use std::task::{Context, Poll};
 
 use crate::BoxFuture;
@@ -88,6 +89,38 @@ pub fn urgent<'a, T: Send + 'a>(mut work: BoxFuture<'a, T>) -> BoxFuture<'a, T> 
     }))
 }
 
+/// Blocking work that takes a lock which urgent threads need too. It prevents a priority inversion: a thread of low priority
+/// waits while a thread of this job does the work.
+pub struct UrgentJob<T> {
+    work: Arc<dyn Fn() -> T + Send + Sync>,
+    requests: mpsc::Sender<mpsc::Sender<T>>,
+}
+
+impl<T: Send + 'static> UrgentJob<T> {
+    /// Starts the job's thread, which inherits the priority of this one and ends when the job is dropped.
+    pub fn new(name: &str, work: impl Fn() -> T + Send + Sync + 'static) -> UrgentJob<T> {
+        let (requests, queue) = mpsc::channel::<mpsc::Sender<T>>();
+        let work = Arc::new(work);
+        let job = UrgentJob { work: work.clone(), requests };
+        let serve = move || {
+            for reply in queue {
+                let _caller_waits = reply.send(work());
+            }
+            interrupt::end_thread();
+        };
+        std::thread::Builder::new().name(name.to_owned()).spawn(serve).expect("the system starts a thread for us");
+        job
+    }
+
+    pub fn run(&self) -> T {
+        if OF_THREAD.get() == TaskPriority::Normal {
+            return (self.work)();
+        }
+        let (reply, result) = mpsc::channel();
+        self.requests.send(reply).ok().and_then(|()| result.recv().ok()).expect("the job's thread has not panicked")
+    }
+}
+
 /// Lets the task move. Without the wake-up, a combinator such as `FuturesUnordered` would not poll this future again.
 fn end_poll<T>(cx: &Context<'_>) -> Poll<T> {
     cx.waker().wake_by_ref();
@@ -117,7 +150,9 @@ mod tests {
         let (env, (sender, receiver)) = (Env::os(), tokio::sync::oneshot::channel());
         env.clone().spawn("parent", async move {
             assert!(!is_idle_class());
+            let job = UrgentJob::new("job", is_idle_class);
             TaskPriority::Low.adopt().await;
+            assert!(!job.run());
             assert!(is_idle_class());
             assert!(env.blocking(is_idle_class).await);
             assert!(in_task(&env, TaskPriority::current()).await);

@@ -92,6 +92,13 @@ impl Coalescer {
             };
             let (word, bit) = self.filter_bit(row_of(family, key));
             word.store(word.load(Relaxed) | bit, Release);
+            // An applied index replaces its predecessor at once, which leaves the slots to the rows.
+            let is_same = |slot: &Slot| slot.family == family && slot.key(&queue.bytes).1 == &key[..];
+            if family == Family::Local
+                && let Some(earlier) = queue.slots.iter().rposition(is_same)
+            {
+                queue.slots.remove(earlier);
+            }
             let start = queue.bytes.len() as u32;
             queue.bytes.extend_from_slice(key);
             queue.bytes.extend_from_slice(value.unwrap_or_default());
@@ -104,13 +111,18 @@ impl Coalescer {
 
     /// Writes all batches that were queued before this call.
     pub fn drain(&self, to: &impl Memtables) -> Result<()> {
-        if self.has_writes.load(Acquire) { self.write(&mut self.queue.lock(), to) } else { Ok(()) }
+        self.write(&mut self.queue.lock(), to)
     }
 
-    /// Drains the queue if it may have a write of `row`, which is a key as [`row_of`] returns it.
-    pub fn drain_for(&self, row: &[u8], to: &impl Memtables) -> Result<()> {
+    /// True if RocksDB has all batches that were queued before this call.
+    pub fn is_empty(&self) -> bool {
+        !self.has_writes.load(Acquire)
+    }
+
+    /// False if RocksDB has all such writes of `row`, which is a key as [`row_of`] returns it.
+    pub fn may_have(&self, row: &[u8]) -> bool {
         let (word, bit) = self.filter_bit(row);
-        if word.load(Acquire) & bit == 0 { Ok(()) } else { self.drain(to) }
+        word.load(Acquire) & bit != 0
     }
 
     /// A failed write stays queued, so that no later read misses it silently.
@@ -142,8 +154,12 @@ pub(super) fn row_of(family: Family, key: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
 
     use super::*;
+    use crate::Error;
 
     /// The writes that have arrived, each as `key=value` or `key`.
     #[derive(Default)]
@@ -186,16 +202,103 @@ mod tests {
         let (coalescer, recorder) = (Coalescer::default(), Recorder::default());
         (0..OPERATIONS_MAX).for_each(|row| coalescer.add(&applied(row), &recorder).unwrap());
         let lengths: Vec<usize> = recorder.0.take().iter().map(Vec::len).collect();
-        assert_eq!(lengths, [OPERATIONS_MAX / 2 + 1; 2]);
+        assert_eq!(lengths, [OPERATIONS_MAX]);
     }
 
     #[test]
-    fn a_lookup_drains_the_queue_only_for_a_queued_row() {
-        let (coalescer, recorder) = (Coalescer::default(), Recorder::default());
-        coalescer.add(&applied(1), &recorder).unwrap();
-        coalescer.drain_for(b"002", &recorder).unwrap();
-        assert_eq!(recorder.0.take().len(), 0);
-        coalescer.drain_for(b"001", &recorder).unwrap();
-        assert_eq!(recorder.0.take().len(), 1);
+    fn only_a_queued_row_needs_a_drain() {
+        let coalescer = Coalescer::default();
+        coalescer.add(&applied(1), &Recorder::default()).unwrap();
+        assert_eq!([b"001", b"002"].map(|row| coalescer.may_have(row)), [true, false]);
+    }
+
+    type Entries = BTreeMap<(Family, Vec<u8>), Vec<u8>>;
+
+    #[derive(Default)]
+    struct Model {
+        entries: Mutex<Entries>,
+        is_failing: AtomicBool,
+    }
+
+    impl Memtables for Model {
+        fn write_all<'b>(&self, writes: impl Iterator<Item = Write<'b>>, _bytes: usize) -> Result<()> {
+            if self.is_failing.load(Relaxed) {
+                return Err(Error::Disk("the test has failed a write".to_owned()));
+            }
+            let mut entries = self.entries.lock();
+            for (family, key, value) in writes {
+                match value {
+                    Some(value) => entries.insert((family, key.to_vec()), value.to_vec()),
+                    None => entries.remove(&(family, key.to_vec())),
+                };
+            }
+            Ok(())
+        }
+    }
+
+    /// Each operation has a family, a row, a version, and the length of its value unless it deletes.
+    fn any_operations() -> impl Strategy<Value = Vec<(usize, u8, u8, Option<usize>)>> {
+        let operation = (0..Family::ALL.len(), 0..12_u8, 0..2_u8, proptest::option::weighted(0.8, 0..700_usize));
+        proptest::collection::vec(operation, 0..10)
+    }
+
+    proptest! {
+        #[test]
+        fn it_is_equivalent_to_writing_each_batch_at_once(
+            steps in proptest::collection::vec((any_operations(), 0..25_u8), 0..80),
+        ) {
+            let (coalescer, stored, expected) = (Coalescer::default(), Model::default(), Model::default());
+            let mut written = Entries::new();
+            for (number, (operations, action)) in steps.into_iter().enumerate() {
+                let mut batch = Batch::new();
+                for (family, row, version, len) in operations {
+                    let (family, key) = (Family::ALL[family], [&[row][..], &[version; SUFFIX_LEN][..]].concat());
+                    let value = len.map(|len| vec![number as u8; len]);
+                    expected.write_all([(family, &key[..], value.as_deref())].into_iter(), 0).unwrap();
+                    match value {
+                        Some(value) => batch.put(family, key, value),
+                        None => batch.delete(family, key),
+                    }
+                }
+                assert!(Coalescer::accepts(&batch));
+                let is_failing = action == 0 || action == 2;
+                stored.is_failing.store(is_failing, Relaxed);
+                let mut outcome = coalescer.add(&batch, &stored);
+                if action < 2 {
+                    outcome = coalescer.drain(&stored);
+                    assert_eq!(coalescer.is_empty(), outcome.is_ok());
+                }
+                assert!(outcome.is_ok() || is_failing);
+                let (stored, expected) = (stored.entries.lock(), expected.entries.lock());
+                if coalescer.is_empty() {
+                    written.clone_from(&expected);
+                }
+                assert!(*stored == written, "the memtables change only by all queued batches at once");
+                for entry @ (family, key) in stored.keys().chain(expected.keys()) {
+                    assert!(coalescer.may_have(row_of(*family, key)) || stored.get(entry) == expected.get(entry));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn concurrent_readers_find_every_earlier_batch() {
+        let (coalescer, stored) = (&Coalescer::default(), &Model::default());
+        std::thread::scope(|scope| {
+            for thread in 0..4 {
+                scope.spawn(move || {
+                    for row in thread * 2000_usize..(thread + 1) * 2000 {
+                        coalescer.add(&applied(row), stored).unwrap();
+                        let key = format!("{row:03}@version").into_bytes();
+                        if row % 7 == 0 {
+                            if coalescer.may_have(row_of(Family::Data, &key)) && !coalescer.is_empty() {
+                                coalescer.drain(stored).unwrap();
+                            }
+                            assert!(stored.entries.lock().contains_key(&(Family::Data, key)));
+                        }
+                    }
+                });
+            }
+        });
     }
 }

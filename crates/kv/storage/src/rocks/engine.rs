@@ -1,12 +1,14 @@
 //! The open store.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::UrgentJob;
 use env::sync::Mutex;
+use rocksdb::perf::{PerfStatsLevel, set_perf_stats};
 use rocksdb::{
     ColumnFamily, DB, DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, Range, ReadOptions, WriteBatch, WriteOptions,
 };
@@ -39,6 +41,8 @@ pub(super) struct Inner {
     cursors: Cursors,
     pub(super) db: DB,
     coalescer: Coalescer,
+    /// Drains the coalescer. The Raft threads wait for that, so a reader of low priority must not do it itself.
+    drainer: OnceLock<UrgentJob<Result<()>>>,
     pub(super) log: SegmentedLog,
     pub(super) poison: Poison,
     pub(super) deleted_spans: Mutex<DeletedSpans>,
@@ -57,7 +61,11 @@ pub(super) struct Inner {
 
 impl RocksEngine {
     pub(super) fn new(inner: Inner) -> RocksEngine {
-        RocksEngine { inner: Arc::new(inner) }
+        let inner = Arc::new(inner);
+        let weak = Arc::downgrade(&inner);
+        let drain = move || weak.upgrade().map_or(Ok(()), |inner| inner.coalescer.drain(&*inner));
+        inner.drainer.get_or_init(|| UrgentJob::new("drainer", drain));
+        RocksEngine { inner }
     }
 
     pub(super) fn inner(&self) -> &Inner {
@@ -72,13 +80,14 @@ impl RocksEngine {
 
 impl Engine for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>> {
-        self.inner.coalescer.drain_for(row_of(family, key), &*self.inner)?;
+        self.inner.drain_for(row_of(family, key))?;
         self.inner.get_now(family, key)
     }
 
     fn seek_suffix(&self, prefix: &[u8], suffix: [u8; SUFFIX_LEN]) -> Result<Option<([u8; SUFFIX_LEN], Bytes)>> {
         self.inner.poison.check()?;
-        self.inner.coalescer.drain_for(prefix, &*self.inner)?;
+        self.inner.drain_for(prefix)?;
+        disable_perf_counters();
         let mut cursor = self.inner.cursors.take(&self.inner)?;
         let found = self.inner.disk_reads.watch(|| cursor.seek(prefix, suffix));
         let found = found.map_err(|error| self.inner.poison.read_failed(&error))?;
@@ -94,6 +103,7 @@ impl Engine for RocksEngine {
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
         let _fails_the_reads_of_the_snapshot = self.inner.drain();
+        disable_perf_counters();
         Box::new(RocksSnapshot::new(self.inner.clone()))
     }
 
@@ -253,10 +263,13 @@ impl Memtables for Inner {
     fn write_all<'b>(&self, writes: impl Iterator<Item = Write<'b>>, bytes: usize) -> Result<()> {
         self.poison.check()?;
         let mut batch = WriteBatch::with_capacity_bytes(2 * bytes);
+        // RocksDB finds a handle by its name.
+        let mut handles: [Option<&ColumnFamily>; Family::ALL.len()] = Default::default();
         for (family, key, value) in writes {
+            let handle = *handles[family as usize - 1].get_or_insert_with(|| self.family(family));
             match value {
-                Some(value) => batch.put_cf(self.family(family), key, value),
-                None => batch.delete_cf(self.family(family), key),
+                Some(value) => batch.put_cf(handle, key, value),
+                None => batch.delete_cf(handle, key),
             }
         }
         write_memtables(&self.db, batch).map_err(|error| self.poison.write_failed(&error))
@@ -266,7 +279,7 @@ impl Memtables for Inner {
 /// RocksDB flushes its memtables when it is closed.
 impl Drop for Inner {
     fn drop(&mut self) {
-        let _lost_as_in_a_crash = self.drain();
+        let _lost_as_in_a_crash = self.coalescer.drain(&*self);
     }
 }
 
@@ -277,6 +290,7 @@ impl Inner {
             cursors,
             db,
             coalescer: Coalescer::default(),
+            drainer: OnceLock::new(),
             log,
             poison,
             deleted_spans,
@@ -312,7 +326,15 @@ impl Inner {
 
     /// Passes the coalesced batches on to RocksDB. A failure poisons the engine.
     fn drain(&self) -> Result<()> {
-        self.coalescer.drain(self)
+        if self.coalescer.is_empty() {
+            return Ok(());
+        }
+        self.drainer.get().expect("only an open engine queues batches").run()
+    }
+
+    /// Drains the coalescer if it may have a write of `row`.
+    fn drain_for(&self, row: &[u8]) -> Result<()> {
+        if self.coalescer.may_have(row) { self.drain() } else { Ok(()) }
     }
 
     /// See [`write_state`].
@@ -413,7 +435,13 @@ pub(super) fn write_state(db: &DB, batch: &Batch, position: Option<Position>) ->
 pub(super) fn write_memtables(db: &DB, batch: WriteBatch) -> RocksResult<()> {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
+    disable_perf_counters();
     db.write_opt(batch, &options)
+}
+
+/// By default, each thread counts every comparison of keys.
+fn disable_perf_counters() {
+    set_perf_stats(PerfStatsLevel::Disable);
 }
 
 fn translate(db: &DB, batch: &Batch) -> WriteBatch {
