@@ -5,11 +5,16 @@ use storage::{Engine, Family};
 use super::job::Job;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 
+/// The memtables cannot grow by this much between two housekeeping readings.
+const GROWTH_BYTES_MAX: u64 = 4 << 30;
+
 #[derive(Clone, Copy, Default)]
 pub struct EngineStatus {
     pub is_stalled: bool,
     /// The free disk space, if that is known and a flush fits into it.
     pub space_for_flush: Option<u64>,
+    /// The size of the memtables. While the disk has much more free space, it is read only once a second.
+    unflushed_bytes: u64,
 }
 
 #[derive(Default)]
@@ -29,7 +34,8 @@ impl EngineMonitor {
         if is_due && !self.job.is_running() {
             self.entries_applied = entries_applied;
             let (engine, housekeeping) = (shared.engine.clone(), std::mem::take(&mut self.is_housekeeping_due));
-            self.job.start(&shared.env, move || read(&*engine, housekeeping));
+            let unflushed_bytes = self.status.unflushed_bytes;
+            self.job.start(&shared.env, move || read(&*engine, housekeeping, unflushed_bytes));
         }
     }
 
@@ -40,13 +46,16 @@ impl EngineMonitor {
     }
 }
 
-fn read(engine: &dyn Engine, housekeeping: bool) -> storage::Result<EngineStatus> {
+fn read(engine: &dyn Engine, housekeeping: bool, mut unflushed_bytes: u64) -> storage::Result<EngineStatus> {
     engine.health()?;
     if housekeeping {
         engine.release_stale();
     }
-    let in_memory = |family| engine.property(family, "rocksdb.cur-size-all-mem-tables");
-    let unflushed: u64 = Family::ALL.into_iter().filter_map(in_memory).sum();
-    let space_for_flush = engine.free_space().map(|space| space.free_bytes).filter(|free| *free > unflushed);
-    Ok(EngineStatus { is_stalled: engine.is_stalled(), space_for_flush })
+    let free_bytes = engine.free_space().map(|space| space.free_bytes);
+    if housekeeping || free_bytes.is_some_and(|free| free < unflushed_bytes + GROWTH_BYTES_MAX) {
+        let in_memory = |family| engine.property(family, "rocksdb.cur-size-all-mem-tables");
+        unflushed_bytes = Family::ALL.into_iter().filter_map(in_memory).sum();
+    }
+    let space_for_flush = free_bytes.filter(|free| *free > unflushed_bytes);
+    Ok(EngineStatus { is_stalled: engine.is_stalled(), space_for_flush, unflushed_bytes })
 }

@@ -1,5 +1,7 @@
 //! Keeps the process within `--memory`.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use node::MemoryPlan;
@@ -26,8 +28,9 @@ pub fn enforce(plan: MemoryPlan) -> std::io::Result<()> {
 /// The allocator keeps freed pages for a while, and may not reuse them for other sizes or threads. Two large statements in
 /// a row could then exceed the memory, although the heap never does.
 fn watch(memory_bytes: usize) {
+    let Ok(statm) = File::open("/proc/self/statm") else { return };
     loop {
-        let (began, resident) = (Instant::now(), anonymous_bytes().unwrap_or(0));
+        let (began, resident) = (Instant::now(), anonymous_bytes(&statm).unwrap_or(0));
         if resident > memory_bytes / 4 * 3 {
             release_free_pages();
         }
@@ -37,8 +40,10 @@ fn watch(memory_bytes: usize) {
 }
 
 /// The resident memory that the kernel cannot reclaim.
-fn anonymous_bytes() -> Option<usize> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?.split_whitespace().next()?;
-    Some(kib.parse::<usize>().ok()? << 10)
+fn anonymous_bytes(statm: &File) -> Option<usize> {
+    let mut line = [0; 64];
+    let len = statm.read_at(&mut line, 0).ok()?;
+    let mut pages = str::from_utf8(&line[..len]).ok()?.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
+    let (resident, shared) = (pages.next()??, pages.next()??);
+    Some(resident.saturating_sub(shared) * rustix::param::page_size())
 }
