@@ -419,10 +419,9 @@ fn no_replica_campaigns_two_membership_changes_behind() {
 
 /// A sole voter that leads, and has applied its log.
 fn sole_leader() -> Fixture {
-    let mut fixture = Fixture::default();
-    let mut member = Member::open(1, &[1], MemoryDisk::new(), Mono::default()).unwrap();
+    let mut fixture = open_group(&[1]);
+    let member = fixture.member(1).unwrap();
     member.consensus.campaign(member.now).unwrap();
-    fixture.replicas.insert(1, member);
     fixture.run_all(&mut String::new()).unwrap();
     fixture
 }

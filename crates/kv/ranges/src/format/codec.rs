@@ -1,7 +1,7 @@
 //! Primitives for the encodings of log entries, replica state and peer messages. Decoding slices one shared buffer and
 //! never panics: invalid input is [`Malformed`].
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use thiserror::Error;
@@ -28,16 +28,12 @@ impl From<Malformed> for storage::Error {
 
 pub type Result<T> = std::result::Result<T, Malformed>;
 
-pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
+pub fn put_varint(out: &mut impl BufMut, mut value: u64) {
     while value >= 0x80 {
-        out.push(value as u8 | 0x80);
+        out.put_u8(value as u8 | 0x80);
         value >>= 7;
     }
-    out.push(value as u8);
-}
-
-pub fn varint_len(value: u64) -> usize {
-    (value | 1).ilog2() as usize / 7 + 1
+    out.put_u8(value as u8);
 }
 
 pub fn put_u64(out: &mut Vec<u8>, value: u64) {
@@ -205,7 +201,6 @@ mod tests {
         for value in [0, 1, 127, 128, 300, u64::MAX >> 1, u64::MAX] {
             let mut out = Vec::new();
             put_varint(&mut out, value);
-            assert_eq!(out.len(), varint_len(value));
             assert_eq!(Reader::new("a number", out.into()).varint(), Ok(value));
         }
         let too_long = Bytes::from(vec![0xff; 10]);

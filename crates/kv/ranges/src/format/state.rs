@@ -21,7 +21,7 @@ use keyspace::{Epoch, NodeId, RangeId, ReplicaId, SpanSet, Timestamp};
 use rpc::range::RangeDescriptor;
 use storage::{Batch, Engine, Family, Snapshot};
 
-use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint, varint_len};
+use crate::format::codec::{Reader, put_bytes, put_descriptor, put_list, put_u64, put_varint};
 use crate::format::merging::Merging;
 
 const VERSION: u8 = 1;
@@ -136,15 +136,17 @@ impl Identity {
 }
 
 impl Applied {
-    fn encode(&self) -> Vec<u8> {
-        let numbers = [self.index, self.term, self.sequence, self.sequence_term, self.bytes, self.versions];
-        // A full vector becomes `Bytes` without another allocation.
-        let mut out = Vec::with_capacity(1 + numbers.into_iter().map(varint_len).sum::<usize>());
-        out.push(VERSION);
-        for number in numbers {
-            put_varint(&mut out, number);
+    /// The version and six varints.
+    const ENCODED_LEN_MAX: usize = 1 + 6 * 10;
+
+    fn encode<'b>(&self, buffer: &'b mut [u8; Applied::ENCODED_LEN_MAX]) -> &'b [u8] {
+        buffer[0] = VERSION;
+        let mut rest = &mut buffer[1..];
+        for number in [self.index, self.term, self.sequence, self.sequence_term, self.bytes, self.versions] {
+            put_varint(&mut rest, number);
         }
-        out
+        let len = Applied::ENCODED_LEN_MAX - rest.len();
+        &buffer[..len]
     }
 
     fn decode(reader: &mut Reader) -> crate::format::codec::Result<Applied> {
@@ -167,7 +169,7 @@ impl Installing {
             put_varint(&mut out, number);
         }
         put_bytes(&mut out, &self.identity.encode());
-        put_bytes(&mut out, &self.applied.encode());
+        put_bytes(&mut out, self.applied.encode(&mut [0; Applied::ENCODED_LEN_MAX]));
         put_list(&mut out, &self.metadata_entries, |out, (name, value)| {
             put_bytes(out, name);
             put_bytes(out, value);
@@ -192,7 +194,7 @@ pub fn put_identity(batch: &mut Batch, identity: &Identity) {
 }
 
 pub fn put_applied(batch: &mut Batch, range: RangeId, applied: &Applied) {
-    put_applied_at(batch, applied_key(range), applied);
+    put_applied_at(batch, &applied_key(range), applied);
 }
 
 pub fn applied_key(range: RangeId) -> Bytes {
@@ -200,8 +202,8 @@ pub fn applied_key(range: RangeId) -> Bytes {
 }
 
 /// Like [`put_applied`], for a caller that keeps the [`applied_key`].
-pub fn put_applied_at(batch: &mut Batch, key: Bytes, applied: &Applied) {
-    batch.put(Family::Local, key, applied.encode());
+pub fn put_applied_at(batch: &mut Batch, key: &[u8], applied: &Applied) {
+    batch.put_parts(Family::Local, &[key], &[applied.encode(&mut [0; Applied::ENCODED_LEN_MAX])]);
 }
 
 pub fn applied(snapshot: &dyn Snapshot, range: RangeId) -> storage::Result<Applied> {

@@ -370,7 +370,7 @@ fn apply_entries(
         changes.effects.push(Effect::Done { range, index: entry.index, term: entry.term, response });
     }
     peer.applied_at_tick = peer.ticks();
-    state::put_applied_at(&mut changes.batch, peer.applied_key.clone(), &peer.applied);
+    state::put_applied_at(&mut changes.batch, &peer.applied_key, &peer.applied);
     Ok(())
 }
 
