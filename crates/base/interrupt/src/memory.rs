@@ -60,7 +60,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for MeteredAllocator<A> {
     }
 }
 
-#[inline]
+/// This and [`count_freed`] are not inlined, because the crate that declares the allocator is hardly optimised.
 fn count_allocated(bytes: usize) {
     THREAD.with(|thread| {
         if thread.scope.get().is_some() {
@@ -75,7 +75,6 @@ fn count_allocated(bytes: usize) {
     });
 }
 
-#[inline]
 fn count_freed(bytes: usize) {
     THREAD.with(|thread| {
         thread.computed_bytes.set(thread.computed_bytes.get().saturating_sub(bytes));
