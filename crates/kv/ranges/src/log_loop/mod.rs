@@ -65,7 +65,7 @@ mod outbox;
 mod peer;
 mod peers;
 mod pool;
-mod range_map;
+mod range_set;
 mod removals;
 mod replicas;
 mod sleep;

@@ -16,7 +16,7 @@ use super::node_ranking::NodeRanking;
 use super::outbox::Outbox;
 use super::peer::Peer;
 use super::peers::Peers;
-use super::range_map::RangeSet;
+use super::range_set::RangeSet;
 use super::state_writer::StateWriter;
 use super::sync_pipeline::SyncPipeline;
 use crate::consensus::{Consensus, Defect, Outgoing, RaftMessage};

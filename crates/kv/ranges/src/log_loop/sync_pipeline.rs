@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{Mono, buggify, moment};
-use keyspace::{RangeId, ReplicaId};
+use keyspace::{RangeId, ReplicaId, SmallMap};
 use smallvec::SmallVec;
 use storage::Engine;
 
 use super::job::Job;
-use super::range_map::RangeMap;
+use super::range_set::drain;
 use crate::consensus::{RaftMessage, Volume};
 use crate::format::state::Installing;
 use crate::inbox::SyncLength;
@@ -40,7 +40,7 @@ pub struct Unsynced {
 }
 
 /// The writes that one sync covers.
-type SyncGroup = RangeMap<Unsynced>;
+type SyncGroup = SmallMap<RangeId, Unsynced>;
 
 /// One thread's handle to the node's log syncs.
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl SyncPipeline {
         for (range, output, volume) in self.polled.drain(..) {
             stages.waiting_volume.entries += volume.entries;
             stages.waiting_volume.weight += volume.weight;
-            let Some(earlier) = stages.waiting.get_mut(range) else {
+            let Some(earlier) = stages.waiting.get_mut(&range) else {
                 stages.waiting.get_or_insert_with(range, || output);
                 continue;
             };
@@ -106,7 +106,7 @@ impl SyncPipeline {
     /// True if a published output of the range has not taken effect yet.
     pub fn holds(&self, range: RangeId) -> bool {
         let Stages { waiting, running, synced, .. } = &*self.stages.lock();
-        waiting.contains(range) || running.contains(range) || synced.iter().any(|(it, _)| *it == range)
+        waiting.contains_key(&range) || running.contains_key(&range) || synced.iter().any(|(it, _)| *it == range)
     }
 
     /// When the running sync began, if there is one.
@@ -128,7 +128,7 @@ impl SyncPipeline {
     /// The weight of the entries of the sync that is due, and whether `test` holds for all its ranges.
     pub fn inspect_due(&self, test: impl Fn(&RangeId) -> bool) -> Option<(usize, bool)> {
         let stages = self.stages.lock();
-        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.keys().all(test)))
+        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.iter().all(|(range, _)| test(range))))
     }
 
     /// Returns `None` unless a sync is due. The caller must then call [`sync_log`] and [`SyncPipeline::end`].
@@ -169,7 +169,7 @@ impl SyncPipeline {
             let stages = &mut *self.stages.lock();
             let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
             shared.disk_speed.end_sync(took);
-            stages.synced.extend(stages.running.drain());
+            stages.synced.extend(drain(&mut stages.running));
             stages.slow_syncs_left =
                 if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
             took
@@ -192,7 +192,7 @@ impl SyncPipeline {
         assert!(self.polled.is_empty(), "entries are applied after the log is written");
         let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();
         let synced = synced.iter_mut().filter(|(it, _)| *it == range).map(|(_, output)| output);
-        for output in synced.chain(waiting.get_mut(range)).chain(running.get_mut(range)) {
+        for output in synced.chain(waiting.get_mut(&range)).chain(running.get_mut(&range)) {
             output.number = 0;
         }
     }
@@ -201,8 +201,8 @@ impl SyncPipeline {
     pub fn remove(&mut self, range: RangeId) {
         self.polled.retain(|(it, ..)| *it != range);
         let mut stages = self.stages.lock();
-        stages.waiting.remove(range);
-        stages.running.remove(range);
+        stages.waiting.remove(&range);
+        stages.running.remove(&range);
         stages.synced.retain(|(it, _)| *it != range);
     }
 }

@@ -26,7 +26,7 @@ use super::changes::{ApplyResult, Changes, Effect};
 use super::election;
 use super::lifecycle::{self, Lifecycle};
 use super::peer::{IngestedRun, Ingestion, Peer, content_bytes};
-use super::range_map::RangeSet;
+use super::range_set::RangeSet;
 use super::replicas::Replicas;
 use super::state_writer::StateWriter;
 use crate::consensus::{Committed, Content, Defect, MemberChange, begin_log};

@@ -7,21 +7,21 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use env::probe;
-use keyspace::RangeId;
+use keyspace::{RangeId, SmallMap};
 use rpc::RaftEnvelope;
 use tokio::sync::Notify;
 
 use crate::inbox::{PoolMode, SyncLength};
 use crate::input::{Input, RaftInput};
 use crate::log_loop::apply::{self, ApplyJob};
-use crate::log_loop::range_map::{RangeMap, RangeSet};
+use crate::log_loop::range_set::{RangeSet, drain};
 use crate::log_loop::replicas::Replicas;
 use crate::proposal::Proposal;
 
 pub struct Scheduler {
     /// A range is dirty here if it has work of any kind, also while a thread holds it.
     idle: Replicas,
-    mailboxes: RangeMap<Mailbox>,
+    mailboxes: SmallMap<RangeId, Mailbox>,
     /// The buffer of an emptied mailbox, for the next one.
     spare_inputs: Vec<RaftInput>,
     /// Proposals that need all their ranges in one turn.
@@ -75,7 +75,7 @@ impl Scheduler {
     pub fn new(idle: Replicas, drained: Arc<Notify>) -> Scheduler {
         Scheduler {
             idle,
-            mailboxes: RangeMap::default(),
+            mailboxes: SmallMap::default(),
             spare_inputs: Vec::new(),
             groups: Vec::new(),
             jobs: VecDeque::new(),
@@ -247,7 +247,7 @@ impl Scheduler {
         self.claimed.insert(range);
         claim.ranges.push(range);
         self.idle.dirty.remove(range);
-        let mut mailbox = self.mailboxes.remove(range).unwrap_or_default();
+        let mut mailbox = self.mailboxes.remove(&range).unwrap_or_default();
         let mut entries = mailbox.inputs.len() + mailbox.messages.len();
         if let Some(peer) = self.idle.peers.remove(&range) {
             entries += peer.consensus.last_index().saturating_sub(peer.applied.index) as usize;
@@ -288,7 +288,7 @@ impl Scheduler {
             return Some(Err(failure.clone()));
         }
         let mut all = Claim::default();
-        self.mailboxes.drain().for_each(|(range, mut mailbox)| mailbox.empty_into(range, replicas, &mut all));
+        drain(&mut self.mailboxes).for_each(|(range, mut mailbox)| mailbox.empty_into(range, replicas, &mut all));
         all.inputs.extend(self.groups.drain(..).map(RaftInput::ProposeTogether));
         all.finished_jobs.into_iter().for_each(|range| apply::finish_job(replicas, range));
         Some(Ok(all.inputs))
