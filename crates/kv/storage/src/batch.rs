@@ -77,10 +77,25 @@ impl Batch {
         self.operations.push(Operation::Put { family, key, value });
     }
 
-    /// Like [`Batch::put`] for a key and a value that are given in parts. Small ones need no allocation of their own.
-    #[inline]
+    /// Like [`Batch::put`] for a key and a value that are given in parts. Small ones share a chunk of memory with the others of
+    /// this thread, so they are meant to be dropped soon.
     pub fn put_parts(&mut self, family: Family, key: &[&[u8]], value: &[&[u8]]) {
-        self.put(family, concat(key), concat(value));
+        const CHUNK_BYTES: usize = 4 << 10;
+        thread_local! {
+            static CHUNK: RefCell<BytesMut> = RefCell::default();
+        }
+        let [key_len, value_len] = [key, value].map(|parts| parts.iter().map(|part| part.len()).sum::<usize>());
+        let len = key_len + value_len;
+        if len > CHUNK_BYTES / 8 {
+            return self.put(family, key.concat(), value.concat());
+        }
+        CHUNK.with_borrow_mut(|chunk| {
+            if chunk.capacity() < len && !chunk.try_reclaim(len) {
+                *chunk = BytesMut::with_capacity(CHUNK_BYTES);
+            }
+            key.iter().chain(value).for_each(|part| chunk.extend_from_slice(part));
+            self.put(family, chunk.split_to(key_len).freeze(), chunk.split().freeze());
+        });
     }
 
     pub fn delete(&mut self, family: Family, key: impl Into<Bytes>) {
@@ -133,25 +148,6 @@ impl Batch {
         self.log_changes.shrink_to(CAPACITY_KEPT);
         self.bytes = 0;
     }
-}
-
-/// Joins `parts`. Short results share a chunk with the others of this thread, so they are meant to be dropped soon.
-fn concat(parts: &[&[u8]]) -> Bytes {
-    const CHUNK_BYTES: usize = 4 << 10;
-    thread_local! {
-        static CHUNK: RefCell<BytesMut> = RefCell::default();
-    }
-    let len: usize = parts.iter().map(|part| part.len()).sum();
-    if len > CHUNK_BYTES / 8 {
-        return parts.concat().into();
-    }
-    CHUNK.with_borrow_mut(|chunk| {
-        if chunk.capacity() < len && !chunk.try_reclaim(len) {
-            *chunk = BytesMut::with_capacity(CHUNK_BYTES);
-        }
-        parts.iter().for_each(|part| chunk.extend_from_slice(part));
-        chunk.split().freeze()
-    })
 }
 
 #[cfg(test)]
