@@ -1,8 +1,9 @@
 //! Atomic batches of writes.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::{Family, LogChange};
 
@@ -76,6 +77,27 @@ impl Batch {
         self.operations.push(Operation::Put { family, key, value });
     }
 
+    /// Like [`Batch::put`] for a key and a value that are given in parts. Small ones share a chunk of memory with the others of
+    /// this thread, so they are meant to be dropped soon.
+    pub fn put_parts(&mut self, family: Family, key: &[&[u8]], value: &[&[u8]]) {
+        const CHUNK_BYTES: usize = 4 << 10;
+        thread_local! {
+            static CHUNK: RefCell<BytesMut> = RefCell::default();
+        }
+        let [key_len, value_len] = [key, value].map(|parts| parts.iter().map(|part| part.len()).sum::<usize>());
+        let len = key_len + value_len;
+        if len > CHUNK_BYTES / 8 {
+            return self.put(family, key.concat(), value.concat());
+        }
+        CHUNK.with_borrow_mut(|chunk| {
+            if chunk.capacity() < len && !chunk.try_reclaim(len) {
+                *chunk = BytesMut::with_capacity(CHUNK_BYTES);
+            }
+            key.iter().chain(value).for_each(|part| chunk.extend_from_slice(part));
+            self.put(family, chunk.split_to(key_len).freeze(), chunk.split().freeze());
+        });
+    }
+
     pub fn delete(&mut self, family: Family, key: impl Into<Bytes>) {
         let key = key.into();
         self.bytes += key.len();
@@ -125,5 +147,21 @@ impl Batch {
         self.log_changes.clear();
         self.log_changes.shrink_to(CAPACITY_KEPT);
         self.bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_are_joined_whatever_their_size() {
+        let (mut joined, mut expected) = (Batch::new(), Batch::new());
+        for len in 0..600 {
+            let part = vec![len as u8; len];
+            joined.put_parts(Family::Data, &[b"key", &part], &[&part]);
+            expected.put(Family::Data, [&b"key"[..], &part].concat(), part);
+        }
+        assert_eq!(joined, expected);
     }
 }

@@ -8,17 +8,17 @@
 //!          ▲ the thread has written its batch to the log
 //! ```
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{Mono, buggify, moment};
-use keyspace::{RangeId, ReplicaId};
+use keyspace::{RangeId, ReplicaId, SmallMap};
 use smallvec::SmallVec;
 use storage::Engine;
 
 use super::job::Job;
+use super::range_set::drain;
 use crate::consensus::{RaftMessage, Volume};
 use crate::format::state::Installing;
 use crate::inbox::SyncLength;
@@ -33,14 +33,14 @@ const SLOW_SYNCS_MAX: u8 = 8;
 pub struct Unsynced {
     /// A later replica of the same range has another id, and ignores this.
     pub replica: ReplicaId,
-    /// The number of raft's last `Ready` that is covered, or 0 for none.
+    /// The number of the last output that is covered, or 0 for none.
     pub number: u64,
     pub after_sync: Vec<RaftMessage>,
     pub snapshot: Option<Box<Installing>>,
 }
 
 /// The writes that one sync covers.
-type SyncGroup = BTreeMap<RangeId, Unsynced>;
+type SyncGroup = SmallMap<RangeId, Unsynced>;
 
 /// One thread's handle to the node's log syncs.
 #[derive(Default)]
@@ -88,10 +88,10 @@ impl SyncPipeline {
             stages.waiting_volume.entries += volume.entries;
             stages.waiting_volume.weight += volume.weight;
             let Some(earlier) = stages.waiting.get_mut(&range) else {
-                stages.waiting.insert(range, output);
+                stages.waiting.get_or_insert_with(range, || output);
                 continue;
             };
-            assert!(earlier.number <= output.number, "raft's Ready numbers never decrease");
+            assert!(earlier.number <= output.number, "the numbers of outputs never decrease");
             earlier.number = output.number;
             earlier.after_sync.extend(output.after_sync);
             earlier.snapshot = earlier.snapshot.take().or(output.snapshot);
@@ -128,7 +128,7 @@ impl SyncPipeline {
     /// The weight of the entries of the sync that is due, and whether `test` holds for all its ranges.
     pub fn inspect_due(&self, test: impl Fn(&RangeId) -> bool) -> Option<(usize, bool)> {
         let stages = self.stages.lock();
-        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.keys().all(test)))
+        stages.is_due().then(|| (stages.waiting_volume.weight, stages.waiting.iter().all(|(range, _)| test(range))))
     }
 
     /// Returns `None` unless a sync is due. The caller must then call [`sync_log`] and [`SyncPipeline::end`].
@@ -169,7 +169,7 @@ impl SyncPipeline {
             let stages = &mut *self.stages.lock();
             let took = shared.env.now().since(stages.running_since.take().expect("a sync was running"));
             shared.disk_speed.end_sync(took);
-            stages.synced.extend(std::iter::from_fn(|| stages.running.pop_first()));
+            stages.synced.extend(drain(&mut stages.running));
             stages.slow_syncs_left =
                 if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
             took
@@ -187,7 +187,7 @@ impl SyncPipeline {
         self.stages.lock().synced.extract_if(.., |(range, _)| is_wanted(*range)).collect()
     }
 
-    /// A replica has a new raft instance, which counts its `Ready`s from 1. Queued messages are still sent.
+    /// A replica has a new raft instance, which counts its outputs from 1. Queued messages are still sent.
     pub fn reset_numbers(&mut self, range: RangeId) {
         assert!(self.polled.is_empty(), "entries are applied after the log is written");
         let Stages { waiting, running, synced, .. } = &mut *self.stages.lock();
