@@ -102,6 +102,21 @@ impl UsedTables {
         Arc::new(UsedTables { cache, isolation: Mutex::new(isolation), used, shared, defined, locks, has_temporary })
     }
 
+    /// Forgets all uses, so that the next transaction of a session needs no allocation.
+    pub fn clear(&mut self) {
+        let UsedTables { cache: _, isolation: _, used, shared, defined, locks, has_temporary } = self;
+        match &mut used.get_mut().0 {
+            many if many.spilled() => *many = SmallVec::new(),
+            few => few.clear(),
+        }
+        shared.get_mut().clear();
+        let (defined, locks) = (defined.get_mut(), locks.get_mut());
+        if !(defined.is_empty() && locks.stated.is_empty() && locks.held.is_empty()) {
+            (*defined, *locks) = Default::default();
+        }
+        *has_temporary.get_mut() = false;
+    }
+
     pub fn set_isolation(&self, isolation: Isolation) {
         *self.isolation.lock() = isolation;
     }

@@ -31,7 +31,7 @@ const FIRST_ROW: i64 = 1;
 /// A `tid` beyond all rows.
 const END: i64 = (i32::MAX as i64) << 16;
 
-/// The `ctid`s that one transaction has assigned.
+/// The `ctid`s that a session's present transaction has assigned.
 #[derive(Default)]
 pub struct Ctids(Mutex<Assigned>);
 
@@ -101,6 +101,14 @@ impl Ctids {
             }
         }
         Ok(value.clone())
+    }
+
+    /// Forgets the `ctid`s of a transaction that has ended.
+    pub fn clear(&self) {
+        let assigned = &mut *self.0.lock();
+        if assigned.first_block != 0 {
+            (assigned.first_block, assigned.numbering) = Default::default();
+        }
     }
 
     /// Until the result is dropped, bounds behave as if all rows were at the start of block 0. Clients such as DuckDB export a table with one

@@ -377,6 +377,15 @@ impl SessionState {
         *self.open.lock() = Some(OpenTransaction { handle, used, snapshots: Vec::new() });
     }
 
+    /// Stops showing the tables of a transaction that has ended.
+    pub fn hide_tables(&self, used: &Arc<UsedTables>) {
+        if let Some(open) = &mut *self.open.lock()
+            && std::ptr::eq(open.used.as_ptr(), Arc::as_ptr(used))
+        {
+            open.used = Weak::new();
+        }
+    }
+
     /// Registers an exported snapshot, and returns its ordinal within the transaction. `None` without a transaction.
     pub fn share(&self, snapshot: SharedSnapshot) -> Option<u32> {
         let mut open = self.open.lock();

@@ -55,6 +55,17 @@ impl Announcer {
         Arc::new(Announcer { locks, owner, modes: Mutex::default(), has_announced_definitions: AtomicBool::new(false) })
     }
 
+    /// True if it has nothing to withdraw, so that [`Announcer::pass_to`] may follow.
+    pub fn is_unused(&mut self) -> bool {
+        self.modes.get_mut().is_empty() && !*self.has_announced_definitions.get_mut()
+    }
+
+    /// Makes it the announcer of another transaction.
+    pub fn pass_to(&mut self, owner: TxnId) {
+        assert!(self.is_unused(), "announcements are withdrawn under the id that made them");
+        self.owner = owner;
+    }
+
     /// Tells every node that `table` is about to be locked. On return, all conflicting users are in the lock's queue.
     pub fn announce(&self, table: Oid, mode: LockMode) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {

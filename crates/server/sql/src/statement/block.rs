@@ -4,14 +4,13 @@
 //! with the first statement that reads or writes.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use catalog::{Catalog, TableUse};
 use catalog_store::{CatalogMark, TableModes, UsedTables};
 use ddl::AfterCommit;
 use env::Reservation;
+use executor::Ctids;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
-use gateway::Server;
 use gateway::open_objects::OpenObjects;
 use gateway::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
 use keyspace::Timestamp;
@@ -25,7 +24,7 @@ use syntax::ast::{IsolationLevel, TransactionMode};
 use txn::{Isolation, Savepoint, Transaction};
 
 use super::audit;
-use super::spare::Spares;
+use super::spare::HeldTables;
 
 pub struct Block {
     /// BEGIN opened it. An implicit block ends with its statement, its message, or Sync.
@@ -57,6 +56,8 @@ pub struct Block {
     pub deferred: Arc<DeferredChecks>,
     pub large_objects: OpenObjects,
     pub statistics: Arc<UncommittedStatistics>,
+    /// The session's, which are cleared when a transaction ends.
+    ctids: Arc<Ctids>,
     open: Option<Open>,
     /// The settings before the block began.
     settings: Layers,
@@ -77,9 +78,6 @@ pub struct OutdatedUses {
 pub struct Open {
     pub txn: Arc<Transaction>,
     pub used: Arc<UsedTables>,
-    /// Counts hidden row ids.
-    pub row_ids: Arc<AtomicU64>,
-    pub ctids: Arc<executor::Ctids>,
     pub announcer: Arc<Announcer>,
 }
 
@@ -114,11 +112,6 @@ struct SavepointState {
 }
 
 impl Open {
-    pub(super) fn new(server: &Server, txn: Transaction, used: Arc<UsedTables>, spares: &mut Spares) -> Open {
-        let announcer = Announcer::new(server.locks.clone(), txn.id());
-        Open { txn: Arc::new(txn), used, row_ids: spares.row_ids.take(), ctids: spares.ctids.take(), announcer }
-    }
-
     /// If a portal still shares the transaction, it is rolled back when that portal is dropped.
     pub async fn rollback(self) {
         if let Some(txn) = Arc::into_inner(self.txn) {
@@ -127,7 +120,7 @@ impl Open {
     }
 
     /// Takes the transaction out for its commit. `catalog` is the one under which it has written.
-    pub(super) fn for_commit(self, catalog: &Catalog, spares: &mut Spares) -> (SqlResult<Transaction>, Arc<Announcer>) {
+    pub(super) fn for_commit(self, catalog: &Catalog) -> (SqlResult<Transaction>, HeldTables) {
         // Rows written under a definition that is newer than the snapshot must commit after that definition.
         if catalog.has_newer()
             && self.used.uses().iter().any(|(table, how)| {
@@ -137,16 +130,14 @@ impl Open {
         {
             self.txn.require_later_commit();
         }
-        spares.row_ids.keep(self.row_ids);
-        spares.ctids.keep(self.ctids);
         let in_use =
             || SqlError::new(sqlstate::INVALID_TRANSACTION_TERMINATION, "cannot commit while a query is running");
-        (Arc::into_inner(self.txn).ok_or_else(in_use), self.announcer)
+        (Arc::into_inner(self.txn).ok_or_else(in_use), HeldTables { used: self.used, announcer: self.announcer })
     }
 }
 
 impl Block {
-    pub(super) fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64, spares: &mut Spares) -> Block {
+    pub(super) fn new(explicit: bool, modes: Modes, settings: Layers, began_at: i64, ctids: Arc<Ctids>) -> Block {
         Block {
             explicit,
             failed: false,
@@ -164,19 +155,35 @@ impl Block {
             audit: Vec::new(),
             timer: None,
             notifications: Pending::default(),
-            deferred: spares.deferred.take(),
+            deferred: Arc::default(),
             large_objects: OpenObjects::default(),
-            statistics: spares.statistics.take(),
+            statistics: Arc::default(),
+            ctids,
             open: None,
             settings,
             savepoints: Vec::new(),
         }
     }
 
-    /// Drops a block that has ended.
-    pub(super) fn recycle(self, spares: &mut Spares) {
-        spares.deferred.keep(self.deferred);
-        spares.statistics.keep(self.statistics);
+    /// True if a block that has ended holds nothing, so that [`Block::renew`] makes it equal to a new one.
+    pub(super) fn may_renew(&self) -> bool {
+        self.open.is_none()
+            && self.timer.is_none()
+            && self.after_commit.is_empty()
+            && self.audit.is_empty()
+            && self.notifications.is_empty()
+            && self.savepoints.is_empty()
+            && (Arc::strong_count(&self.deferred), Arc::strong_count(&self.statistics)) == (1, 1)
+            && self.deferred.is_unused()
+            && self.statistics.version() == 0
+    }
+
+    /// [`Block::new`] in place.
+    pub(super) fn renew(&mut self, explicit: bool, modes: Modes, settings: Layers, began_at: i64) {
+        debug_assert!(self.may_renew());
+        (self.explicit, self.modes, self.settings, self.began_at) = (explicit, modes, settings, began_at);
+        (self.failed, self.has_begun, self.has_only_locked, self.is_unused, self.has_queried) = Default::default();
+        (self.declared_modes, self.ends_seen, self.ends_at_begin, self.outdated) = Default::default();
     }
 
     pub fn open(&self) -> Option<&Open> {
@@ -214,6 +221,7 @@ impl Block {
         (self.has_queried, self.has_only_locked) = (false, false);
         self.deferred.forget();
         self.large_objects.close_all();
+        self.ctids.clear();
         self.open.take()
     }
 

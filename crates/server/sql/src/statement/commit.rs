@@ -10,6 +10,7 @@ use txn::{CommitReport, Conflict, Transaction, TxnError};
 use super::block::Block;
 use super::portal::Portal;
 use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
+use super::spare::Spares;
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
 use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, locks, snapshot};
 
@@ -25,10 +26,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     }
     session.portals.close_before_commit();
     let Some(mut block) = session.transaction().block.take() else { return Ok(()) };
-    // The announcer withdraws the transaction's table locks when it is dropped, which must be after the commit.
-    let catalog = session.catalog.current();
-    let (txn, _announcer) =
-        block.take_open().map(|open| open.for_commit(&catalog, &mut session.transaction().spares)).unzip();
+    let (txn, tables) = block.take_open().map(|open| open.for_commit(&session.catalog.current())).unzip();
     let committed = match txn.transpose() {
         Ok(txn) => commit_transaction(session, txn, &block).await,
         Err(error) => Err(error),
@@ -54,8 +52,11 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
         session.portals.close_in_block();
         session.state.settings(|settings| settings.restore(block.settings().clone()));
     }
-    block.timer = None;
-    block.recycle(&mut session.transaction().spares);
+    if let Some(tables) = tables {
+        let spares = Spares::of(&session.state, tables);
+        session.transaction().spares = spares;
+    }
+    session.transaction().recycle(block);
     committed
 }
 
@@ -120,7 +121,9 @@ async fn commit_transaction(session: &SessionContext, txn: Option<Transaction>, 
 /// They form a statement of their own, so under READ COMMITTED they see what has been committed by now.
 pub async fn check_deferred(cx: &StatementContext, at_commit: bool) -> SqlResult<()> {
     // A deferred trigger may queue further events.
-    while let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty()) {
+    while cx.session.block_is(|block| block.deferred.has_had_events())
+        && let Some(due) = cx.session.block(|block| block.deferred.take_due(at_commit)).filter(|due| !due.is_empty())
+    {
         if !cx.is_nested() {
             cx.session.transaction().pass_restart_point();
             cx.state().begin_attempt();

@@ -68,7 +68,7 @@ pub fn executor_context(
         let state = cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
         functions.own_statistics = Some(block.statistics.clone());
-        functions.enter(block.status(), cx.trigger_depth, planned.cloned(), Some(open.ctids.clone()));
+        functions.enter(block.status(), cx.trigger_depth, planned.cloned(), Some(cx.session.ctids.clone()));
         (
             block.began_at,
             block.deferred.clone(),
@@ -92,12 +92,12 @@ pub fn executor_context(
         is_schema_change: false,
         autocommit,
         discards_errors: cx.state().is_proxy(),
-        row_ids: open.row_ids.clone(),
+        row_ids: cx.session.row_ids.clone(),
         has_met_large_values: false.into(),
         deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
-        ctids: open.ctids.clone(),
+        ctids: cx.session.ctids.clone(),
         calls: CallMemo::default(),
         pace: cx.pace.clone().unwrap_or_else(|| resources.pace()),
     };

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use catalog::Catalog;
 use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
+use executor::Ctids;
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use keyspace::TxnId;
@@ -33,6 +34,10 @@ pub struct SessionContext {
     pub portals: Portals,
     pub statements: NamedStatements,
     pub listener: Listener,
+    /// Those of the present transaction.
+    pub ctids: Arc<Ctids>,
+    /// Counts the hidden row ids of the present transaction.
+    pub(super) row_ids: Arc<AtomicU64>,
     pub(super) dispatch: &'static dyn Dispatch,
     /// With the generation of the settings from which they were taken.
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
@@ -63,7 +68,9 @@ pub(super) enum TableReads {
 
 #[derive(Default)]
 pub struct TransactionState {
-    pub block: Option<Block>,
+    pub block: Option<Box<Block>>,
+    /// An earlier block, for its allocations.
+    pub(super) spare_block: Option<Box<Block>>,
     pub(super) spares: Spares,
     /// The start of the current statement, if it began outside a block and has not opened one yet.
     pub(super) next_block_time: Option<i64>,
@@ -89,6 +96,12 @@ impl TransactionState {
     /// Leaves the changes since the restart point to a retry of the whole transaction.
     pub(super) fn pass_restart_point(&mut self) {
         self.passed_points.extend(self.retries.restart_point.take());
+    }
+
+    /// Disposes of a block that has ended.
+    pub(super) fn recycle(&mut self, mut block: Box<Block>) {
+        block.timer = None;
+        self.spare_block = Some(block).filter(|block| block.may_renew());
     }
 
     pub(super) fn count_commit(&mut self, Footprint { ranges, nodes }: Footprint) {
@@ -145,6 +158,8 @@ impl SessionContext {
             converts_for: Mutex::default(),
             slot_release: Arc::new(Semaphore::new(1)),
             is_slot_drop_in_doubt: Arc::default(),
+            ctids: Arc::default(),
+            row_ids: Arc::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,
@@ -162,12 +177,12 @@ impl SessionContext {
 
     /// Applies `action` to the transaction block, if there is one.
     pub fn block<T>(&self, action: impl FnOnce(&mut Block) -> T) -> Option<T> {
-        self.transaction().block.as_mut().map(action)
+        self.transaction().block.as_deref_mut().map(action)
     }
 
     /// True if there is a transaction block that satisfies `test`.
     pub fn block_is(&self, test: impl FnOnce(&Block) -> bool) -> bool {
-        self.transaction().block.as_ref().is_some_and(test)
+        self.transaction().block.as_deref().is_some_and(test)
     }
 
     /// The uncommitted statistics of the transaction block; an empty set outside one.

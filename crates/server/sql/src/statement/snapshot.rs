@@ -1,9 +1,9 @@
 //! Gives a statement its transaction, read snapshot and catalog, and moves them when the statement restarts.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use catalog::Catalog;
-use catalog_store::UsedTables;
 use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 
@@ -79,7 +79,7 @@ pub fn current(cx: &StatementContext, open: Open) -> StatementSnapshot {
 /// The block's transaction, which begins now if it has not yet.
 pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let lock_timeout = cx.state().settings(|settings| settings.active().lock_timeout);
-    let (options, is_explicit, mut prefetched, mut beginning, stale) = {
+    let (options, is_explicit, mut prefetched, mut beginning, stale, mut spares) = {
         let state = &mut *cx.session.transaction();
         let block = state.block.as_mut().expect("a transaction is part of a block");
         (block.is_unused, block.has_only_locked) = (false, false);
@@ -96,7 +96,14 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             ..TxnOptions::default()
         };
         let stale = state.stale.filter(|stale| options.as_of == Some(stale.timestamp.at));
-        (options, block.explicit, state.prefetched.take(), state.beginning.take(), stale)
+        (
+            options,
+            block.explicit,
+            state.prefetched.take(),
+            state.beginning.take(),
+            stale,
+            std::mem::take(&mut state.spares),
+        )
     };
     let server = cx.server();
     let (txn, used) = loop {
@@ -120,7 +127,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             _ if is_explicit => cx.guard(client.begin_block(options)).await?,
             _ => cx.guard(client.begin(options)).await?,
         };
-        let used = UsedTables::new(server.catalogs.clone(), txn.isolation());
+        let used = spares.used_tables(server, txn.isolation());
         cx.state().set_txn(&txn, &used);
         if stale.is_some() || !server.running.has_missed(txn.id()) {
             break (txn, used);
@@ -128,12 +135,13 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     };
     txn.set_schema_guard(used.clone());
     txn.depend_on_lease(cx.state().advisory.held_since());
-    let (open, ends_seen) = {
+    cx.session.row_ids.store(0, Ordering::Relaxed);
+    let open = Open { announcer: spares.announcer(server, txn.id()), txn: Arc::new(txn), used };
+    let ends_seen = {
         let state = &mut *cx.session.transaction();
-        let open = Open::new(server, txn, used, &mut state.spares);
         let block = state.block.as_mut().expect("a transaction is part of a block");
         block.set_open(open.clone());
-        (open, block.ends_seen)
+        block.ends_seen
     };
     cx.session.catalog.note_snapshot(Some(ends_seen));
     Ok(open)
@@ -145,7 +153,10 @@ pub async fn catalog_of(cx: &StatementContext, open: &Open) -> SqlResult<Arc<Cat
 }
 
 pub async fn catalog_at(cx: &StatementContext, timestamp: txn::CatalogTimestamp) -> SqlResult<Arc<Catalog>> {
-    let catalog = cx.guard(cx.session.catalog.move_to(timestamp)).await?;
+    let mut catalog = cx.catalog();
+    if timestamp.unsettled || timestamp.catalog != catalog.base() {
+        catalog = Box::pin(cx.guard(cx.session.catalog.move_to(timestamp))).await?;
+    }
     if cx.state().is_job {
         cx.state().pinned_names.lock().check(&catalog, cx.state().database.oid)?;
     }

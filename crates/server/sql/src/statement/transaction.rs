@@ -24,8 +24,14 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     session.catalog.begin();
     let state = &mut *session.transaction();
     let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
-    let block =
-        state.block.insert(Block::new(explicit, modes.unwrap_or(defaults), settings, began_at, &mut state.spares));
+    let modes = modes.unwrap_or(defaults);
+    let block = state.block.insert(match state.spare_block.take() {
+        Some(mut spare) => {
+            spare.renew(explicit, modes, settings, began_at);
+            spare
+        }
+        None => Box::new(Block::new(explicit, modes, settings, began_at, session.ctids.clone())),
+    });
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
 }
@@ -68,6 +74,7 @@ pub async fn abort(session: &SessionContext) {
         open.rollback().await;
     }
     release_advisory_locks(session).await;
+    session.transaction().recycle(block);
 }
 
 /// Takes the transaction out of the block, so that another one can begin in it. The caller rolls it back.

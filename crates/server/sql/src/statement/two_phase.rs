@@ -74,10 +74,10 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     session.portals.close_in_block();
     drop(session.block(|block| block.take_open()));
     let catalog = session.catalog.current();
-    let (txn, announcer) = open.for_commit(&catalog, &mut session.transaction().spares);
+    let (txn, tables) = open.for_commit(&catalog);
     let prepared = send(cx, txn?, Preparation { row: row.clone(), locks, count_max }).await;
     if prepared.is_ok()
-        && let Err(error) = announcer.keep_until_decided(&row).await
+        && let Err(error) = tables.announcer.keep_until_decided(&row).await
     {
         tracing::warn!(%error, "could not announce the table locks of a prepared transaction");
     }

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use catalog_store::UsedTables;
 use env::FastPath;
 use sqlstate::{Retry, SqlResult};
 use txn::{CatalogTimestamp, TxnOptions};
@@ -13,6 +12,7 @@ use txn::{CatalogTimestamp, TxnOptions};
 use super::block::Open;
 use super::execution::Consumer;
 use super::snapshot::StatementSnapshot;
+use super::spare::Spares;
 use super::{Execution, Prefetched, Request, StatementContext, runner, transaction};
 
 /// Whether to try [`read`]. If the oracle is on this node, its timestamp is kept for the statement's transaction instead.
@@ -58,14 +58,17 @@ async fn try_read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Opti
     let known = CatalogTimestamp { at: catalog.base(), catalog: catalog.base(), unsettled: false };
     let options = TxnOptions { read_only: true, fast_paths: cx.fast_paths().clone(), ..TxnOptions::default() };
     let txn = server.config.txn.begin_undated(known, options);
-    let (reads, used) = (txn.snapshot(), UsedTables::new(server.catalogs.clone(), txn.isolation()));
-    let open = Open::new(server, txn, used, &mut cx.session.transaction().spares);
+    let (reads, mut spares) = (txn.snapshot(), std::mem::take(&mut cx.session.transaction().spares));
+    let (used, announcer) = (spares.used_tables(server, txn.isolation()), spares.announcer(server, txn.id()));
+    let open = Open { txn: Arc::new(txn), used, announcer };
     let snapshot = StatementSnapshot { open, catalog, reads };
     let mut execution = runner::open(cx, &snapshot, invocation, Consumer::Draining).await?;
     execution.materialize().await?;
     let StatementSnapshot { open, catalog, .. } = snapshot;
-    let (txn, _announcer) = open.for_commit(&catalog, &mut cx.session.transaction().spares);
+    let (txn, tables) = open.for_commit(&catalog);
     txn?.commit().await?;
+    let spares = Spares::of(cx.state(), tables);
+    cx.session.transaction().spares = spares;
     let is_current = Arc::ptr_eq(&cx.latest_catalog().await?, &catalog);
     Ok(is_current.then_some(execution).inspect(|_| cx.fast_paths().count(FastPath::UndatedRead)))
 }

@@ -156,10 +156,24 @@ impl DeferredChecks {
         Ok(())
     }
 
+    /// True if it is like a new one, and so can serve another transaction.
+    pub fn is_unused(&self) -> bool {
+        let State { current, at_statement: _, used, waiting, unchecked: _, claims } = &*self.0.lock();
+        let has_modes = current.modes.all.is_some() || !current.modes.named.is_empty();
+        used.is_empty() && !has_modes && waiting.is_empty() && claims.is_none()
+    }
+
+    /// False if the transaction has never had an event.
+    pub fn has_had_events(&self) -> bool {
+        !self.0.lock().used.is_empty()
+    }
+
     /// Marks the point that [`DeferredChecks::restart_statement`] returns to.
     pub fn begin_statement(&self) {
         let state = &mut *self.0.lock();
-        state.at_statement = state.current.events.clone();
+        if !state.used.is_empty() {
+            state.at_statement = state.current.events.clone();
+        }
     }
 
     pub fn restart_statement(&self) {
@@ -183,8 +197,10 @@ impl DeferredChecks {
     /// Discards the events for a retry of the transaction. The modes of SET CONSTRAINTS remain.
     pub fn forget(&self) {
         let mut state = self.0.lock();
-        state.current.events.clear();
-        state.at_statement.clear();
+        if !state.used.is_empty() {
+            state.current.events.clear();
+            state.at_statement.clear();
+        }
     }
 
     /// SET CONSTRAINTS; `None` is ALL.

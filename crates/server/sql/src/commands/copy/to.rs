@@ -53,7 +53,7 @@ pub async fn run(
     // No row can be taken back, so a statement that may restart must have finished before the first is sent.
     let may_restart = invocation.planned.locks || invocation.planned.calls_volatile_routine;
     let consumer = if may_restart { Consumer::Portal { first: usize::MAX } } else { Consumer::Draining };
-    let ctids = snapshot.open.ctids.clone();
+    let ctids = &cx.session().ctids;
     let _export = (!may_restart && !invocation.planned.writes).then(|| ctids.export());
     let mut execution = runner::open(cx, &snapshot, invocation, consumer).await?;
     let (mut scope, mut styles) = (cx.eval_scope(), execution.take_styles());
