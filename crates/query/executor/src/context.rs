@@ -34,8 +34,8 @@ pub struct Context {
 /// The part of the context that is constant while a statement runs.
 pub struct Shared {
     pub env: Env,
-    pub txn: Arc<Transaction>,
-    pub snapshot: Arc<RegisteredSnapshot>,
+    /// `None` only between the runs of a compiled statement.
+    pub view: Option<TransactionView>,
     pub catalog: Arc<Catalog>,
     pub memory: Budget,
     pub cancel: Arc<CancelToken>,
@@ -62,14 +62,45 @@ pub struct Shared {
     pub pace: Arc<Pace>,
 }
 
+/// A transaction, and the snapshot at which a statement reads it.
+pub struct TransactionView {
+    snapshot: RegisteredSnapshot,
+    txn: Arc<Transaction>,
+}
+
+impl TransactionView {
+    #[inline]
+    pub fn new(txn: Arc<Transaction>, snapshot: Snapshot) -> TransactionView {
+        TransactionView { snapshot: txn.register(snapshot), txn }
+    }
+
+    /// The view at the transaction's present snapshot.
+    pub(crate) fn of(txn: Transaction) -> TransactionView {
+        let snapshot = txn.snapshot();
+        TransactionView::new(Arc::new(txn), snapshot)
+    }
+}
+
 impl Context {
+    #[inline]
+    fn view(&self) -> &TransactionView {
+        self.shared.view.as_ref().expect("a running statement has a transaction")
+    }
+
+    #[inline]
     pub fn txn(&self) -> &Transaction {
-        &self.shared.txn
+        self.shared_txn()
+    }
+
+    /// The transaction cannot commit while a clone of this exists.
+    #[inline]
+    pub fn shared_txn(&self) -> &Arc<Transaction> {
+        &self.view().txn
     }
 
     #[inline]
     pub fn fast_paths(&self) -> &FastPaths {
-        self.shared.txn.fast_paths()
+        self.txn().fast_paths()
     }
 
     /// Whether the scan is large enough to run as a fragment.
@@ -88,7 +119,7 @@ impl Context {
     }
 
     pub fn snapshot(&self) -> Snapshot {
-        self.shared.snapshot.get()
+        self.view().snapshot.get()
     }
 
     /// True under `session_replication_role = replica`.
@@ -135,9 +166,8 @@ impl Context {
         let shared = &*self.shared;
         let shared = Shared {
             env: shared.env.clone(),
-            txn: shared.txn.clone(),
+            view: Some(TransactionView::new(self.shared_txn().clone(), self.snapshot())),
             host: shared.host.with_catalog(catalog.clone()),
-            snapshot: shared.snapshot.clone(),
             autocommit: false,
             discards_errors: false,
             is_schema_change: true,
@@ -185,7 +215,7 @@ impl Context {
         let mut context = self.with_catalog(session.session_catalog());
         let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
         let snapshot = Snapshot { timestamp: self.txn().timestamp().at, ..self.snapshot() };
-        shared.snapshot = Arc::new(self.txn().register(snapshot));
+        shared.view = Some(TransactionView::new(self.shared_txn().clone(), snapshot));
         (shared.deferred, shared.is_schema_change) = (self.shared.deferred.clone(), self.shared.is_schema_change);
         Ok(Some(context))
     }
@@ -194,8 +224,7 @@ impl Context {
     pub(crate) fn reading_through(&self, txn: Transaction, catalog: Arc<Catalog>) -> Context {
         let mut context = self.with_catalog(catalog);
         let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
-        shared.snapshot = Arc::new(txn.register(txn.snapshot()));
-        (shared.txn, shared.is_schema_change) = (Arc::new(txn), false);
+        (shared.view, shared.is_schema_change) = (Some(TransactionView::of(txn)), false);
         context
     }
 

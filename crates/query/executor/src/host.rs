@@ -2,6 +2,7 @@
 //!
 //! Every plan runs on a [`Host`]. A statement also has a [`Session`], but the task that a shuffle starts on another node has none.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use catalog::{Catalog, Table, TableDescriptor, TableUse};
@@ -31,7 +32,7 @@ pub trait SettingsMark: Send + Sync {
 }
 
 /// What every plan needs, wherever it runs.
-pub trait Host: Send + Sync {
+pub trait Host: Any + Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
     fn environment(&self) -> &dyn Environment;
 

@@ -63,7 +63,7 @@ pub mod write;
 pub use batch::{BATCH_ROWS, Batch, Rows};
 pub use batch::{datum_bytes, row_bytes};
 pub use cancel::{CancelToken, GRACE_PERIOD, TransactionTimer, timed_out};
-pub use context::{Context, HeldRows, Shared};
+pub use context::{Context, HeldRows, Shared, TransactionView};
 pub use ctid::Ctids;
 pub use deferred_error::is_caused_by_row;
 pub use demand::Demand;

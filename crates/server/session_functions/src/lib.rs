@@ -23,7 +23,7 @@ mod table;
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, Principal, SearchPath};
-use env::sync::Mutex;
+use env::sync::{Mutex, MutexGuard};
 use executor::Ctids;
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
@@ -49,10 +49,21 @@ pub struct Functions {
     pub calls_as_owner: bool,
     /// `None` outside a running plan.
     pub own_statistics: Option<Arc<UncommittedStatistics>>,
-    ctids: Option<Arc<Ctids>>,
+    /// `None` outside a running plan.
+    pub ctids: Option<Arc<Ctids>>,
     /// See [`Environment::at_statement_start`].
     at_start: OnceLock<Box<Functions>>,
-    sequences: Mutex<StatementSequences>,
+    sequences: OnDemand<StatementSequences>,
+}
+
+/// State that most statements neither create nor drop.
+#[derive(Default)]
+struct OnDemand<T>(OnceLock<Mutex<T>>);
+
+impl<T: Default> OnDemand<T> {
+    fn lock(&self) -> MutexGuard<'_, T> {
+        self.0.get_or_init(Mutex::default).lock()
+    }
 }
 
 /// The properties of the transaction block that restrict some functions.
@@ -67,26 +78,27 @@ pub struct BlockStatus {
 
 /// An evaluation context outside a plan, for converting parameters and results.
 pub struct EvalScope {
-    functions: Functions,
+    functions: Arc<Functions>,
     transaction_time: i64,
     statement_time: i64,
 }
 
 impl EvalScope {
-    pub fn new(functions: Functions, transaction_time: i64, statement_time: i64) -> EvalScope {
+    pub fn new(functions: Arc<Functions>, transaction_time: i64, statement_time: i64) -> EvalScope {
         EvalScope { functions, transaction_time, statement_time }
     }
 
     /// Adopts the session's settings, which computing rows may have changed.
     pub fn refresh(&mut self) {
-        let active = self.functions.state.active();
-        if !Arc::ptr_eq(&active, self.functions.settings.at_start()) {
-            self.functions.settings = StatementSettings::new(active);
+        let Functions { server, state, catalog, settings, .. } = &*self.functions;
+        if !state.settings(|now| Arc::ptr_eq(now.active(), settings.at_start())) {
+            self.functions = Arc::new(Functions::new(server.clone(), state.clone(), catalog.clone()));
         }
     }
 
+    #[inline]
     pub fn eval(&self) -> EvalContext<'_> {
-        EvalContext::new(self.functions.settings.eval(), &self.functions)
+        EvalContext::new(self.functions.settings.eval(), &*self.functions)
             .with_times(self.statement_time, self.transaction_time)
     }
 }
@@ -106,25 +118,31 @@ impl Functions {
             own_statistics: None,
             ctids: None,
             at_start: OnceLock::new(),
-            sequences: Mutex::default(),
+            sequences: OnDemand::default(),
         }
     }
 
-    /// Makes these the functions of a running plan.
-    pub fn enter(
-        &mut self,
-        block: BlockStatus,
-        trigger_depth: u16,
-        planned: Option<Arc<Planned>>,
-        ctids: Option<Arc<Ctids>>,
-    ) {
-        (self.block, self.trigger_depth, self.planned, self.ctids) = (block, trigger_depth, planned, ctids);
+    /// Begins a run of a plan, under the session's present settings.
+    pub fn enter(&mut self, block: BlockStatus, trigger_depth: u16) {
+        (self.block, self.trigger_depth) = (block, trigger_depth);
+        self.state.settings(|now| self.settings.start_with(now.active()));
+    }
+
+    /// Forgets all that belongs to the run that has ended.
+    pub fn leave(&mut self) {
+        self.settings.forget_changes();
+        self.own_statistics = None;
+        self.at_start.take();
+        if self.sequences.0.get().is_some() {
+            self.sequences = OnDemand::default();
+        }
     }
 
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Functions {
         let mut functions = Functions::new(self.server.clone(), self.state.clone(), catalog);
         (functions.calls_as_owner, functions.own_statistics) = (self.calls_as_owner, self.own_statistics.clone());
-        functions.enter(self.block, self.trigger_depth, self.planned.clone(), self.ctids.clone());
+        (functions.planned, functions.ctids) = (self.planned.clone(), self.ctids.clone());
+        functions.enter(self.block, self.trigger_depth);
         functions
     }
 

@@ -74,6 +74,21 @@ impl StatementSettings {
         StatementSettings { first: Version::new(active), changes: OnceLock::new() }
     }
 
+    /// Begins another statement, which has made no changes yet.
+    pub fn start_with(&mut self, active: &Arc<Active>) {
+        debug_assert!(self.changes.get().is_none() && self.first.path.get().is_none());
+        if !Arc::ptr_eq(&self.first.active, active) {
+            self.first.active = active.clone();
+        }
+    }
+
+    /// Frees the later versions, and the search path, which depends on the role.
+    pub fn forget_changes(&mut self) {
+        if self.changes.get().is_some() || self.first.path.get().is_some() {
+            *self = StatementSettings::new(self.first.active.clone());
+        }
+    }
+
     /// The settings when the statement began.
     pub fn at_start(&self) -> &Arc<Active> {
         &self.first.active

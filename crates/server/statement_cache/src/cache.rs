@@ -77,7 +77,7 @@ impl StatementCache {
 
     /// Keeps a plan of `prepared` in place of the one for the same settings, unless it is huge. It may be evicted at any time.
     pub fn keep_plan(&self, prepared: &Prepared, planned: &Arc<Planned>) {
-        planned.keep_in(&prepared.plans, planned.settings().clone(), &self.plans);
+        prepared.keep(planned, &self.plans);
     }
 
     /// Finds or parses the text of a Query message.

@@ -9,6 +9,7 @@ mod plan_table;
 mod planned;
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
@@ -23,7 +24,7 @@ pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
 use self::literals::TemplateLiteral;
 pub use self::plan_statistics::{Optimiser, PlanStatistics};
-use self::plan_table::SharedTable;
+use self::plan_table::{PlanBudget, SharedTable};
 pub use self::planned::{PlanSettings, Planned};
 
 /// One parsed statement.
@@ -59,6 +60,7 @@ pub struct Prepared {
     pub query_literal_settings: Option<Arc<PlanSettings>>,
     /// Sessions share statements, and each role, database and search path needs its own plan.
     plans: SharedTable<Arc<PlanSettings>, Planned>,
+    had_one_row_at_most: AtomicBool,
 }
 
 impl Prepared {
@@ -93,6 +95,7 @@ impl Prepared {
             relations: Vec::new(),
             literals: None,
             plans: Arc::default(),
+            had_one_row_at_most: AtomicBool::new(false),
         }
     }
 
@@ -148,7 +151,7 @@ impl Prepared {
         let analysis = Some(RwLock::new(Some(planned.clone())));
         let copy = Prepared { range, parameter, analysis, ..self.part(statement.clone()) };
         if let Some(budget) = planned.statistics.budget() {
-            planned.keep_in(&copy.plans, planned.settings().clone(), budget);
+            copy.keep(planned, budget);
         }
         Arc::new(copy)
     }
@@ -218,7 +221,13 @@ impl Prepared {
         self.plans.read().get(settings).filter(|planned| planned.is_current(catalog)).cloned()
     }
 
+    fn keep(&self, planned: &Arc<Planned>, budget: &Arc<PlanBudget>) {
+        planned.keep_in(&self.plans, planned.settings().clone(), budget);
+        self.had_one_row_at_most.store(planned.has_one_row_at_most, Relaxed);
+    }
+
     pub fn forget_plans(&self) {
+        self.had_one_row_at_most.store(false, Relaxed);
         *self.plans.write() = Default::default();
         *self.redeclared.write() = None;
         if let Some(analysis) = &self.analysis {
@@ -228,7 +237,7 @@ impl Prepared {
 
     /// [`Planned::has_one_row_at_most`] of its newest plan, which the plan under the current catalog very likely shares.
     pub fn had_one_row_at_most(&self) -> bool {
-        self.plans.read().newest().is_some_and(|planned| planned.has_one_row_at_most)
+        self.had_one_row_at_most.load(Relaxed)
     }
 
     /// True for a statement in the body of a routine or of a DO block.

@@ -142,6 +142,12 @@ impl PlanStatistics {
         !self.sensitivity.is_empty()
     }
 
+    /// False if the plan serves all values of its parameters.
+    #[inline]
+    pub fn has_variants(&self) -> bool {
+        !self.parameter_tests.is_empty() || self.partition_plans.are_needed() || self.depends_on_parameters()
+    }
+
     /// The plan for the parameters in `eval`, unless it is this one. `make` plans it if no similar values have been seen.
     pub fn variant(
         &self,

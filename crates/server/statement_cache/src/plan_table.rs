@@ -23,8 +23,6 @@ pub(crate) type SharedTable<K, P> = Arc<RwLock<PlanTable<K, P>>>;
 
 pub(crate) struct PlanTable<K, P> {
     entries: HashMap<K, Entry<P>, FixedState>,
-    /// One of the plans, unless there is none: the newest, until that is evicted.
-    newest: Option<Arc<P>>,
 }
 
 struct Entry<P> {
@@ -42,7 +40,7 @@ struct Ticket {
 
 impl<K, P> Default for PlanTable<K, P> {
     fn default() -> Self {
-        PlanTable { entries: HashMap::default(), newest: None }
+        PlanTable { entries: HashMap::default() }
     }
 }
 
@@ -58,13 +56,8 @@ impl<K: Hash + Eq, P> PlanTable<K, P> {
         Some(plan)
     }
 
-    pub fn newest(&self) -> Option<&Arc<P>> {
-        self.newest.as_ref()
-    }
-
     /// Returns the entry that it replaces.
     fn insert(&mut self, key: K, entry: Entry<P>) -> Option<Entry<P>> {
-        self.newest = Some(entry.plan.clone());
         self.entries.insert(key, entry)
     }
 
@@ -74,9 +67,6 @@ impl<K: Hash + Eq, P> PlanTable<K, P> {
             hash_map::Entry::Occupied(found) if Arc::ptr_eq(&found.get().ticket, ticket) => found.remove(),
             _ => return None,
         };
-        if self.newest.as_ref().is_some_and(|newest| Arc::ptr_eq(newest, &removed.plan)) {
-            self.newest = self.entries.values().next().map(|entry| entry.plan.clone());
-        }
         if self.entries.len() < self.entries.capacity() / 8 {
             self.entries.shrink_to_fit();
         }
@@ -180,7 +170,6 @@ mod tests {
         assert!(first.read().get(&0).is_some());
         keep(&budget, &second, 7, 3);
         assert_eq!((keys(&first), keys(&second)), (vec![0], vec![7]));
-        assert_eq!(first.read().newest(), Some(&Arc::new(0)));
         keep(&budget, &second, 8, 5);
         assert_eq!((keys(&first), keys(&second)), (vec![0], vec![7]), "a plan that cannot fit evicts none");
     }

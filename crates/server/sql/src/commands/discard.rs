@@ -22,7 +22,7 @@ pub async fn run(cx: &StatementContext, what: Discard) -> SqlResult<Execution> {
             "DISCARD ALL"
         }
         Discard::Plans => {
-            session.statements.forget_plans();
+            session.forget_plans();
             "DISCARD PLANS"
         }
         Discard::Sequences => {

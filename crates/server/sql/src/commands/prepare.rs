@@ -42,7 +42,7 @@ pub async fn execute(cx: &StatementContext, name: &str, args: &[Expr], command: 
     let statement = find(cx, name, args)?;
     let mut snapshot = history::begin_prepared(cx, &statement.prepared).await?;
     let params = &evaluate(cx, &snapshot, args, statement.param_types(), command).await?;
-    let request = Request { described: statement.described.as_deref(), ..Request::new(&statement.prepared, params) };
+    let request = Request { described: statement.described.as_ref(), ..Request::new(&statement.prepared, params) };
     let invocation = runner::admit(cx, request, &mut snapshot).await?;
     runner::open(cx, &snapshot, invocation, if cx.is_nested() { Consumer::Routine } else { Consumer::Draining }).await
 }

@@ -94,7 +94,7 @@ impl Session {
             Some(Utility::Begin { .. } | Utility::Commit { .. }) => None,
             _ => commands::result_fields(&self.statement_context(Placement::default()), prepared).await?,
         };
-        Ok(ResultShape::Command { tag: "".into(), fields })
+        Ok(ResultShape::Command { tag: "".into(), fields: fields.map(Vec::into_boxed_slice) })
     }
 
     /// [`Session::bind_message`] for results in the text format.
@@ -216,7 +216,7 @@ impl Session {
         let commits = std::mem::take(&mut self.sync_follows) || !has_block && prepared.commits_at_once();
         let placement = Placement { is_alone: commits && !has_block, commits, in_message: false };
         if let Some(params) = &params {
-            let request = Request::bound(&prepared, params, described.as_deref());
+            let request = Request::bound(&prepared, params, described.as_ref());
             let stored = {
                 let mut results = match rows_max {
                     usize::MAX => ResultWriter::new(out, false),
@@ -251,7 +251,7 @@ impl Session {
         self.admission.admit(cx, &portal.prepared).await?;
         let is_first = matches!(portal.progress, Progress::Bound(_));
         if let Progress::Bound(params) = &portal.progress {
-            let request = Request::bound(&portal.prepared, params, portal.described.as_deref());
+            let request = Request::bound(&portal.prepared, params, portal.described.as_ref());
             let execution = retry(cx, Unit::Statement, &mut OpenPortal { request, first: rows_max }).await?;
             portal.progress = Progress::Running(Box::new(execution));
         }

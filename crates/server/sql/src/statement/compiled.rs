@@ -1,31 +1,34 @@
-//! Compiled statements: the open operators of plans, which a session keeps for their next execution.
+//! Compiled statements: the plans that a session runs repeatedly, each with its open operators and their context.
 //!
-//! A plan is specific to a role and to the settings that planning reads. Its operators also depend on the session's
-//! [`Conditions`]. The session counts the changes of those, and operators stay valid for as long as that counter, the *epoch*,
-//! has the value under which they were opened.
+//! The session counts the changes of its [`Conditions`]. While that counter, the *epoch*, stays the same, a statement has the plan
+//! of its last execution, whose privileges and result columns have been checked. Only the plan's statistics can still expire.
+//! After a change of the role or of a setting the plan is looked up again, and keeps its operators if it is the same.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
 
 use catalog::Catalog;
 use env::sync::Mutex;
-use env::{Budget, FastPath, FastPathMode};
-use executor::{Batch, BoxOperator, Context, Demand, OnNewer, Pace, PlanRef, Scope};
+use env::{FastPath, FastPathMode};
+use executor::{Batch, BoxOperator, Context, Demand, OnNewer, PlanRef, Scope};
 use foldhash::fast::FixedState;
-use gateway::{Server, SessionState};
 use hashbrown::HashMap;
-use settings::Active;
 use sqlstate::SqlResult;
+use types::Datum;
 
-use super::Planned;
+use super::snapshot::StatementSnapshot;
+use super::{Planned, Prepared, StatementContext, host};
 
 /// A session forgets its compiled statements when their plans together exceed this size. Operators are taken to be as large as
 /// their plan, and no smaller than the minimum.
 const BYTES_MAX: usize = 2 << 20;
-const STATEMENT_BYTES_MIN: usize = 4 << 10;
+const PLAN_BYTES_MIN: usize = 4 << 10;
+
+/// A [`Link`] keeps two allocations from being freed.
+const LINK_BYTES: usize = size_of::<Prepared>() + size_of::<Planned>();
 
 /// The choices with which the operators of a plan are opened.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Opening {
     pub on_newer: OnNewer,
     /// The consumer may stop early.
@@ -33,60 +36,147 @@ pub(super) struct Opening {
 }
 
 pub(super) struct Compiled {
-    pub root: BoxOperator,
-    /// Limits the rows that are produced ahead of the consumer.
-    pub demand: Demand,
-    /// The number of rows that the consumer takes before it may change settings.
-    pub unchanged_for: Demand,
-    pub resources: Resources,
-    planned: Arc<Planned>,
-    opening: Opening,
+    pub planned: Arc<Planned>,
+    may_reset: bool,
+    /// `None` while they run. A recursive routine opens more.
+    idle: Mutex<Option<Box<Tree>>>,
 }
 
-/// What a top-level statement has for itself. Nested ones use those of their caller.
-#[derive(Default)]
-pub(super) struct Resources {
-    memory: Option<Budget>,
-    pace: Option<Arc<Pace>>,
+/// Open operators with their context.
+pub(super) struct Tree {
+    pub root: BoxOperator,
+    pub ctx: Context,
+    /// Limits the rows that are produced ahead of the consumer.
+    demand: Demand,
+    /// The number of rows that the consumer takes before it may change settings.
+    unchanged_for: Demand,
+    /// The most that `unchanged_for` may be.
+    pub unchanged_max: usize,
+    /// See [`Execution::detach`](super::Execution::detach).
+    pub is_detached: bool,
+    opening: Opening,
+    /// Set while it runs, if it may be used again.
+    owner: Option<Arc<Compiled>>,
 }
 
 /// The operators of a running statement. Dropping this returns them to their session, unless they have failed.
-pub(super) struct Operators {
-    /// `None` only while it is dropped.
-    compiled: Option<Box<Compiled>>,
-    /// With the epoch of the operators.
-    owner: Option<(Arc<CompiledStatements>, u64)>,
-}
+pub(super) struct Operators(Option<Box<Tree>>);
 
 #[derive(Default)]
 pub(super) struct CompiledStatements(Mutex<Table>);
 
+/// The maps are by address. Each entry keeps the allocation of its key.
 #[derive(Default)]
 struct Table {
     epoch: u64,
     conditions: Option<Conditions>,
-    /// By the address of the plan, which the entry keeps alive.
-    idle: HashMap<(usize, Opening), Box<Compiled>, FixedState>,
+    /// Keeps the address in `conditions` from being used again.
+    _catalog: Weak<Catalog>,
+    by_plan: HashMap<usize, Arc<Compiled>, FixedState>,
+    by_statement: HashMap<usize, Link, FixedState>,
     bytes: usize,
 }
 
-/// What operators may depend on besides their plan.
+/// The generic plan of a statement in one epoch.
+struct Link {
+    epoch: u64,
+    compiled: Arc<Compiled>,
+    /// The plan with whose parameter types and result columns it agrees.
+    described: Option<Weak<Planned>>,
+    _prepared: Weak<Prepared>,
+}
+
+/// A statement, with the plan that its client was told.
+#[derive(Clone, Copy)]
+pub(super) struct StatementKey<'a> {
+    pub prepared: &'a Arc<Prepared>,
+    pub described: Option<&'a Arc<Planned>>,
+}
+
+/// All that decides the plan of a statement, besides the statistics of the node.
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Conditions {
-    catalog: Weak<Catalog>,
+    of_operators: OperatorConditions,
+    settings_generation: u64,
+    own_statistics: u64,
+}
+
+/// All that operators may depend on besides their plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct OperatorConditions {
+    catalog: usize,
     is_replica: bool,
     fast_paths: FastPathMode,
 }
 
 impl Operators {
     /// Operators that are not kept, so their scope may hold a profile or transition tables.
-    pub fn for_one_run(planned: &Arc<Planned>, opening: Opening, scope: Scope) -> SqlResult<Operators> {
-        Ok(Operators { compiled: Some(Compiled::open(planned, opening, scope)?), owner: None })
+    pub fn for_one_run(
+        cx: &StatementContext,
+        snapshot: &StatementSnapshot,
+        planned: &Arc<Planned>,
+        opening: Opening,
+        scope: Scope,
+    ) -> SqlResult<Operators> {
+        let demand_if = |is_limited: bool| if is_limited { Demand::adjustable() } else { Demand::default() };
+        let demand = demand_if(opening.is_demanded);
+        let unchanged_for = demand_if(opening.is_demanded && !planned.writes && planned.setting_use.reads());
+        let scope = scope
+            .with_on_newer(opening.on_newer)
+            .running_statements(planned.calls_volatile_routine)
+            .using_settings(planned.setting_use, unchanged_for.clone());
+        let root = executor::open_for(&PlanRef::within(planned.clone(), |planned| &planned.plan), &scope, &demand)?;
+        let ctx = host::executor_context(cx, snapshot, Some(planned));
+        let (unchanged_max, is_detached, owner) = (usize::MAX, false, None);
+        let tree = Tree { root, ctx, demand, unchanged_for, unchanged_max, is_detached, opening, owner };
+        Ok(Operators(Some(Box::new(tree))))
+    }
+}
+
+impl Deref for Operators {
+    type Target = Tree;
+
+    fn deref(&self) -> &Tree {
+        self.0.as_ref().expect("it is only taken on drop")
+    }
+}
+
+impl DerefMut for Operators {
+    fn deref_mut(&mut self) -> &mut Tree {
+        self.0.as_mut().expect("it is only taken on drop")
+    }
+}
+
+impl Drop for Operators {
+    fn drop(&mut self) {
+        if let Some(mut tree) = self.0.take()
+            && let Some(owner) = tree.owner.take()
+            && tree.root.reset()
+            && host::suspend(&mut tree.ctx)
+        {
+            tree.demand.set(usize::MAX);
+            tree.unchanged_for.set(usize::MAX);
+            tree.unchanged_max = usize::MAX;
+            let _dropped_without_the_lock = owner.idle.lock().replace(tree);
+        }
+    }
+}
+
+impl Tree {
+    /// Prepares the operators to compute `wanted` rows under the session's present settings.
+    pub fn request(&self, wanted: usize) -> SqlResult<()> {
+        self.demand.set(wanted);
+        if self.unchanged_for.is_always_all() {
+            return Ok(());
+        }
+        self.unchanged_for.set(wanted.min(self.unchanged_max));
+        self.ctx.session()?.adopt_settings()
     }
 
     /// The operators are not reused if this fails or is abandoned.
-    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+    pub async fn next(&mut self) -> SqlResult<Option<Batch>> {
         let owner = self.owner.take();
-        let batch = self.root.next(ctx).await?;
+        let batch = self.root.next(&self.ctx).await?;
         self.owner = owner;
         Ok(batch)
     }
@@ -96,131 +186,144 @@ impl Operators {
     }
 }
 
-impl Deref for Operators {
-    type Target = Compiled;
-
-    fn deref(&self) -> &Compiled {
-        self.compiled.as_ref().expect("it is only taken on drop")
-    }
-}
-
-impl DerefMut for Operators {
-    fn deref_mut(&mut self) -> &mut Compiled {
-        self.compiled.as_mut().expect("it is only taken on drop")
-    }
-}
-
-impl Drop for Operators {
-    fn drop(&mut self) {
-        if let (Some((owner, epoch)), Some(mut compiled)) = (self.owner.take(), self.compiled.take())
-            && compiled.root.reset()
-        {
-            compiled.demand.set(usize::MAX);
-            compiled.unchanged_for.set(usize::MAX);
-            owner.keep(epoch, compiled);
-        }
-    }
-}
-
 impl Compiled {
-    fn open(planned: &Arc<Planned>, opening: Opening, scope: Scope) -> SqlResult<Box<Compiled>> {
-        let demand_if = |is_limited: bool| if is_limited { Demand::adjustable() } else { Demand::default() };
-        let demand = demand_if(opening.is_demanded);
-        let unchanged_for = demand_if(opening.is_demanded && !planned.writes && planned.setting_use.reads());
-        let scope = scope
-            .with_on_newer(opening.on_newer)
-            .running_statements(planned.calls_volatile_routine)
-            .using_settings(planned.setting_use, unchanged_for.clone());
-        let root = executor::open_for(&PlanRef::within(planned.clone(), |planned| &planned.plan), &scope, &demand)?;
-        let (planned, resources) = (planned.clone(), Resources::default());
-        Ok(Box::new(Compiled { root, demand, unchanged_for, resources, planned, opening }))
+    /// The empty vector in which the last run has had its parameter slots.
+    pub fn take_slots(&self) -> Vec<Datum> {
+        self.idle.lock().as_mut().map(|tree| std::mem::take(&mut tree.ctx.params)).unwrap_or_default()
     }
 
-    fn bytes(&self) -> usize {
-        self.planned.bytes.max(STATEMENT_BYTES_MIN)
-    }
-}
-
-impl Resources {
-    /// An unused memory budget. That of a resource group is made each time, because the group may have changed.
-    pub fn budget(&mut self, server: &Server, settings: &Active) -> Budget {
-        if settings.resource_group.is_some() {
-            return server.statement_budget(settings);
-        }
-        self.memory.take_if(|kept| kept.used_bytes() > 0 || kept.limit_bytes() != settings.statement_memory);
-        self.memory.get_or_insert_with(|| server.statement_budget(settings)).clone()
-    }
-
-    pub fn pace(&mut self) -> Arc<Pace> {
-        match self.pace.as_mut().and_then(Arc::get_mut) {
-            Some(pace) => *pace = Pace::default(),
-            None => self.pace = None,
-        }
-        self.pace.get_or_insert_default().clone()
+    /// Takes the operators that the last run has left, or else opens them.
+    pub fn open(
+        self: Arc<Self>,
+        cx: &StatementContext,
+        snapshot: &StatementSnapshot,
+        opening: Opening,
+    ) -> SqlResult<Operators> {
+        let idle = self.idle.lock().take();
+        let fits = |tree: &Tree| tree.opening == opening && Arc::ptr_eq(&tree.ctx.shared.catalog, &snapshot.catalog);
+        let mut operators = match idle {
+            Some(mut tree) if fits(&tree) => {
+                cx.fast_paths().count(FastPath::CompiledStatement);
+                host::resume(&mut tree.ctx, cx, snapshot);
+                Operators(Some(tree))
+            }
+            _ => Operators::for_one_run(cx, snapshot, &self.planned, opening, Scope::default())?,
+        };
+        operators.owner = self.may_reset.then_some(self);
+        Ok(operators)
     }
 }
 
 impl CompiledStatements {
-    /// Takes the operators that the plan's last execution has left, or else opens them.
-    pub fn open(
-        self: &Arc<Self>,
-        state: &SessionState,
+    /// The statement's generic plan, if it is [linked](CompiledStatements::link) and still valid. Otherwise the present epoch.
+    pub fn find(
+        &self,
+        cx: &StatementContext,
+        catalog: &Arc<Catalog>,
+        key: StatementKey<'_>,
+    ) -> Result<Arc<Compiled>, u64> {
+        let conditions = Conditions::of(cx, catalog);
+        let table = &mut *self.0.lock();
+        table.follow(conditions, catalog);
+        let is_valid = |link: &&Link| {
+            link.epoch == table.epoch
+                && link.described.as_ref().map(Weak::as_ptr) == key.described.map(Arc::as_ptr)
+                && link.compiled.planned.statistics.is_current()
+        };
+        let link = table.by_statement.get(&address(key.prepared)).filter(is_valid);
+        link.map(|link| link.compiled.clone()).ok_or(table.epoch)
+    }
+
+    /// Notes the plan that was found and checked for a statement in `epoch`, if that plan is compiled.
+    pub fn link(&self, epoch: u64, key: StatementKey<'_>, planned: &Arc<Planned>) -> Option<Arc<Compiled>> {
+        let table = &mut *self.0.lock();
+        let compiled = table.by_plan.get(&address(planned)).filter(|_| epoch == table.epoch)?.clone();
+        if !table.by_statement.contains_key(&address(key.prepared)) && !table.charge(LINK_BYTES) {
+            return None;
+        }
+        let (described, _prepared) = (key.described.map(Arc::downgrade), Arc::downgrade(key.prepared));
+        table
+            .by_statement
+            .insert(address(key.prepared), Link { epoch, compiled: compiled.clone(), described, _prepared });
+        Some(compiled)
+    }
+
+    /// Counts a run of the plan, and compiles it if it has run often enough.
+    pub fn compile(
+        &self,
+        cx: &StatementContext,
         catalog: &Arc<Catalog>,
         planned: &Arc<Planned>,
-        opening: Opening,
-    ) -> SqlResult<Operators> {
-        if !state.fast_paths.allow(FastPath::CompiledStatement, planned.count_run()) {
-            return Operators::for_one_run(planned, opening, Scope::default());
+    ) -> Option<Arc<Compiled>> {
+        let bytes = planned.bytes.max(PLAN_BYTES_MIN);
+        // A proxy session runs one statement.
+        if !cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run())
+            || bytes > BYTES_MAX / 8
+            || cx.state().is_proxy()
+        {
+            return None;
         }
-        let (epoch, kept) = self.take(state, catalog, key(planned, opening));
-        let (is_reusable, compiled) = match kept.inspect(|_| state.fast_paths.count(FastPath::CompiledStatement)) {
-            Some(compiled) => (true, compiled),
-            None => (executor::may_reset(&planned.plan), Compiled::open(planned, opening, Scope::default())?),
-        };
-        Ok(Operators { compiled: Some(compiled), owner: is_reusable.then(|| (self.clone(), epoch)) })
-    }
-
-    /// Returns the present epoch too.
-    fn take(
-        &self,
-        state: &SessionState,
-        catalog: &Arc<Catalog>,
-        key: (usize, Opening),
-    ) -> (u64, Option<Box<Compiled>>) {
-        let (is_replica, fast_paths) = (state.settings(|it| it.active().is_replica), state.fast_paths.mode());
-        let hold = |known: &Conditions| {
-            std::ptr::eq(known.catalog.as_ptr(), Arc::as_ptr(catalog))
-                && (known.is_replica, known.fast_paths) == (is_replica, fast_paths)
-        };
+        let conditions = Conditions::of(cx, catalog);
         let table = &mut *self.0.lock();
-        if !table.conditions.as_ref().is_some_and(hold) {
-            let conditions = Some(Conditions { catalog: Arc::downgrade(catalog), is_replica, fast_paths });
-            *table = Table { epoch: table.epoch + 1, conditions, ..Table::default() };
+        table.follow(conditions, catalog);
+        if let Some(known) = table.by_plan.get(&address(planned)) {
+            return Some(known.clone());
         }
-        (table.epoch, table.idle.remove(&key).inspect(|compiled| table.bytes -= compiled.bytes()))
-    }
-
-    fn keep(&self, epoch: u64, compiled: Box<Compiled>) {
-        let (table, bytes) = (&mut *self.0.lock(), compiled.bytes());
-        if epoch != table.epoch || bytes > BYTES_MAX / 8 {
-            return;
+        let may_reset = executor::may_reset(&planned.plan);
+        let compiled = Arc::new(Compiled { planned: planned.clone(), may_reset, idle: Mutex::default() });
+        if table.charge(bytes) {
+            table.by_plan.insert(address(planned), compiled.clone());
         }
-        if table.bytes + bytes > BYTES_MAX {
-            table.idle.clear();
-            table.bytes = 0;
-        }
-        // A recursive routine has several runs of one plan.
-        if table.idle.insert(key(&compiled.planned, compiled.opening), compiled).is_none() {
-            table.bytes += bytes;
-        }
+        Some(compiled)
     }
 
     pub fn clear(&self) {
-        let table = &mut *self.0.lock();
-        *table = Table { epoch: table.epoch + 1, ..Table::default() };
+        self.0.lock().clear();
     }
 }
 
-fn key(planned: &Arc<Planned>, opening: Opening) -> (usize, Opening) {
-    (Arc::as_ptr(planned).addr(), opening)
+impl Table {
+    /// Begins a new epoch if the conditions have changed.
+    fn follow(&mut self, now: Conditions, catalog: &Arc<Catalog>) {
+        if self.conditions == Some(now) {
+            return;
+        }
+        if self.conditions.is_some_and(|before| before.of_operators != now.of_operators) {
+            self.clear();
+        }
+        (self.epoch, self.conditions, self._catalog) = (self.epoch + 1, Some(now), Arc::downgrade(catalog));
+    }
+
+    /// Empties a table that has no space for so many bytes, and returns false.
+    fn charge(&mut self, bytes: usize) -> bool {
+        self.bytes += bytes;
+        let fits = self.bytes <= BYTES_MAX;
+        if !fits {
+            self.clear();
+        }
+        fits
+    }
+
+    fn clear(&mut self) {
+        *self = Table { epoch: self.epoch + 1, ..Table::default() };
+    }
+}
+
+impl Conditions {
+    fn of(cx: &StatementContext, catalog: &Arc<Catalog>) -> Conditions {
+        let (settings_generation, is_replica) = cx.state().settings(|it| (it.generation(), it.active().is_replica));
+        Conditions {
+            of_operators: OperatorConditions {
+                catalog: address(catalog),
+                is_replica,
+                fast_paths: cx.fast_paths().mode(),
+            },
+            settings_generation,
+            own_statistics: cx.session.block(|block| block.statistics.version()).unwrap_or(0),
+        }
+    }
+}
+
+fn address<T>(shared: &Arc<T>) -> usize {
+    Arc::as_ptr(shared).addr()
 }

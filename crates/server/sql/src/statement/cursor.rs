@@ -129,7 +129,7 @@ async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
     };
     let fields = fields.to_vec();
     if let Progress::Bound(params) = &portal.progress {
-        let request = Request::bound(&portal.prepared, params, portal.described.as_deref());
+        let request = Request::bound(&portal.prepared, params, portal.described.as_ref());
         let execution = runner::start(cx, request, Consumer::Portal { first: 0 }, None).await?;
         portal.progress = Progress::Running(Box::new(execution));
     }

@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use executor::{Batch, Context, HeldRows, Profile};
+use executor::{Batch, HeldRows, Profile};
 use planner::plan::Field;
 use sqlstate::{Retry, SqlError, SqlResult};
 use types::Row;
 
 use super::Planned;
-use super::compiled::Operators;
+use super::compiled::{Operators, Tree};
 use super::row_styles::RowStyles;
 
 /// How the rows of a statement are going to be consumed.
@@ -31,7 +31,7 @@ pub enum Consumer<'a> {
 /// A started statement. It produces rows on demand, so rows that are never requested are not locked.
 pub struct Execution {
     shape: ResultShape,
-    running: Option<Running>,
+    running: Option<Operators>,
     ready: VecDeque<Row>,
     /// Charges materialized rows to the statement's memory budget.
     charge: Option<Box<HeldRows>>,
@@ -48,28 +48,7 @@ pub struct Execution {
 #[derive(Clone)]
 pub enum ResultShape {
     Planned(Arc<Planned>),
-    Command { tag: Cow<'static, str>, fields: Option<Vec<Field>> },
-}
-
-struct Running {
-    operators: Operators,
-    ctx: Context,
-    /// The most rows that the consumer takes before it may change settings.
-    unchanged_max: usize,
-    /// See [`Execution::detach`].
-    is_detached: bool,
-}
-
-impl Running {
-    /// Prepares the operators to compute `wanted` rows under the session's present settings.
-    fn request(&self, wanted: usize) -> SqlResult<()> {
-        self.operators.demand.set(wanted);
-        if self.operators.unchanged_for.is_always_all() {
-            return Ok(());
-        }
-        self.operators.unchanged_for.set(wanted.min(self.unchanged_max));
-        self.ctx.session()?.adopt_settings()
-    }
+    Command { tag: Cow<'static, str>, fields: Option<Box<[Field]>> },
 }
 
 impl ResultShape {
@@ -118,21 +97,21 @@ impl Execution {
     /// The result of a command that returns no rows.
     pub fn done(tag: impl Into<Cow<'static, str>>) -> Execution {
         let tag = tag.into();
-        let count = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
+        let digits = tag.bytes().rev().take_while(u8::is_ascii_digit).count();
+        let count = tag[tag.len() - digits..].parse().unwrap_or(0);
         Execution { count, ..Execution::new(ResultShape::Command { tag, fields: None }) }
     }
 
     /// The result of a command that has computed its rows.
     pub fn with_rows(tag: &str, fields: Vec<Field>, rows: Vec<Row>) -> Execution {
-        let shape = ResultShape::Command { tag: tag.to_owned().into(), fields: Some(fields) };
+        let shape = ResultShape::Command { tag: tag.to_owned().into(), fields: Some(fields.into()) };
         Execution { ready: rows.into(), ..Execution::new(shape) }
     }
 
-    pub(super) fn of_plan(planned: Arc<Planned>, operators: Operators, ctx: Context) -> Execution {
-        let running = Some(Running { operators, ctx, unchanged_max: usize::MAX, is_detached: false });
+    pub(super) fn of_plan(planned: Arc<Planned>, operators: Operators) -> Execution {
         let is_buffered_query = !planned.writes && (planned.locks || planned.calls_volatile_routine);
         let styles = (is_buffered_query && planned.setting_use.may_change_output()).then(Box::default);
-        Execution { running, styles, ..Execution::new(ResultShape::Planned(planned)) }
+        Execution { running: Some(operators), styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
     /// A write of `count` rows that has run on another node, with the rows of its RETURNING list.
@@ -264,9 +243,9 @@ impl Execution {
         let Some(mut running) = self.running.take_if(|_| may_detach) else { return Ok(false) };
         self.has_failed = true;
         running.request(usize::MAX)?;
-        let Running { operators, ctx, is_detached, .. } = &mut running;
-        operators.forgo_reuse();
-        if let Some(detaching) = operators.root.detach(ctx, usize::MAX) {
+        running.forgo_reuse();
+        let Tree { root, ctx, is_detached, .. } = &mut *running;
+        if let Some(detaching) = root.detach(ctx, usize::MAX) {
             detaching.await?;
             *is_detached = true;
         }
@@ -318,17 +297,16 @@ impl Execution {
         let Some(mut running) = self.running.take() else { return Ok(None) };
         self.has_failed = true;
         running.request(wanted)?;
-        let Running { operators, ctx, .. } = &mut running;
-        let batch = operators.next(ctx).await?;
+        let batch = running.next().await?;
         if let (Some(styles), Some(batch)) = (&mut self.styles, &batch) {
-            styles.record(ctx, batch.len())?;
+            styles.record(&running.ctx, batch.len())?;
         }
         self.has_failed = false;
         match &batch {
             // The root does not count changed rows if it only projects the RETURNING list of a nested write.
             Some(batch) if changes_rows => self.count += batch.len() as u64,
             Some(_) => {}
-            None => self.count = operators.root.changed().unwrap_or(self.count),
+            None => self.count = running.root.changed().unwrap_or(self.count),
         }
         self.running = Some(running).filter(|_| batch.is_some());
         Ok(batch)

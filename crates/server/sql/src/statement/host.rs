@@ -1,5 +1,6 @@
 //! Connects a running plan to its session.
 
+use std::any::Any;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -14,7 +15,9 @@ use executor::host::{
 };
 use executor::shuffle::Shuffling;
 use executor::write::TriggerCall;
-use executor::{CallMemo, Context, Host, RoutineResult, SettingsMark, SpillSpace, StoredRows};
+use executor::{
+    CallMemo, Context, Host, Pace, RoutineResult, SettingsMark, Shared, SpillSpace, StoredRows, TransactionView,
+};
 use functions::{Expr, Routine, Volatility};
 use monitor::proto::Progress;
 use planner::plan::view_request::ViewRequest;
@@ -25,7 +28,6 @@ use sqlstate::SqlResult;
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
-use super::compiled::Resources;
 use super::context::Caller;
 use super::restricted::Restriction;
 use super::settings_mark::MarkedSettings;
@@ -44,8 +46,16 @@ struct RunningCall {
 }
 
 struct SessionHost {
-    cx: StatementContext,
+    /// `None` between the runs of a compiled statement.
+    run: Option<Run>,
     functions: Functions,
+    /// The context's memory budget is neither that of a caller nor that of a resource group, so the next run may use it again.
+    has_own_memory: bool,
+}
+
+#[derive(Clone)]
+struct Run {
+    cx: StatementContext,
     used: Arc<UsedTables>,
 }
 
@@ -54,96 +64,146 @@ pub fn executor_context(
     cx: &StatementContext,
     snapshot: &StatementSnapshot,
     planned: Option<&Arc<Planned>>,
-    resources: &mut Resources,
 ) -> Context {
-    let StatementSnapshot { open, catalog, reads } = snapshot;
-    let mut host = Arc::new(SessionHost {
-        cx: cx.clone(),
-        functions: Functions::new(cx.server().clone(), cx.session.state.clone(), catalog.clone()),
-        used: open.used.clone(),
-    });
-    let functions = &mut Arc::get_mut(&mut host).expect("the host is new").functions;
-    functions.calls_as_owner = cx.calls_as_owner();
-    let (transaction_time, deferred, autocommit) = {
-        let state = cx.session.transaction();
-        let block = state.block.as_ref().expect("a transaction is part of a block");
-        functions.own_statistics = Some(block.statistics.clone());
-        functions.enter(block.status(), cx.trigger_depth, planned.cloned(), Some(cx.session.ctids.clone()));
-        (
-            block.began_at,
-            block.deferred.clone(),
-            cx.placement.is_alone && !block.explicit && state.retries.aborted.1 == 0,
-        )
-    };
-    let memory = match &cx.caller {
-        Some(caller) => caller.memory.clone(),
-        None => resources.budget(cx.server(), functions.settings.at_start()),
-    };
-    let shared = executor::Shared {
+    let (session, catalog) = (&cx.session, &snapshot.catalog);
+    let mut functions = Functions::new(cx.server().clone(), session.state.clone(), catalog.clone());
+    (functions.planned, functions.ctids) = (planned.cloned(), Some(session.ctids.clone()));
+    let (memory, has_own_memory) = budget(cx, functions.settings.at_start());
+    let mut shared = Shared {
         env: cx.env().clone(),
-        txn: open.txn.clone(),
-        snapshot: Arc::new(open.txn.register(*reads)),
+        view: None,
         catalog: catalog.clone(),
         memory,
         cancel: cx.state().cancel.clone(),
-        host,
-        statement_time: cx.started_at,
-        transaction_time,
+        host: Arc::new(SessionHost { run: None, functions, has_own_memory }),
+        statement_time: 0,
+        transaction_time: 0,
         is_schema_change: false,
-        autocommit,
+        autocommit: false,
         discards_errors: cx.state().is_proxy(),
-        row_ids: cx.session.row_ids.clone(),
+        row_ids: session.row_ids.clone(),
         has_met_large_values: false.into(),
-        deferred: Some(deferred).filter(|_| !cx.session.is_restricted()),
+        deferred: None,
         formats: planned.map(|planned| planned.formats.clone()).unwrap_or_default(),
         write_plans: planned.map(|planned| planned.write_plans.clone()).unwrap_or_default(),
-        ctids: cx.session.ctids.clone(),
+        ctids: session.ctids.clone(),
         calls: CallMemo::default(),
-        pace: cx.pace.clone().unwrap_or_else(|| resources.pace()),
+        pace: cx.pace.clone().unwrap_or_default(),
     };
+    begin_run(&mut shared, cx, snapshot, false);
     Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 }
 }
 
+/// Makes a context release its transaction and its session, and all else that belongs to one run. Returns false if it is still
+/// shared, and so cannot be [resumed](resume).
+pub(super) fn suspend(ctx: &mut Context) -> bool {
+    let Some(shared) = Arc::get_mut(&mut ctx.shared) else { return false };
+    let Some(host) = SessionHost::within(&mut shared.host) else { return false };
+    host.run = None;
+    host.functions.leave();
+    (shared.view, shared.deferred, shared.has_met_large_values) = (None, None, false.into());
+    shared.calls = CallMemo::default();
+    ctx.params.clear();
+    true
+}
+
+/// Prepares a [suspended](suspend) context for another run of its plan under the same catalog.
+pub(super) fn resume(ctx: &mut Context, cx: &StatementContext, snapshot: &StatementSnapshot) {
+    let shared = Arc::get_mut(&mut ctx.shared).expect("a suspended context is not shared");
+    match (&cx.pace, Arc::get_mut(&mut shared.pace)) {
+        (None, Some(own)) => *own = Pace::default(),
+        (of_caller, _) => shared.pace = of_caller.clone().unwrap_or_default(),
+    }
+    begin_run(shared, cx, snapshot, true);
+}
+
+fn begin_run(shared: &mut Shared, cx: &StatementContext, snapshot: &StatementSnapshot, is_resumed: bool) {
+    let host = SessionHost::within(&mut shared.host).expect("the host is new or suspended");
+    let status = {
+        let state = cx.session.transaction();
+        let block = state.block.as_ref().expect("a transaction is part of a block");
+        host.functions.own_statistics = Some(block.statistics.clone());
+        (shared.statement_time, shared.transaction_time) = (cx.started_at, block.began_at);
+        shared.deferred = (!cx.session.is_restricted()).then(|| block.deferred.clone());
+        shared.autocommit = cx.placement.is_alone && !block.explicit && state.retries.aborted.1 == 0;
+        block.status()
+    };
+    host.functions.calls_as_owner = cx.calls_as_owner();
+    host.functions.enter(status, cx.trigger_depth);
+    let settings = host.functions.settings.at_start();
+    let keeps_memory = host.has_own_memory
+        && cx.caller.is_none()
+        && settings.resource_group.is_none()
+        && (shared.memory.used_bytes(), shared.memory.limit_bytes()) == (0, settings.statement_memory);
+    if is_resumed && !keeps_memory {
+        (shared.memory, host.has_own_memory) = budget(cx, settings);
+    }
+    host.run = Some(Run { cx: cx.clone(), used: snapshot.open.used.clone() });
+    shared.view = Some(TransactionView::new(snapshot.open.txn.clone(), snapshot.reads));
+}
+
+/// The memory budget of a run, and [`SessionHost::has_own_memory`].
+fn budget(cx: &StatementContext, settings: &Active) -> (Budget, bool) {
+    match &cx.caller {
+        Some(caller) => (caller.memory.clone(), false),
+        None => (cx.server().statement_budget(settings), settings.resource_group.is_none()),
+    }
+}
+
 impl SessionHost {
+    /// `None` if the host is shared.
+    fn within(host: &mut Arc<dyn Host>) -> Option<&mut SessionHost> {
+        let host: &mut dyn Any = Arc::get_mut(host)?;
+        host.downcast_mut()
+    }
+
+    fn run(&self) -> &Run {
+        self.run.as_ref().expect("only a running statement calls its host")
+    }
+
+    fn cx(&self) -> &StatementContext {
+        &self.run().cx
+    }
+
     /// Requires EXECUTE. Every call of a user-defined function passes here, also one from a stored expression, which the
     /// binder does not see.
     fn authorize_call(&self, routine: &Routine) -> SqlResult<()> {
-        self.cx.state().require_client()?;
+        self.cx().state().require_client()?;
         // The calls in a plan were authorised when it started. Another role may fetch from its cursor.
         if self.functions.planned.as_ref().is_some_and(|planned| planned.routines.contains(&routine.oid)) {
             return Ok(());
         }
-        let catalog = self.cx.catalog();
+        let catalog = self.cx().catalog();
         // By default PUBLIC may execute a function.
         if catalog.routine(routine.oid).is_none_or(|descriptor| descriptor.acl.items.is_none()) {
             return Ok(());
         }
-        let state = self.cx.state();
+        let state = self.cx().state();
         let role = routine.aggregate_owner.unwrap_or_else(|| state.role().oid);
         catalog.principal(state.database.oid, role).require(&Securable::Routine(routine.oid), Privileges::EXECUTE)
     }
 
     fn note_volatility(&self, of_call: Volatility) {
         if of_call == Volatility::Volatile {
-            self.cx.state().note_volatile_operation();
+            self.cx().state().note_volatile_operation();
         }
     }
 
     fn restrict_call(&self) -> Option<Restriction> {
-        self.cx.restrict_call(|| self.functions.owner_of_call())
+        self.cx().restrict_call(|| self.functions.owner_of_call())
     }
 
     /// The number of writes and other changes so far that a rollback would undo.
     fn change_count(&self, ctx: &Context) -> u64 {
-        ctx.txn().write_count() as u64 + self.cx.state().transactional_changes()
+        ctx.txn().write_count() as u64 + self.cx().state().transactional_changes()
     }
 
     /// `owner` is the role to which a subscription restricts the call.
     fn begin_call(&self, ctx: &Context, owner: impl FnOnce() -> Oid) -> RunningCall {
         RunningCall {
             changes_before: self.change_count(ctx),
-            settings_before: self.cx.state().active(),
-            restriction: self.cx.restrict_call(owner),
+            settings_before: self.cx().state().active(),
+            restriction: self.cx().restrict_call(owner),
         }
     }
 
@@ -152,9 +212,9 @@ impl SessionHost {
         drop(call.restriction);
         let value = result.map_err(|mut error| {
             error.0.needs_rollback |= self.change_count(ctx) != call.changes_before;
-            self.cx.catalog().error_of_call(routine, error)
+            self.cx().catalog().error_of_call(routine, error)
         })?;
-        self.functions.settings.follow(self.cx.state(), &call.settings_before).map(|()| value)
+        self.functions.settings.follow(self.cx().state(), &call.settings_before).map(|()| value)
     }
 
     /// True for `nextval` of one of the target's serial columns, on which the owners of its partitions need no privilege.
@@ -174,7 +234,7 @@ impl SessionHost {
 
     /// The context that a routine gets as its caller's.
     fn caller(&self, ctx: &Context, trigger_table: Option<Oid>) -> StatementContext {
-        let mut cx = self.cx.clone();
+        let mut cx = self.cx().clone();
         cx.may_commit = false;
         let (memory, planned, outer) = (ctx.shared.memory.clone(), self.functions.planned.clone(), cx.caller.take());
         cx.caller = Some(Arc::new(Caller { memory, snapshot: ctx.snapshot(), planned, trigger_table, outer }));
@@ -196,18 +256,15 @@ impl Host for SessionHost {
 
     fn spill_space(&self) -> Option<SpillSpace> {
         let server = &self.functions.server;
-        let of_session = self.cx.session_cache::<SpillQuota>();
+        let of_session = self.cx().session_cache::<SpillQuota>();
         let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
         quota.set_limit(self.functions.settings.at_start().temp_file_limit);
         Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
     }
 
     fn with_catalog(&self, catalog: Arc<Catalog>) -> Arc<dyn Host> {
-        Arc::new(SessionHost {
-            cx: self.cx.clone(),
-            functions: self.functions.with_catalog(catalog),
-            used: self.used.clone(),
-        })
+        let functions = self.functions.with_catalog(catalog);
+        Arc::new(SessionHost { run: self.run.clone(), functions, has_own_memory: false })
     }
 
     fn session(&self) -> Option<&dyn Session> {
@@ -230,18 +287,18 @@ impl Calls for SessionHost {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>> {
         self.note_volatility(functions::by_id(function).map_or(Volatility::Volatile, |entry| entry.volatility));
-        let is_read_only = || self.cx.session.block(|block| block.modes.read_only);
+        let is_read_only = || self.cx().session.block(|block| block.modes.read_only);
         let call = session_functions::blocking::call(&self.functions, ctx, function, args, is_read_only)
-            .or_else(|| super::large_objects::call(&self.cx, ctx, function, args))
+            .or_else(|| super::large_objects::call(self.cx(), ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))?;
         // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it.
         if !StoredExpr::is_nextval(function)
-            && let Err(error) = self.cx.state().require_client()
+            && let Err(error) = self.cx().state().require_client()
         {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
-        if self.cx.state().runs_code_as_owners.load(Ordering::Relaxed) && !self.is_serial_default(function, args) {
+        if self.cx().state().runs_code_as_owners.load(Ordering::Relaxed) && !self.is_serial_default(function, args) {
             return Some(Box::pin(self.restrict_builtin(call)));
         }
         Some(call)
@@ -250,8 +307,8 @@ impl Calls for SessionHost {
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
         const PG_LISTENING_CHANNELS: FunctionId = FunctionId(3035);
         if function == PG_LISTENING_CHANNELS {
-            self.cx.state().require_client()?;
-            return Ok(self.cx.session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
+            self.cx().state().require_client()?;
+            return Ok(self.cx().session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
         }
         self.functions.call_set(function, args)
     }
@@ -311,7 +368,7 @@ impl Calls for SessionHost {
         call: &'a TriggerCall<'a>,
     ) -> BoxFuture<'a, SqlResult<Option<Row>>> {
         Box::pin(async move {
-            self.cx.state().require_client()?;
+            self.cx().state().require_client()?;
             let running = self.begin_call(ctx, || call.table.owner);
             let cx = self.caller(ctx, Some(call.table.oid));
             let result = cx.session.dispatch.call_trigger(&cx, call).await;
@@ -320,7 +377,7 @@ impl Calls for SessionHost {
     }
 
     fn effect_count(&self, ctx: &Context) -> Option<u64> {
-        (!self.cx.calls_as_owner()).then(|| self.change_count(ctx) + self.cx.state().volatile_operations())
+        (!self.cx().calls_as_owner()).then(|| self.change_count(ctx) + self.cx().state().volatile_operations())
     }
 
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
@@ -330,18 +387,18 @@ impl Calls for SessionHost {
 
 impl Authority for SessionHost {
     fn run_as(&self, role: Oid) -> Option<Box<dyn Send>> {
-        if role == self.cx.state().role().oid {
+        if role == self.cx().state().role().oid {
             return None;
         }
-        Some(Box::new(self.cx.act_as(role)))
+        Some(Box::new(self.cx().act_as(role)))
     }
 
     fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
-        self.cx.enter_rewrite(table)
+        self.cx().enter_rewrite(table)
     }
 
     fn may_replace_rows(&self, table: &TableDescriptor) -> bool {
-        let (state, catalog) = (self.cx.state(), &self.functions.catalog);
+        let (state, catalog) = (self.cx().state(), &self.functions.catalog);
         [state.role().oid, state.outer_role().oid].into_iter().all(|role| {
             let principal = catalog.principal(state.database.oid, role);
             let mut ancestors =
@@ -365,7 +422,7 @@ impl Authority for SessionHost {
 
 impl SessionSettings for SessionHost {
     fn preserve_settings(&self) -> Box<dyn Send> {
-        Box::new((self.cx.preserve_settings(), self.functions.settings.preserve()))
+        Box::new((self.cx().preserve_settings(), self.functions.settings.preserve()))
     }
 
     fn mark_settings(&self) -> Box<dyn SettingsMark> {
@@ -373,7 +430,7 @@ impl SessionSettings for SessionHost {
     }
 
     fn adopt_settings(&self) -> SqlResult<()> {
-        self.functions.settings.adopt(self.cx.state())
+        self.functions.settings.adopt(self.cx().state())
     }
 
     fn is_custom_setting(&self, name: &str) -> bool {
@@ -387,32 +444,32 @@ impl SessionSettings for SessionHost {
 
 impl StatementState for SessionHost {
     fn may_restart(&self) -> bool {
-        self.cx.state().may_retry_statement()
+        self.cx().state().may_retry_statement()
     }
 
     fn session_catalog(&self) -> Arc<Catalog> {
-        self.cx.catalog()
+        self.cx().catalog()
     }
 
     fn is_check_pending(&self, constraint: Oid) -> bool {
-        self.cx.session.block_is(|block| block.deferred.has_pending(constraint))
+        self.cx().session.block_is(|block| block.deferred.has_pending(constraint))
     }
 }
 
 impl TableLocking for SessionHost {
     fn has_locked(&self, table: &Table, how: TableUse) -> bool {
-        self.used.has_use(table, how)
+        self.run().used.has_use(table, how)
     }
 
     fn lock_table<'a>(&'a self, ctx: &'a Context, table: &'a Table, how: TableUse) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(locks::lock_reached(&self.cx, &ctx.shared.catalog, table, how))
+        Box::pin(locks::lock_reached(self.cx(), &ctx.shared.catalog, table, how))
     }
 
     fn advance<'a>(&'a self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<bool>> {
         Box::pin(async move {
             let has_moved = ctx.txn().try_advance().await?;
             if has_moved {
-                snapshot::catalog_at(&self.cx, ctx.txn().timestamp()).await?;
+                snapshot::catalog_at(self.cx(), ctx.txn().timestamp()).await?;
             }
             Ok(has_moved)
         })
@@ -425,7 +482,7 @@ impl SystemViews for SessionHost {
         Box::pin(async move {
             state.require_client()?;
             // `pg_replication_slots` must show what earlier calls of this statement have consumed.
-            super::replication::wait_for_slot_release(self.cx.session()).await;
+            super::replication::wait_for_slot_release(self.cx().session()).await;
             let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             let mut rows = system_views::rows(&cx, table, request).await?;
@@ -465,13 +522,13 @@ impl Statistics for SessionHost {
 
     fn count_unmerged(&self, ctx: &Context, index: Oid, entries: usize) {
         let server = &self.functions.server;
-        server.vector_backlogs.add(&server.config.txn, index, entries, &ctx.shared.txn);
+        server.vector_backlogs.add(&server.config.txn, index, entries, ctx.shared_txn());
     }
 }
 
 impl StatementSnapshot {
     /// A context for work of the executor that has no cached plan.
     pub fn executor(&self, cx: &StatementContext) -> Context {
-        executor_context(cx, self, None, &mut Resources::default())
+        executor_context(cx, self, None)
     }
 }

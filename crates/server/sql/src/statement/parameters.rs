@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use catalog::Catalog;
 use functions::PostponedChecks;
-use session_functions::{EvalScope, Functions};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
 
@@ -146,9 +145,7 @@ fn read_all(
     params: &[Option<&[u8]>],
     formats: &[i16],
 ) -> SqlResult<(Vec<Datum>, PostponedChecks)> {
-    let (functions, now) =
-        (Functions::new(session.server.clone(), session.state.clone(), catalog.clone()), session.server.now_micros());
-    let scope = EvalScope::new(functions, session.block(|block| block.began_at).unwrap_or(now), now);
+    let scope = session.eval_scope_under(catalog.clone(), session.server.now_micros());
     let read = |at: usize| match params[at] {
         Some(bytes) => read_parameter(at, bytes, format_of(formats, at), types[at], &scope.eval()),
         None => scope.eval().check_domain(Datum::Null, types[at]),

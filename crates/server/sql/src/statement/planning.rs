@@ -13,6 +13,7 @@ use statement_cache::{Literals, Optimiser, PlanSettings, Planned, Prepared};
 use types::{Datum, EvalContext};
 
 use super::StatementContext;
+use super::compiled::{Compiled, StatementKey};
 use super::parameters::{BoundParameters, ParameterInput};
 
 /// A statement with the values of its parameters.
@@ -23,7 +24,7 @@ pub struct Request<'a> {
     /// See [`BoundParameters::input`].
     pub input: Option<&'a ParameterInput>,
     /// The plan that Parse made. `params` have its types, and the client may have been told its result columns.
-    pub described: Option<&'a Planned>,
+    pub described: Option<&'a Arc<Planned>>,
     /// Set if `prepared` is a template, which differs from the client's text in its literals.
     pub literals: Option<&'a Literals<'a>>,
 }
@@ -34,6 +35,8 @@ pub struct Invocation {
     pub slots: Vec<Datum>,
     /// The checks of domains that the parameters have yet to pass.
     pub checks: PostponedChecks,
+    /// Set only if the plan is known to have the parameter types and the result columns that the client was told.
+    pub(super) compiled: Option<Arc<Compiled>>,
 }
 
 impl<'a> Request<'a> {
@@ -44,7 +47,7 @@ impl<'a> Request<'a> {
     pub fn bound(
         prepared: &'a Arc<Prepared>,
         params: &'a BoundParameters,
-        described: Option<&'a Planned>,
+        described: Option<&'a Arc<Planned>>,
     ) -> Request<'a> {
         Request { prepared, params: &params.values, input: params.input.as_deref(), described, literals: None }
     }
@@ -58,15 +61,38 @@ impl<'a> Request<'a> {
         if let Some(literals) = self.literals {
             return plan_with_literals(cx, self.prepared, literals, catalog);
         }
-        let generic = plan(cx, self.prepared, catalog);
+        let generic = self.generic(cx, catalog, || plan(cx, self.prepared, catalog));
         // After a schema change the binder may infer other types than those that the values have.
         if let Some(described) = self.described.filter(|described| !described.params.is_empty())
-            && !generic.as_ref().is_ok_and(|planned| planned.params == described.params)
+            && !generic.as_ref().is_ok_and(|it| it.compiled.is_some() || it.planned.params == described.params)
         {
             let prepared = self.prepared.declaring(&described.params);
-            return self.invoke(cx, &prepared, catalog, plan(cx, &prepared, catalog)?);
+            return self.invoke(cx, &prepared, catalog, Invocation::unfilled(plan(cx, &prepared, catalog)?, None));
         }
         self.invoke(cx, self.prepared, catalog, generic?)
+    }
+
+    /// The generic plan: that of the session's compiled statement, or else the result of `look_up`. The slots are not filled.
+    fn generic(
+        &self,
+        cx: &StatementContext,
+        catalog: &Arc<Catalog>,
+        look_up: impl FnOnce() -> SqlResult<Arc<Planned>>,
+    ) -> SqlResult<Invocation> {
+        let key = StatementKey { prepared: self.prepared, described: self.described };
+        let epoch = match cx.session.compiled.find(cx, catalog, key) {
+            Ok(compiled) => {
+                cx.fast_paths().count(FastPath::PlanCache);
+                note_use(cx, &compiled.planned);
+                return Ok(Invocation::unfilled(compiled.planned.clone(), Some(compiled)));
+            }
+            Err(epoch) => epoch,
+        };
+        let planned = look_up()?;
+        let is_as_described = self.described.is_none_or(|described| described.params == planned.params)
+            && self.check_result_type(&planned).is_ok();
+        let compiled = if is_as_described { cx.session.compiled.link(epoch, key, &planned) } else { None };
+        Ok(Invocation::unfilled(planned, compiled))
     }
 
     fn invoke(
@@ -74,18 +100,20 @@ impl<'a> Request<'a> {
         cx: &StatementContext,
         prepared: &Prepared,
         catalog: &Arc<Catalog>,
-        generic: Arc<Planned>,
+        mut generic: Invocation,
     ) -> SqlResult<Invocation> {
         let Some(input) = self.outdated_input(catalog) else {
-            return specialise(cx, prepared, catalog, Invocation::new(generic, self.params));
+            generic.fill(self.params);
+            return specialise(cx, prepared, catalog, generic);
         };
         let (params, checks) = input.read(&cx.session, catalog)?;
-        Ok(Invocation { checks, ..specialise(cx, prepared, catalog, Invocation::new(generic, &params))? })
+        generic.fill(&params);
+        Ok(Invocation { checks, ..specialise(cx, prepared, catalog, generic)? })
     }
 
     /// Fails if the result columns are no longer those that the client was told.
     pub fn check_result_type(&self, planned: &Planned) -> SqlResult<()> {
-        let Some(described) = self.described.filter(|described| !std::ptr::eq(*described, planned)) else {
+        let Some(described) = self.described.filter(|described| !std::ptr::eq(Arc::as_ptr(described), planned)) else {
             return Ok(());
         };
         let (told, actual) = (described.fields().unwrap_or_default(), planned.fields().unwrap_or_default());
@@ -98,10 +126,23 @@ impl<'a> Request<'a> {
 
 impl Invocation {
     fn new(planned: Arc<Planned>, params: &[Datum]) -> Invocation {
-        let mut slots = Vec::with_capacity(planned.slots.max(params.len()));
-        slots.extend_from_slice(params);
-        slots.resize(planned.slots.max(params.len()), Datum::Null);
-        Invocation { planned, slots, checks: PostponedChecks::default() }
+        let mut invocation = Invocation::unfilled(planned, None);
+        invocation.fill(params);
+        invocation
+    }
+
+    fn unfilled(planned: Arc<Planned>, compiled: Option<Arc<Compiled>>) -> Invocation {
+        Invocation { planned, slots: Vec::new(), checks: PostponedChecks::default(), compiled }
+    }
+
+    fn fill(&mut self, params: &[Datum]) {
+        if let Some(compiled) = &self.compiled {
+            self.slots = compiled.take_slots();
+        }
+        let count = self.planned.slots.max(params.len());
+        self.slots.reserve_exact(count);
+        self.slots.extend_from_slice(params);
+        self.slots.resize_with(count, || Datum::Null);
     }
 }
 
@@ -114,13 +155,13 @@ fn plan_with_literals(
 ) -> SqlResult<Invocation> {
     let cache = &cx.server().statements;
     let lifted = || {
-        let (mut prepared, mut planned) = plan_template(cx, template, literals, catalog)?;
-        if !planned.lifting.has_constants_of(&prepared, literals) {
-            let variant = cache.variant(&planned.lifting, literals, cx.fast_paths())?;
-            (prepared, planned) = plan_template(cx, &variant, literals, catalog)
-                .filter(|(origin, planned)| planned.lifting.has_constants_of(origin, literals))?;
+        let (mut prepared, mut invocation) = plan_template(cx, template, literals, catalog)?;
+        if !invocation.planned.lifting.has_constants_of(&prepared, literals) {
+            let variant = cache.variant(&invocation.planned.lifting, literals, cx.fast_paths())?;
+            (prepared, invocation) = plan_template(cx, &variant, literals, catalog)
+                .filter(|(origin, generic)| generic.planned.lifting.has_constants_of(origin, literals))?;
         }
-        let mut invocation = Invocation::new(planned, &[]);
+        invocation.fill(&[]);
         invocation.planned.lifting.fill(literals, &cx.eval_scope().eval(), &mut invocation.slots)?;
         specialise(cx, &prepared, catalog, invocation).ok()
     };
@@ -136,22 +177,33 @@ fn plan_with_literals(
 /// The generic plan of a template, with the statement that it was made from. A missing one is made from the client's text.
 fn plan_template(
     cx: &StatementContext,
-    template: &Prepared,
+    template: &Arc<Prepared>,
     literals: &Literals<'_>,
     catalog: &Arc<Catalog>,
-) -> Option<(Arc<Prepared>, Arc<Planned>)> {
+) -> Option<(Arc<Prepared>, Invocation)> {
     let make = |settings| {
         let origin = literals.template()?;
         let planned = make_plan(cx, &origin, catalog, settings, None)?;
         planned.lifting.origin.get_or_init(|| origin);
         Ok(planned)
     };
-    let planned = kept_plan(cx, template, catalog, make).ok()?;
-    Some((planned.lifting.origin.get()?.clone(), planned))
+    let generic = Request::new(template, &[]).generic(cx, catalog, || kept_plan(cx, template, catalog, make)).ok()?;
+    let origin = generic.planned.lifting.origin.get()?.clone();
+    Some((origin, generic))
 }
 
-/// Replaces a generic plan by its variant for the values of the parameters.
+/// Replaces a generic plan by its variant for the values of the parameters, if it has variants.
+#[inline]
 fn specialise(
+    cx: &StatementContext,
+    prepared: &Prepared,
+    catalog: &Arc<Catalog>,
+    generic: Invocation,
+) -> SqlResult<Invocation> {
+    if generic.planned.statistics.has_variants() { variant_of(cx, prepared, catalog, generic) } else { Ok(generic) }
+}
+
+fn variant_of(
     cx: &StatementContext,
     prepared: &Prepared,
     catalog: &Arc<Catalog>,

@@ -5,7 +5,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
 
-use super::compiled::{Opening, Operators, Resources};
+use super::compiled::{Opening, Operators};
 use super::execution::{Consumer, Execution};
 use super::parameters::ParameterInput;
 use super::planning::Invocation;
@@ -41,7 +41,7 @@ pub async fn start(
     if !invocation.checks.is_empty() {
         let checks = std::mem::take(&mut invocation.checks);
         let check = async {
-            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned), &mut Resources::default());
+            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned));
             cx.guard(ctx.run_postponed(checks)).await
         };
         Box::pin(check).await?;
@@ -77,7 +77,7 @@ pub async fn admit(
         }
         let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
         let planned = &invocation.planned;
-        if planned.locks {
+        if planned.locks && (cx.is_read_only || cx.session.block_is(|block| block.modes.read_only)) {
             if cx.is_read_only {
                 return Err(not_volatile(planned.verb()));
             }
@@ -89,7 +89,9 @@ pub async fn admit(
             cx.check_conversion(planned)?;
         }
         if locks::lock_for_plan(cx, planned, snapshot).await? {
-            request.check_result_type(planned)?;
+            if invocation.compiled.is_none() {
+                request.check_result_type(planned)?;
+            }
             if planned.shows_session {
                 publish_session(cx);
             }
@@ -106,7 +108,7 @@ pub async fn open(
     invocation: Invocation,
     consumer: Consumer<'_>,
 ) -> SqlResult<Execution> {
-    let Invocation { planned, slots, .. } = invocation;
+    let Invocation { planned, slots, compiled, .. } = invocation;
     if planned.writes || planned.calls_volatile_routine {
         transaction::materialize_portals(cx).await?;
     }
@@ -141,15 +143,17 @@ pub async fn open(
         on_newer => on_newer,
     };
     let opening = Opening { on_newer, is_demanded: matches!(consumer, Consumer::Portal { .. } | Consumer::Routine) };
-    let for_one_run = |scope| Operators::for_one_run(&planned, opening, cx.add_transition_tables(scope));
+    let for_one_run = |scope| Operators::for_one_run(cx, snapshot, &planned, opening, cx.add_transition_tables(scope));
     let mut operators = match consumer {
         Consumer::Profiling(profile) => for_one_run(Scope::profiled(profile))?,
         _ if cx.transition_tables.is_some() => for_one_run(Scope::default())?,
-        _ => cx.session.compiled.open(cx.state(), &snapshot.catalog, &planned, opening)?,
+        _ => match compiled.or_else(|| cx.session.compiled.compile(cx, &snapshot.catalog, &planned)) {
+            Some(compiled) => compiled.open(cx, snapshot, opening)?,
+            None => for_one_run(Scope::default())?,
+        },
     };
-    let mut ctx = host::executor_context(cx, snapshot, Some(&planned), &mut operators.resources);
-    ctx.params = slots;
-    let mut execution = Execution::of_plan(planned, operators, ctx);
+    operators.ctx.params = slots;
+    let mut execution = Execution::of_plan(planned, operators);
     if prefetch > 0 {
         Box::pin(cx.guard(execution.prefetch(prefetch))).await?;
     }
@@ -158,7 +162,7 @@ pub async fn open(
 
 /// The context in which an admitted plan runs.
 pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, invocation: Invocation) -> Context {
-    let ctx = host::executor_context(cx, snapshot, Some(&invocation.planned), &mut Resources::default());
+    let ctx = host::executor_context(cx, snapshot, Some(&invocation.planned));
     Context { params: invocation.slots, ..ctx }
 }
 

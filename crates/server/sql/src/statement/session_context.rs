@@ -41,6 +41,8 @@ pub struct SessionContext {
     pub(super) dispatch: &'static dyn Dispatch,
     /// With the generation of the settings from which they were taken.
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
+    /// The functions of the last [`EvalScope`], also with the generation of the settings.
+    converting: Mutex<Option<(u64, Arc<Functions>)>>,
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
     pub(super) table_reads: Mutex<TableReads>,
@@ -53,7 +55,7 @@ pub struct SessionContext {
     transaction: Mutex<TransactionState>,
     caches: Caches,
     pub(super) compiled_routines: CompiledRoutines,
-    pub(super) compiled: Arc<CompiledStatements>,
+    pub(super) compiled: CompiledStatements,
 }
 
 /// Whether functions may read tables. See [`table_reads`](super::table_reads).
@@ -164,10 +166,11 @@ impl SessionContext {
             statements: NamedStatements::default(),
             dispatch,
             plan_settings: Mutex::default(),
+            converting: Mutex::default(),
             transaction: Mutex::default(),
             caches: Caches::default(),
             compiled_routines: CompiledRoutines::default(),
-            compiled: Arc::default(),
+            compiled: CompiledStatements::default(),
         }
     }
 
@@ -205,13 +208,28 @@ impl SessionContext {
     }
 
     pub(super) fn eval_scope_at(&self, now: i64) -> EvalScope {
-        let (catalog, began_at) = (self.catalog.current(), self.block(|block| block.began_at));
-        EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), catalog), began_at.unwrap_or(now), now)
+        self.eval_scope_under(self.catalog.current(), now)
+    }
+
+    pub(super) fn eval_scope_under(&self, catalog: Arc<Catalog>, now: i64) -> EvalScope {
+        let (generation, began_at) = (self.state.settings(|it| it.generation()), self.block(|block| block.began_at));
+        let kept = &mut *self.converting.lock();
+        kept.take_if(|(made_at, functions)| *made_at != generation || !Arc::ptr_eq(&functions.catalog, &catalog));
+        let (_, functions) = kept.get_or_insert_with(|| {
+            (generation, Arc::new(Functions::new(self.server.clone(), self.state.clone(), catalog)))
+        });
+        EvalScope::new(functions.clone(), began_at.unwrap_or(now), now)
     }
 
     /// The session's one value of type `T`, which a layer above the runner keeps here.
     pub fn cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.caches.get()
+    }
+
+    /// DISCARD PLANS.
+    pub fn forget_plans(&self) {
+        self.statements.forget_plans();
+        self.compiled.clear();
     }
 
     pub fn clear_caches(&self) {

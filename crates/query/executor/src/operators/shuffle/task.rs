@@ -94,8 +94,7 @@ async fn context(
     let txn = client.begin(read.options()).await?;
     let shared = Shared {
         env: env.clone(),
-        snapshot: Arc::new(txn.register(txn.snapshot())),
-        txn: Arc::new(txn),
+        view: Some(crate::TransactionView::of(txn)),
         catalog: Arc::default(),
         memory,
         cancel: CancelToken::new(),

@@ -48,7 +48,7 @@ async fn open(access: &Access<'_>, oid: Oid, mode: i64) -> SqlResult<Datum> {
         access.find(oid, Privileges::SELECT).await?;
         // The statement's snapshot does not show an object that the statement has created.
         let is_visible = access.store.at(access.ctx.snapshot()).find(oid).await?.is_some();
-        snapshot = is_visible.then(|| access.ctx.shared.snapshot.clone());
+        snapshot = is_visible.then(|| access.ctx.txn().register(access.ctx.snapshot()).into());
     } else {
         let message = format!("invalid flags for opening a large object: {mode}");
         return Err(SqlError::invalid_parameter(message));
