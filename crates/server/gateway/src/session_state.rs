@@ -203,6 +203,14 @@ impl SessionState {
         self.inner.lock().settings.role().unwrap_or(&self.user).clone()
     }
 
+    /// The OID of [`SessionState::role`].
+    #[inline]
+    pub fn role_oid(&self) -> types::Oid {
+        let oid = self.inner.lock().settings.role_oid().unwrap_or(self.user.oid);
+        debug_assert_eq!(oid, self.role().oid);
+        oid
+    }
+
     /// `current_user` outside all SECURITY DEFINER routines.
     pub fn outer_role(&self) -> Identity {
         self.inner.lock().settings.outer_role().unwrap_or(&self.user).clone()
@@ -361,6 +369,11 @@ impl SessionState {
             inner.notifies.push((channel.to_owned(), payload.to_owned()));
         }
         Ok(())
+    }
+
+    #[inline]
+    pub fn has_notifies(&self) -> bool {
+        !self.inner.lock().notifies.is_empty()
     }
 
     pub fn take_notifies(&self) -> Vec<(String, String)> {

@@ -21,7 +21,7 @@ use types::Oid;
 
 use crate::backend::{self, Signal, fatal};
 use crate::front::Front;
-use crate::frontend::{Bind, FunctionCall, List, Message, Received};
+use crate::frontend::{Bind, DESCRIBE_UNNAMED, EXECUTE_UNNAMED, FunctionCall, List, Message, Received, SYNC};
 use crate::output::SocketOutput;
 use crate::replication;
 use crate::wire::{Wire, WireError};
@@ -128,7 +128,9 @@ where
         received: &mut Received,
         mut terminated: Pin<&mut impl Future<Output = SqlError>>,
     ) -> Result<bool, WireError> {
-        self.flush().await?;
+        if !self.out.is_empty() {
+            self.flush().await?;
+        }
         let (wire, session) = (self.wire, &self.session);
         let mut timeout = session.idle_limit().map(|(limit, error)| (self.front.env.sleep(limit), error));
         // Inside a transaction block, notifications wait for its end.
@@ -198,11 +200,12 @@ where
             }
             Message::FunctionCall(call) => return Box::pin(self.call_function(call)).await,
             Message::Parse { name, text, types } => self.parse(name, text, types).await,
-            Message::Bind(bind) => self.bind(&bind).await,
+            Message::Bind(bind) => match self.bind_and_run(&bind).await {
+                Ok(()) if self.wire.take_if_next(SYNC) => return self.sync().await,
+                result => result,
+            },
             Message::Describe { portal: false, name } => self.describe_statement(name).await,
-            Message::Describe { portal: true, name } => {
-                self.session.describe_portal(name).await.map(|(shape, formats)| self.describe(&shape, &formats))
-            }
+            Message::Describe { portal: true, name } => self.describe_portal(name).await,
             Message::Execute { portal, rows_max } => self.execute(portal, rows_max).await,
             Message::Close { portal, name } => {
                 if portal {
@@ -259,6 +262,18 @@ where
         Ok(())
     }
 
+    /// Handles Bind, and the usual Describe and Execute if they have arrived with it.
+    async fn bind_and_run(&mut self, bind: &Bind<'_>) -> SqlResult<()> {
+        self.bind(bind).await?;
+        if self.wire.take_if_next(DESCRIBE_UNNAMED) {
+            self.describe_portal("").await?;
+        }
+        if self.wire.take_if_next(EXECUTE_UNNAMED) {
+            self.execute("", 0).await?;
+        }
+        Ok(())
+    }
+
     async fn bind(&mut self, bind: &Bind<'_>) -> SqlResult<()> {
         let params = bind.parameters.to_list();
         let (param_formats, result_formats) = (bind.parameter_formats.to_list(), bind.result_formats.to_list());
@@ -271,6 +286,12 @@ where
         };
         self.session.bind_message(&bind).await?;
         backend::signal(self.out.buffer(), Signal::BindComplete);
+        Ok(())
+    }
+
+    async fn describe_portal(&mut self, name: &str) -> SqlResult<()> {
+        let (shape, formats) = self.session.describe_portal(name).await?;
+        self.describe(&shape, &formats);
         Ok(())
     }
 

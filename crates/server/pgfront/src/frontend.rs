@@ -19,6 +19,11 @@ pub(crate) const HEADER_BYTES: usize = 5;
 /// A body up to this size is copied out of the input, which is cheaper than sharing that buffer.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 
+/// The messages with which drivers follow a Bind of the unnamed portal. They are the same in every encoding.
+pub(crate) const DESCRIBE_UNNAMED: &[u8; 7] = b"D\0\0\0\x06P\0";
+pub(crate) const EXECUTE_UNNAMED: &[u8; 10] = b"E\0\0\0\x09\0\0\0\0\0";
+pub(crate) const SYNC: &[u8; 5] = b"S\0\0\0\x04";
+
 /// Holds the parameters, formats or types of most messages without an allocation.
 pub(crate) type List<T> = SmallVec<[T; 16]>;
 
@@ -375,6 +380,20 @@ mod tests {
             assert!(take_frame(&mut BytesMut::from(&whole[..cut]), 1000).unwrap().is_none());
         }
         assert_eq!(decode(b'Q', b"select 1\0"), Ok(Message::Query { text: "select 1" }));
+    }
+
+    #[test]
+    fn the_fixed_messages_are_what_their_names_say() {
+        let fixed: [(&[u8], Message<'_>); 3] = [
+            (DESCRIBE_UNNAMED, Message::Describe { portal: true, name: "" }),
+            (EXECUTE_UNNAMED, Message::Execute { portal: "", rows_max: 0 }),
+            (SYNC, Message::Sync),
+        ];
+        for (bytes, expected) in fixed {
+            let mut input = BytesMut::from(bytes);
+            let frame = take_frame(&mut input, 1000).unwrap().unwrap();
+            assert_eq!((decode(frame.kind, &frame.body), input.len()), (Ok(expected), 0));
+        }
     }
 
     #[test]

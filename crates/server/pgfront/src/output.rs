@@ -68,6 +68,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
         Ok(())
     }
 
+    pub fn is_empty(&mut self) -> bool {
+        self.transcoder.outgoing(&mut self.buffer).is_empty()
+    }
+
     pub fn is_large(&self) -> bool {
         self.buffer.len() >= WRITE_BYTES
     }

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use env::sync::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -113,9 +113,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         !self.0.lock().input.is_empty()
     }
 
+    /// Removes the next message if it has arrived and is exactly this one.
+    pub fn take_if_next<const N: usize>(&self, message: &[u8; N]) -> bool {
+        let input = &mut self.0.lock().input;
+        let is_next = input.first_chunk() == Some(message);
+        if is_next {
+            input.advance(N);
+        }
+        is_next
+    }
+
     /// True if the next message is a Sync that has already arrived.
     pub fn sync_is_next(&self) -> bool {
-        self.0.lock().input.starts_with(&[b'S', 0, 0, 0, 4])
+        self.0.lock().input.starts_with(frontend::SYNC)
     }
 
     /// True if the Execute that follows the current message is already buffered.

@@ -306,6 +306,12 @@ impl Settings {
         self.definer.as_ref().or_else(|| self.outer_role())
     }
 
+    /// The OID of [`Settings::role`], without a lookup.
+    #[inline]
+    pub fn role_oid(&self) -> Option<types::Oid> {
+        Some(self.definer.as_ref().map_or(self.active.tracking.role, |definer| definer.oid)).filter(|oid| oid.0 != 0)
+    }
+
     /// `current_user` outside all SECURITY DEFINER routines.
     pub fn outer_role(&self) -> Option<&Identity> {
         self.get(IDS.role).identity().or_else(|| self.session_user())

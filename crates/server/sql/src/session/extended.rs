@@ -78,22 +78,26 @@ impl Session {
 
     /// Describe for a portal: its result columns and their formats.
     pub async fn describe_portal(&mut self, name: &str) -> SqlResult<(ResultShape, Formats)> {
-        let parts = |portal: &mut Portal| (portal.prepared.clone(), portal.described.clone(), portal.formats.clone());
-        let (prepared, described, formats) =
-            self.context.portals.with(name, parts).ok_or_else(|| no_such_portal(name))?;
-        Ok((self.shape_of(&prepared, described).await?, formats))
+        let has_failed = self.context.block_is(|block| block.failed);
+        let parts = |portal: &mut Portal| {
+            let known = known_shape(&portal.prepared, portal.described.as_ref()).filter(|_| !has_failed);
+            (known.ok_or_else(|| (portal.prepared.clone(), portal.described.clone())), portal.formats.clone())
+        };
+        match self.context.portals.with(name, parts).ok_or_else(|| no_such_portal(name))? {
+            (Ok(shape), formats) => Ok((shape, formats)),
+            (Err((prepared, described)), formats) => {
+                Ok((Box::pin(self.shape_of(&prepared, described)).await?, formats))
+            }
+        }
     }
 
     /// A command has no tag until it has run.
     async fn shape_of(&mut self, prepared: &Prepared, described: Option<Arc<Planned>>) -> SqlResult<ResultShape> {
         self.check_block(prepared)?;
-        if let Some(planned) = described {
-            return Ok(ResultShape::Planned(planned));
+        if let Some(shape) = known_shape(prepared, described.as_ref()) {
+            return Ok(shape);
         }
-        let fields = match prepared.utility() {
-            Some(Utility::Begin { .. } | Utility::Commit { .. }) => None,
-            _ => commands::result_fields(&self.statement_context(Placement::default()), prepared).await?,
-        };
+        let fields = commands::result_fields(&self.statement_context(Placement::default()), prepared).await?;
         Ok(ResultShape::Command { tag: "".into(), fields: fields.map(Vec::into_boxed_slice) })
     }
 
@@ -134,7 +138,7 @@ impl Session {
     }
 
     /// The inner error is that of a parameter value, which another catalog may accept.
-    fn create_portal(&self, bind: &Bind<'_>) -> SqlResult<SqlResult<()>> {
+    fn create_portal(&mut self, bind: &Bind<'_>) -> SqlResult<SqlResult<()>> {
         let (context, &Bind { portal, statement, .. }) = (&self.context, bind);
         let mut named = context.statements.get(statement)?;
         // Parse may have left the unnamed statement shared, which is right only until the settings change.
@@ -152,7 +156,14 @@ impl Session {
             check_in_failed_block(&named.prepared)?;
         }
         context.portals.check_unused(portal)?;
-        let values = BoundParameters::read(context, statement, named.param_types(), bind.params, bind.param_formats);
+        let values = BoundParameters::read(
+            context,
+            statement,
+            named.param_types(),
+            bind.params,
+            bind.param_formats,
+            &mut self.spare_values,
+        );
         let progress = match values {
             Ok(values) => Progress::Bound(values),
             Err(error) if error.state() == sqlstate::PROTOCOL_VIOLATION => return Err(error),
@@ -215,8 +226,8 @@ impl Session {
         // COPY may consume the Sync, so `sync_follows` is valid only for this Execute.
         let commits = std::mem::take(&mut self.sync_follows) || !has_block && prepared.commits_at_once();
         let placement = Placement { is_alone: commits && !has_block, commits, in_message: false };
-        if let Some(params) = &params {
-            let request = Request::bound(&prepared, params, described.as_ref());
+        if let Some(params) = params {
+            let request = Request::bound(&prepared, &params, described.as_ref());
             let stored = {
                 let mut results = match rows_max {
                     usize::MAX => ResultWriter::new(out, false),
@@ -224,6 +235,7 @@ impl Session {
                 };
                 self.run(request, &mut results, placement).await?
             };
+            params.recycle(&mut self.spare_values);
             let Some(mut stored) = stored else { return Ok(()) };
             stored.fetch(rows_max, &self.context.eval_scope().eval(), out).await?;
             self.context.portals.with(name, |portal| portal.progress = Progress::Stored(stored));
@@ -353,6 +365,15 @@ impl Attempt for OpenPortal<'_> {
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Execution> {
         runner::start(cx, self.request, Consumer::Portal { first: self.first }, None).await
     }
+}
+
+/// `None` for a command whose result columns have to be looked up.
+fn known_shape(prepared: &Prepared, described: Option<&Arc<Planned>>) -> Option<ResultShape> {
+    if let Some(planned) = described {
+        return Some(ResultShape::Planned(planned.clone()));
+    }
+    let has_no_rows = matches!(prepared.utility(), Some(Utility::Begin { .. } | Utility::Commit { .. }));
+    has_no_rows.then(|| ResultShape::Command { tag: "".into(), fields: None })
 }
 
 fn no_such_portal(name: &str) -> SqlError {

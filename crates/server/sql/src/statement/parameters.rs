@@ -17,6 +17,8 @@ use super::SessionContext;
 const TEXT: i16 = 0;
 const BINARY: i16 = 1;
 
+const SPARE_VALUES_MAX: usize = 64;
+
 #[derive(Default)]
 pub struct BoundParameters {
     pub values: Vec<Datum>,
@@ -34,13 +36,14 @@ pub struct ParameterInput {
 }
 
 impl BoundParameters {
-    /// Converts the parameters of a Bind message for the named statement.
+    /// Converts the parameters of a Bind message for the named statement. It may take `spare`, an empty vector, for them.
     pub fn read(
         session: &SessionContext,
         statement: &str,
         types: &[SqlType],
         params: &[Option<&[u8]>],
         formats: &[i16],
+        spare: &mut Vec<Datum>,
     ) -> SqlResult<BoundParameters> {
         let violation = |message| Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, message));
         let (given, required) = (params.len(), types.len());
@@ -59,7 +62,9 @@ impl BoundParameters {
             && session.state.fast_paths.are_enabled()
             && session.state.settings(|settings| settings.active().client_encoding.is_identity())
         {
-            return read_plain(types, params, formats).map(|values| BoundParameters { values, input: None });
+            let mut values = std::mem::take(spare);
+            read_plain(types, params, formats, &mut values)?;
+            return Ok(BoundParameters { values, input: None });
         }
         // The input of an array or a row runs the checks of the domains in it.
         if let Some(timeout) = session.state.active().statement_timeout {
@@ -79,6 +84,14 @@ impl BoundParameters {
             })
         });
         Ok(BoundParameters { values, input })
+    }
+
+    /// Leaves the emptied vector of the values in `spare`, if it is larger than that but not huge.
+    pub fn recycle(mut self, spare: &mut Vec<Datum>) {
+        if (spare.capacity() + 1..=SPARE_VALUES_MAX).contains(&self.values.capacity()) {
+            self.values.clear();
+            *spare = self.values;
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -116,8 +129,8 @@ fn is_plain(ty: SqlType, format: i16) -> bool {
 }
 
 /// Reads values of [plain](is_plain) types that are sent in UTF-8.
-fn read_plain(types: &[SqlType], params: &[Option<&[u8]>], formats: &[i16]) -> SqlResult<Vec<Datum>> {
-    let mut values = Vec::with_capacity(params.len());
+fn read_plain(types: &[SqlType], params: &[Option<&[u8]>], formats: &[i16], values: &mut Vec<Datum>) -> SqlResult<()> {
+    values.reserve_exact(params.len());
     for (at, (param, ty)) in params.iter().zip(types).enumerate() {
         let format = format_of(formats, at);
         values.push(match (*param, ty.base()) {
@@ -127,7 +140,7 @@ fn read_plain(types: &[SqlType], params: &[Option<&[u8]>], formats: &[i16]) -> S
             (Some(bytes), _) => read_parameter(at, bytes, format, *ty, &EvalContext::detached())?,
         });
     }
-    Ok(values)
+    Ok(())
 }
 
 /// The value of a text of one to nine digits.

@@ -64,7 +64,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
         latest_schema::take_names(cx, &open).await?;
         let stale = session.transaction().stale;
         let announcements = || cx.server().catalog_changes.announcements(cx.fast_paths());
-        cx.guard(session.catalog.take_privileges(&open.txn, cx.state().role().oid, stale, announcements)).await?;
+        cx.guard(session.catalog.take_privileges(&open.txn, cx.state().role_oid(), stale, announcements)).await?;
         catalog = cx.catalog();
     }
     Ok(StatementSnapshot { open, catalog, reads })

@@ -155,6 +155,9 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
 
 /// Moves the `pg_notify` calls of the running statement to the transaction.
 pub fn queue_notifications(session: &SessionContext) -> SqlResult<()> {
+    if !session.state.has_notifies() {
+        return Ok(());
+    }
     session.state.take_notifies().iter().try_for_each(|(channel, payload)| notify(session, channel, payload))
 }
 
