@@ -21,7 +21,9 @@ use types::Oid;
 
 use crate::backend::{self, Signal, fatal};
 use crate::front::Front;
-use crate::frontend::{Bind, DESCRIBE_UNNAMED, EXECUTE_UNNAMED, FunctionCall, List, Message, Received, SYNC};
+use crate::frontend::{
+    Bind, COPIED_BYTES_MAX, DESCRIBE_UNNAMED, EXECUTE_UNNAMED, FunctionCall, List, Message, Received, SYNC,
+};
 use crate::output::SocketOutput;
 use crate::replication;
 use crate::wire::{Wire, WireError};
@@ -200,6 +202,8 @@ where
             }
             Message::FunctionCall(call) => return Box::pin(self.call_function(call)).await,
             Message::Parse { name, text, types } => self.parse(name, text, types).await,
+            // A large message is freed before its statement runs.
+            Message::Bind(bind) if body.len() > COPIED_BYTES_MAX => self.bind(&bind).await,
             Message::Bind(bind) => match self.bind_and_run(&bind).await {
                 Ok(()) if self.wire.take_if_next(SYNC) => return self.sync().await,
                 result => result,

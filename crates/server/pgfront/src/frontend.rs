@@ -17,7 +17,7 @@ const SHORT_BYTES_MAX: usize = 10_000;
 pub(crate) const HEADER_BYTES: usize = 5;
 
 /// A body up to this size is copied out of the input, which is cheaper than sharing that buffer.
-const COPIED_BYTES_MAX: usize = 4 << 10;
+pub(crate) const COPIED_BYTES_MAX: usize = 4 << 10;
 
 /// The messages with which drivers follow a Bind of the unnamed portal. They are the same in every encoding.
 pub(crate) const DESCRIBE_UNNAMED: &[u8; 7] = b"D\0\0\0\x06P\0";

@@ -5,6 +5,7 @@ mod allocations;
 mod backup;
 mod builtins_page;
 mod check_table;
+mod compiled;
 mod concurrent_writes;
 mod copies;
 mod copy;

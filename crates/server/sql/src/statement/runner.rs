@@ -77,11 +77,11 @@ pub async fn admit(
         }
         let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
         let planned = &invocation.planned;
-        if planned.locks && (cx.is_read_only || cx.session.block_is(|block| block.modes.read_only)) {
-            if cx.is_read_only {
-                return Err(not_volatile(planned.verb()));
-            }
-            transaction::require_read_write(cx, planned.verb())?;
+        if planned.locks && cx.is_read_only {
+            return Err(not_volatile(planned.verb()));
+        }
+        if planned.locks && cx.session.block_is(|block| block.modes.read_only) {
+            return Err(session_functions::read_only_error(planned.verb()));
         }
         planned.check_privileges()?;
         if cx.is_nested() {
