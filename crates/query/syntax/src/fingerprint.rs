@@ -80,9 +80,32 @@ pub fn fingerprint(source: &str) -> Option<Fingerprint<'_>> {
     (token.kind == TokenKind::End).then_some(fingerprint)
 }
 
-impl<'a> Fingerprint<'a> {
-    fn push(&mut self, token: Token, source: &'a str) -> Option<()> {
-        let text = token.text(source);
+/// The literals of `source`, if it differs from `model` in nothing but their values, and so has its fingerprint. Only the literals
+/// are lexed. `places` has the kind and the range of each literal of `model`.
+pub fn literals_like<'a>(
+    source: &'a str,
+    model: &str,
+    places: impl ExactSizeIterator<Item = (LiteralKind, Range<usize>)>,
+) -> Option<Vec<Literal<'a>>> {
+    let (mut literals, mut at, mut model_at) = (Vec::with_capacity(places.len()), 0, 0);
+    for (kind, range) in places {
+        let rest = source[at..].strip_prefix(&model[model_at..range.start])?;
+        // The first byte may decide where the preceding token ends.
+        let (first, model_first) = (*rest.as_bytes().first()?, model.as_bytes()[range.start]);
+        if first != model_first && !(first.is_ascii_digit() && model_first.is_ascii_digit()) {
+            return None;
+        }
+        let token = Lexer::starting_at(source, source.len() - rest.len()).next_token().ok()?;
+        let literal = Literal::of(token, source).filter(|literal| literal.kind == kind)?;
+        (at, model_at) = (literal.range.end, range.end);
+        literals.push(literal);
+    }
+    (source[at..] == model[model_at..]).then_some(literals)
+}
+
+impl<'a> Literal<'a> {
+    /// `None` for another token, and for a string with an invalid escape.
+    fn of(token: Token, source: &'a str) -> Option<Literal<'a>> {
         let (kind, value) = match token.kind {
             TokenKind::Integer => {
                 let digits = token.number(source);
@@ -90,15 +113,23 @@ impl<'a> Fingerprint<'a> {
             }
             TokenKind::Decimal => (LiteralKind::Numeric, token.number(source)),
             _ if token.is_string() => (LiteralKind::String, token.string(source).ok()??),
-            other => {
-                self.has_parameters |= other == TokenKind::Param;
-                self.key.push_str(text);
-                self.key.push(' ');
-                return Some(());
-            }
+            _ => return None,
         };
-        self.key.push_str(kind.placeholder());
-        self.literals.push(Literal { kind, value, range: token.start as usize..token.end as usize });
+        Some(Literal { kind, value, range: token.start as usize..token.end as usize })
+    }
+}
+
+impl<'a> Fingerprint<'a> {
+    fn push(&mut self, token: Token, source: &'a str) -> Option<()> {
+        if token.is_string() || matches!(token.kind, TokenKind::Integer | TokenKind::Decimal) {
+            let literal = Literal::of(token, source)?;
+            self.key.push_str(literal.kind.placeholder());
+            self.literals.push(literal);
+        } else {
+            self.has_parameters |= token.kind == TokenKind::Param;
+            self.key.push_str(token.text(source));
+            self.key.push(' ');
+        }
         Some(())
     }
 }
@@ -135,6 +166,32 @@ mod tests {
             found,
             [(LiteralKind::Int4, "7", 23), (LiteralKind::Numeric, "1.5", 26), (LiteralKind::String, "it's", 31)]
         );
+    }
+
+    #[test]
+    fn a_text_is_like_a_model_only_if_it_has_its_fingerprint() {
+        let values =
+            "1|22|3000000000|0x1f|1_0|1.5|.5|1e3|1e|1.|-1|'a'|'ä''b'|'a'\n'b'|'|E'\\''|E'\\u0'|E|$$a$$|$1|1 or 1|x|";
+        let mut matches = 0;
+        for frame in
+            ["select ?", "select?", "select 1 + ?, 'c'", "select a.?", "select ?..2", "select ?\n'c'", "select 1?"]
+        {
+            let texts: Vec<String> = values.split('|').map(|value| frame.replace('?', value)).collect();
+            for (model, known) in texts.iter().filter_map(|model| Some((model, fingerprint(model)?))) {
+                for text in &texts {
+                    let places = known.literals.iter().map(|literal| (literal.kind, literal.range.clone()));
+                    if let Some(literals) = literals_like(text, model, places) {
+                        assert_eq!(
+                            fingerprint(text),
+                            Some(Fingerprint { literals, ..known.clone() }),
+                            "{model}, {text}"
+                        );
+                        matches += usize::from(text != model);
+                    }
+                }
+            }
+        }
+        assert!(matches > 20);
     }
 
     #[test]

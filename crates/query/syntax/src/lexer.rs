@@ -252,6 +252,11 @@ impl<'a> Lexer<'a> {
         Lexer { source, bytes: source.as_bytes(), at: 0, finds_keywords: true }
     }
 
+    /// A lexer for the tokens from `at` on, where a token must begin.
+    pub(crate) fn starting_at(source: &'a str, at: usize) -> Lexer<'a> {
+        Lexer { at, ..Lexer::new(source) }
+    }
+
     /// Returns keywords as [`TokenKind::Word`] from now on, which saves a lookup for each word.
     pub fn ignore_keywords(&mut self) {
         self.finds_keywords = false;

@@ -25,7 +25,7 @@ use std::ops::Range;
 
 use self::ast::{At, Expr, Statement, TypeName};
 pub use self::error::{SyntaxError, SyntaxFailure, SyntaxResult};
-pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint};
+pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint, literals_like};
 pub use self::grammar::DEPTH_MAX;
 use self::grammar::Parser;
 use self::lexer::TokenKind;

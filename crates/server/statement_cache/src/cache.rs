@@ -1,10 +1,11 @@
 //! The node's statement cache.
 //!
 //! A statement is found by its exact text and declared parameter types, or as a template by its fingerprint. A key is
-//! admitted when it is seen for the second time, so statements that run once do not evict others.
+//! admitted when it is seen for the second time, so statements that run once do not evict others. A template is also listed by
+//! the outline of its own text, under which texts that differ from that only in their literals find it without being lexed.
 
 use std::collections::VecDeque;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -86,12 +87,8 @@ impl StatementCache {
         if let Some(prepared) = self.find(key, paths) {
             return Ok(Lookup::Statement(prepared));
         }
-        let fingerprint = if text.len() <= TEXT_BYTES_MAX { syntax::fingerprint(text) } else { None };
-        if let Some(fingerprint) = fingerprint.filter(|it| !it.literals.is_empty() && !it.has_parameters) {
-            let literals = Literals { text, fingerprint };
-            if let Some(template) = self.template(&literals.fingerprint.key, &literals, paths) {
-                return Ok(Lookup::Template(template, literals));
-            }
+        if let Some(template) = self.find_template(text, paths) {
+            return Ok(template);
         }
         let source: Arc<str> = text.into();
         let prepare = |parsed| Arc::new(Prepared::parsed(source.clone(), parsed, Vec::new()));
@@ -133,6 +130,52 @@ impl StatementCache {
         }
     }
 
+    fn find_template<'a>(&self, text: &'a str, paths: &FastPaths) -> Option<Lookup<'a>> {
+        if text.len() > TEXT_BYTES_MAX || !paths.are_enabled() {
+            return None;
+        }
+        let outline = self.outline(text.as_bytes());
+        let mut is_listed = false;
+        if let Some(entry) = self.shard(outline).read().entries.get(&outline) {
+            if let Some(literals) = Literals::like(text, &entry.prepared, &entry.text) {
+                return Some(Lookup::Template(entry.take_use(paths), literals));
+            }
+            is_listed = true;
+        }
+        let fingerprint = syntax::fingerprint(text).filter(|it| !it.literals.is_empty() && !it.has_parameters)?;
+        let literals = Literals { text, fingerprint };
+        let key = Key { text: &literals.fingerprint.key, declared: &[], is_template: true };
+        let template = self.template(key.text, &literals, paths)?;
+        if !is_listed && Literals::like(text, &template, key.text).is_some() {
+            self.shard(outline).write().insert(outline, key, &template);
+        }
+        Some(Lookup::Template(template, literals))
+    }
+
+    /// A hash of the text without what looks like numbers and strings. A wrong guess only costs time.
+    fn outline(&self, text: &[u8]) -> u64 {
+        let (mut hasher, mut start, mut at) = (self.hasher.build_hasher(), 0, 0);
+        while let Some(offset) = text[at..].iter().position(|byte| byte.is_ascii_digit() || *byte == b'\'') {
+            let (first, rest) = (at + offset, &text[at + offset + 1..]);
+            let is_string = text[first] == b'\'';
+            at = first
+                + 1
+                + match is_string {
+                    true => rest.iter().position(|byte| *byte == b'\'').map_or(rest.len(), |end| end + 1),
+                    false => rest.iter().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count(),
+                };
+            if is_string || !matches!(text[..first].last(), Some(b'a'..=b'z' | b'A'..=b'Z' | b'_')) {
+                // A doubled quote looks like two strings with nothing between them.
+                if start < first {
+                    hasher.write(&text[start..first]);
+                }
+                start = at;
+            }
+        }
+        hasher.write(&text[start..]);
+        hasher.finish()
+    }
+
     fn template(&self, text: &str, literals: &Literals<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let key = Key { text, declared: &[], is_template: true };
         self.find(key, paths).or_else(|| {
@@ -150,13 +193,7 @@ impl StatementCache {
     fn find(&self, key: Key<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
         let hash = self.hash(key).filter(|_| paths.are_enabled())?;
         let shard = self.shard(hash).read();
-        let entry = shard.entries.get(&hash).filter(|entry| entry.has(key))?;
-        paths.count(FastPath::StatementCache);
-        // A store would move the cache line between the cores that run a hot statement.
-        if !entry.was_used.load(Ordering::Relaxed) {
-            entry.was_used.store(true, Ordering::Relaxed);
-        }
-        Some(entry.prepared.clone())
+        shard.entries.get(&hash).filter(|entry| entry.has(key)).map(|entry| entry.take_use(paths))
     }
 
     /// DDL is not cached, because it is seldom repeated.
@@ -186,6 +223,16 @@ impl StatementCache {
 }
 
 impl Entry {
+    /// Counts a use of the statement, and returns it.
+    fn take_use(&self, paths: &FastPaths) -> Arc<Prepared> {
+        paths.count(FastPath::StatementCache);
+        // A store would move the cache line between the cores that run a hot statement.
+        if !self.was_used.load(Ordering::Relaxed) {
+            self.was_used.store(true, Ordering::Relaxed);
+        }
+        self.prepared.clone()
+    }
+
     fn has(&self, key: Key<'_>) -> bool {
         let Entry { text, prepared, .. } = self;
         **text == *key.text && prepared.declared == key.declared && prepared.literals.is_some() == key.is_template
@@ -247,6 +294,15 @@ mod tests {
         let second = template("select a from t where b = 2").unwrap();
         assert!(Arc::ptr_eq(&second, &template("select a from t where b = 3").unwrap()));
         assert!(template("select a from t where b = '3'").is_none());
+    }
+
+    #[test]
+    fn an_outline_ignores_literals_but_not_names() {
+        let cache = StatementCache::new(0);
+        let outline = |text: &str| cache.outline(text.as_bytes());
+        let first = outline("select a from t1 where b = 1 and c = 'x'");
+        assert_eq!(first, outline("select a from t1 where b = 27 and c = 'it''s 5'"));
+        assert_ne!(first, outline("select a from t2 where b = 1 and c = 'x'"));
     }
 
     const DATABASE: Oid = Oid(16_384);

@@ -7,11 +7,12 @@
 //! Planning evaluates constants, which may take long or fail. So a template's plan is always made from the text of the client
 //! that needs it, and never from the text that the template was made from.
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use planner::bind::{Lifted, LiftedLiteral};
 use sqlstate::{SqlError, SqlResult};
-use syntax::Fingerprint;
+use syntax::{Fingerprint, LiteralKind};
 use types::{Datum, EvalContext};
 
 use crate::Prepared;
@@ -24,7 +25,8 @@ pub struct Literals<'a> {
 
 /// A literal of a template's own text.
 pub(crate) struct TemplateLiteral {
-    at: usize,
+    kind: LiteralKind,
+    range: Range<usize>,
     value: Box<str>,
 }
 
@@ -39,6 +41,13 @@ pub struct Lifting {
 }
 
 impl<'a> Literals<'a> {
+    /// The literals of a text that differs from that of a template in nothing else. `key` is the template's fingerprint.
+    pub(crate) fn like(text: &'a str, template: &Prepared, key: &str) -> Option<Literals<'a>> {
+        let places = template.literals.as_ref()?.iter().map(|literal| (literal.kind, literal.range.clone()));
+        let literals = syntax::literals_like(text, &template.source, places)?;
+        Some(Literals { text, fingerprint: Fingerprint { key: key.to_owned(), literals, has_parameters: false } })
+    }
+
     pub fn text(&self) -> &'a str {
         self.text
     }
@@ -54,7 +63,11 @@ impl<'a> Literals<'a> {
     fn for_template(&self) -> Box<[TemplateLiteral]> {
         let literals = self.fingerprint.literals.iter();
         literals
-            .map(|literal| TemplateLiteral { at: literal.range.start, value: literal.value.as_ref().into() })
+            .map(|literal| TemplateLiteral {
+                kind: literal.kind,
+                range: literal.range.clone(),
+                value: literal.value.as_ref().into(),
+            })
             .collect()
     }
 
@@ -69,8 +82,9 @@ impl Lifting {
         let mut is_constant = vec![true; literals.len()];
         let mut number = |lifted: &LiftedLiteral| {
             // An unknown position leaves the slot without a value, and makes `fill` fail.
-            let number =
-                literals.binary_search_by_key(&(lifted.at as usize), |literal| literal.at).unwrap_or(usize::MAX);
+            let number = literals
+                .binary_search_by_key(&(lifted.at as usize), |literal| literal.range.start)
+                .unwrap_or(usize::MAX);
             if let Some(is_constant) = is_constant.get_mut(number) {
                 *is_constant = lifted.has_constant_copy;
             }
