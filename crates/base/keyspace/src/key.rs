@@ -1,6 +1,7 @@
 //! Keys and half-open spans of keys.
 
 use std::borrow::Borrow;
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -43,6 +44,22 @@ impl Key {
     pub fn new(bytes: impl Into<Bytes>) -> Key {
         let bytes = bytes.into();
         Key::inline(&bytes, 0).unwrap_or(Key(Repr::Shared(bytes)))
+    }
+
+    /// The key that `encode` writes into an empty buffer. The thread reuses that buffer, so a short key needs no allocation.
+    #[inline]
+    pub fn build<E>(encode: impl FnOnce(&mut Vec<u8>) -> Result<(), E>) -> Result<Key, E> {
+        const KEPT_BYTES_MAX: usize = 1024;
+        thread_local! {
+            static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+        }
+        let mut buffer = BUFFER.take();
+        let key = encode(&mut buffer).map(|()| Key::from(&buffer[..]));
+        if buffer.capacity() <= KEPT_BYTES_MAX {
+            buffer.clear();
+            BUFFER.set(buffer);
+        }
+        key
     }
 
     /// `start` followed by zeros, if that is short enough.
@@ -367,6 +384,20 @@ mod tests {
         for (a, b) in keys.iter().flat_map(|a| keys.iter().map(move |b| (a, b))) {
             let order = a[..].cmp(&b[..]);
             assert_eq!((a.cmp(b), compare_keys(a, b), a == b), (order, order, order.is_eq()), "{a} and {b}");
+        }
+    }
+
+    #[test]
+    fn a_built_key_has_nothing_of_earlier_ones() {
+        let build = |bytes: &[u8], outcome: Result<(), ()>| {
+            Key::build(|out| {
+                out.extend_from_slice(bytes);
+                outcome
+            })
+        };
+        for len in [3, 2000, 30, 0] {
+            assert_eq!(build(b"failed", Err(())), Err(()));
+            assert_eq!(build(&vec![7; len], Ok(())), Ok(Key::from(vec![7; len])));
         }
     }
 

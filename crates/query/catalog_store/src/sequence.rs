@@ -3,6 +3,8 @@
 //! A sequence without a stored value is at its start. The stored value may be ahead of the values handed out
 //! (protocol.md, rule 37), so the exact state has to be requested from the leader of the key's range.
 
+use std::convert::Infallible;
+
 use catalog::SequenceDescriptor;
 use keyspace::encoding::put_uint;
 use keyspace::{IndexId, Key, TableId};
@@ -10,11 +12,13 @@ use txn::{SequenceOptions, SequenceRequest, SequenceState, TxnClient, TxnResult}
 
 /// The key of the sequence's value.
 pub fn value_key(storage: TableId) -> Key {
-    let mut key = Vec::with_capacity(12);
-    put_uint(&mut key, storage.0);
-    put_uint(&mut key, IndexId::PRIMARY.0);
-    put_uint(&mut key, 0);
-    key.into()
+    let Ok(key) = Key::build::<Infallible>(|key| {
+        put_uint(key, storage.0);
+        put_uint(key, IndexId::PRIMARY.0);
+        put_uint(key, 0);
+        Ok(())
+    });
+    key
 }
 
 /// The part of the descriptor that decides which values the sequence has.

@@ -129,9 +129,7 @@ impl IndexFormat {
 
     /// The key of an index row's entry.
     pub fn key_of(&self, row: &[Datum]) -> SqlResult<Key> {
-        let mut out = Vec::with_capacity(self.prefix.len() + 16 * (self.key.len() + self.suffix.len()));
-        self.put_key(&mut out, row)?;
-        Ok(Key::from(out))
+        Key::build(|out| self.put_key(out, row))
     }
 
     /// Appends [`IndexFormat::key_of`].
