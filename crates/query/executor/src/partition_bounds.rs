@@ -78,9 +78,13 @@ impl PartitionBounds {
 
     /// Encodes the leading parts of a key.
     pub fn encode<'v>(&self, values: impl IntoIterator<Item = &'v Datum>) -> SqlResult<Vec<u8>> {
-        let mut encoded = vec![PREFIX];
-        values.into_iter().enumerate().try_for_each(|(part, value)| self.key.put(&mut encoded, part, value))?;
-        Ok(encoded)
+        let mut encoded = Vec::new();
+        self.put(&mut encoded, values).map(|()| encoded)
+    }
+
+    fn put<'v>(&self, out: &mut Vec<u8>, values: impl IntoIterator<Item = &'v Datum>) -> SqlResult<()> {
+        out.push(PREFIX);
+        values.into_iter().enumerate().try_for_each(|(part, value)| self.key.put(out, part, value))
     }
 
     /// The partition that a key belongs to.
@@ -92,7 +96,7 @@ impl PartitionBounds {
             }
             PartitionStrategy::Range if values.iter().any(Datum::is_null) => None,
             PartitionStrategy::Range | PartitionStrategy::List => {
-                let key = Key::from(self.encode(values)?);
+                let key = Key::build(|out| self.put(out, values))?;
                 let first = self.spans_from(&key).first();
                 first.filter(|(span, _)| span.start <= key && key < span.end).map(|(_, position)| *position)
             }

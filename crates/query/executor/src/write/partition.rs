@@ -1,5 +1,6 @@
 //! Routing rows to partitions, and converting them between the layouts of a partition and its parent.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use catalog::{IndexDescriptor, PartitionScheme, Table, TableUse};
@@ -33,8 +34,11 @@ impl Partitioning {
     }
 
     async fn find(&self, ctx: &Context, row: &[Datum]) -> SqlResult<Option<Oid>> {
-        let values = ctx.compute(&self.key, row).await?;
-        let found = self.bounds.find(&values)?.zip(self.table.partition_scheme());
+        let found = match &self.key[..] {
+            [Expr::Column { index, .. }] => self.bounds.find(&row[*index..=*index])?,
+            key => self.bounds.find(&ctx.compute(key, row).await?)?,
+        };
+        let found = found.zip(self.table.partition_scheme());
         Ok(found.map(|(position, scheme)| scheme.partitions[position].table))
     }
 }
@@ -45,11 +49,20 @@ impl ParentLink {
         let position = |own: &catalog::ColumnDescriptor| {
             plan.table.row_columns().position(|it| it.hidden == own.hidden && (it.hidden || it.name == own.name))
         };
-        let positions = partition.row_columns().map(position).collect();
-        Ok(ParentLink { plan, positions })
+        let positions: Vec<Option<usize>> = partition.row_columns().map(position).collect();
+        let is_identity = positions.iter().copied().eq((0..plan.width).map(Some));
+        Ok(ParentLink { plan, positions, is_identity })
+    }
+
+    /// Whether the row is the same in both layouts.
+    fn keeps(&self, row: &[Datum]) -> bool {
+        self.is_identity && row.len() == self.positions.len()
     }
 
     fn to_parent(&self, row: Row) -> Row {
+        if self.keeps(&row) {
+            return row;
+        }
         let mut converted = vec![Datum::Null; self.plan.width];
         for (value, position) in row.into_iter().zip(&self.positions) {
             if let Some(position) = position {
@@ -60,6 +73,9 @@ impl ParentLink {
     }
 
     fn to_partition(&self, mut row: Row) -> Row {
+        if self.keeps(&row) {
+            return row;
+        }
         let take =
             |position: &Option<usize>| position.map_or(Datum::Null, |at| std::mem::replace(&mut row[at], Datum::Null));
         self.positions.iter().map(take).collect()
@@ -200,9 +216,11 @@ impl WritePlan {
 
     /// Whether the row satisfies the table's partition constraint, which includes those of its ancestors.
     pub async fn is_within_bounds(&self, ctx: &Context, row: &Row) -> SqlResult<bool> {
-        let (mut plan, mut row) = (self, row.clone());
+        let (mut plan, mut row) = (self, Cow::Borrowed(row));
         while let Some(link) = &plan.parent {
-            row = link.to_parent(row);
+            if !link.keeps(&row) {
+                row = Cow::Owned(link.to_parent(row.into_owned()));
+            }
             let partitioning = link.plan.partitioning.as_ref().ok_or_else(|| missing("partitioned table"))?;
             if partitioning.find(ctx, &row).await? != Some(plan.table.oid) {
                 return Ok(false);

@@ -240,6 +240,8 @@ pub(super) struct ParentLink {
     pub plan: Arc<WritePlan>,
     /// For each position in the partition's row, the position in the parent's row. Only one may have a hidden row id.
     pub positions: Vec<Option<usize>>,
+    /// The two rows have the same layout.
+    pub is_identity: bool,
 }
 
 pub struct ForeignKey {
