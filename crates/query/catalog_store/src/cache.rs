@@ -87,20 +87,23 @@ impl CatalogCache {
         announcements: SchemaAnnouncements,
     ) -> TxnResult<Arc<Catalog>> {
         let SchemaAnnouncements { ended, is_pending } = announcements;
-        if !is_pending
-            && ended < self.outdated_from.load(Ordering::SeqCst)
-            && let Some(newest) = self.newest()
-        {
-            return Ok(held
-                .filter(|held| held.base() == newest.base())
-                .cloned()
-                .unwrap_or_else(|| rebase(held, newest)));
+        if let Some(current) = self.current_now(held, SchemaAnnouncements { ended, is_pending }) {
+            return Ok(current);
         }
         let latest = Box::pin(self.latest(held)).await?;
         if !is_pending {
             self.outdated_from.fetch_max(ended + 1, Ordering::SeqCst);
         }
         Ok(latest)
+    }
+
+    /// [`CatalogCache::current`], or `None` if that needs a message.
+    pub fn current_now(&self, held: Option<&Arc<Catalog>>, announcements: SchemaAnnouncements) -> Option<Arc<Catalog>> {
+        if announcements.is_pending || announcements.ended >= self.outdated_from.load(Ordering::SeqCst) {
+            return None;
+        }
+        let newest = self.newest()?;
+        Some(held.filter(|held| held.base() == newest.base()).cloned().unwrap_or_else(|| rebase(held, newest)))
     }
 
     /// The catalog at `timestamp`, read on behalf of a transaction so that it does not wait for its own commit.

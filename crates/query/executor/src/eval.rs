@@ -5,6 +5,7 @@
 
 mod call_memo;
 mod effectful;
+mod serial;
 
 use functions::{Domain, Expr, PostponedChecks};
 use planner::plan::expression::{is_row_free, is_volatile};

@@ -65,6 +65,9 @@ pub trait Calls {
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
 
+    /// The result of `function`, which is a form of `nextval`. `None` leaves the call to [`Calls::call_blocking`].
+    fn nextval_now(&self, ctx: &Context, function: FunctionId, sequence: Oid) -> Option<i64>;
+
     /// The rows of a built-in set-returning function that needs the session.
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;
 

@@ -27,13 +27,23 @@ impl Server {
         count: u64,
         fast_paths: &FastPaths,
     ) -> SqlResult<Allocation> {
-        if fast_paths.are_enabled()
-            && let Some(allocation) = self.config.txn.allocate_now(&request(sequence, count))
-        {
-            fast_paths.count(FastPath::LocalCall);
+        if let Some(allocation) = self.allocate_now(sequence, count, fast_paths) {
             return Ok(allocation);
         }
         Box::pin(with_retries(|| self.config.txn.allocate(request(sequence, count)))).await
+    }
+
+    /// [`Server::allocate`], if a leader on this node has reserved the values.
+    pub fn allocate_now(
+        &self,
+        sequence: &SequenceDescriptor,
+        count: u64,
+        fast_paths: &FastPaths,
+    ) -> Option<Allocation> {
+        if !fast_paths.are_enabled() {
+            return None;
+        }
+        self.config.txn.allocate_now(&request(sequence, count)).inspect(|_| fast_paths.count(FastPath::LocalCall))
     }
 
     pub fn set_sequence<'a>(

@@ -5,6 +5,7 @@ mod expected;
 use std::sync::Arc;
 
 use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, StoredExpr};
+use catalog_store::UsedTables;
 use catalog_store::rows::table_lock_key;
 use executor::Context;
 use gateway::Effect;
@@ -12,7 +13,7 @@ use gateway::sequence::Blocks;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait, SequenceState};
-use types::Oid;
+use types::{FunctionId, Oid};
 
 use self::expected::ExpectedCalls;
 use crate::table::{Entry, Immediate, Waiting, immediate};
@@ -44,6 +45,9 @@ pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
     }),
 ];
 
+/// The lock that `nextval` and `setval` take on their sequence.
+const LOCK_MODE: LockMode = LockMode::RowExclusive;
+
 /// What one statement keeps of sequences.
 #[derive(Default)]
 pub(crate) struct StatementSequences {
@@ -60,6 +64,41 @@ pub(crate) struct StatementSequences {
 }
 
 impl Functions {
+    /// `nextval` in a transaction that may write, and whose tables are in `used`. `None`, without taking a value, if the call
+    /// would wait or fail, or if the statement has been forwarded.
+    pub fn nextval_now(&self, ctx: &Context, used: &UsedTables, function: FunctionId, oid: Oid) -> Option<i64> {
+        let (state, fast_paths) = (&self.state, ctx.fast_paths());
+        if !fast_paths.are_enabled() || state.is_proxy() || state.carried(|carried| carried.expects(oid)) {
+            return None;
+        }
+        if function != StoredExpr::IDENTITY_NEXTVAL {
+            self.authorize_nextval(ctx, oid).ok()?;
+        }
+        let (_, sequence) = find(&self.catalog, oid).ok()?;
+        let statement = &mut *self.sequences.lock();
+        if !statement.locked.contains(&oid) {
+            used.record_mode(oid, LOCK_MODE);
+            if self.is_contested(ctx, oid) || self.has_seen_locks_end() {
+                return None;
+            }
+            statement.locked.push(oid);
+        }
+        let value = match self.with_blocks_of(statement, sequence, |blocks| blocks.pop(oid, sequence)) {
+            Some(value) => value,
+            None if !self.is_catalog_current(ctx, statement) => return None,
+            None => {
+                let count = block_size(sequence, statement.expected.count(oid));
+                let mut values = self.server.allocate_now(sequence, count, fast_paths)?;
+                let first = values.pop_first(sequence.increment)?;
+                self.with_blocks_of(statement, sequence, |it| it.put(oid, sequence, values, sequence.increment));
+                first
+            }
+        };
+        statement.expected.take(oid);
+        state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Some(value)
+    }
+
     async fn nextval(&self, ctx: &Context, oid: Oid) -> SqlResult<i64> {
         let (name, known) = find(&self.catalog, oid)?;
         if !self.sequences.lock().locked.contains(&oid) {
@@ -100,8 +139,7 @@ impl Functions {
         }
         let catalog = self.current_catalog(ctx, oid).await?;
         let (name, sequence) = if Arc::ptr_eq(&catalog, &self.catalog) { (name, known) } else { find(&catalog, oid)? };
-        let count = wanted.next_multiple_of(sequence.cache.max(1).cast_unsigned());
-        let mut values = self.server.allocate(sequence, count, ctx.fast_paths()).await?;
+        let mut values = self.server.allocate(sequence, block_size(sequence, wanted), ctx.fast_paths()).await?;
         let first = values.pop_first(sequence.increment).ok_or_else(|| exhausted(name, sequence))?;
         self.with_blocks(known, |blocks| blocks.put(oid, known, values, sequence.increment));
         Ok(first)
@@ -178,25 +216,54 @@ impl Functions {
     /// Takes ROW EXCLUSIVE on the sequence, so that a change of it and this transaction wait for each other. Returns true if
     /// one may have been committed since the transaction began.
     async fn lock_sequence(&self, ctx: &Context, oid: Oid) -> SqlResult<bool> {
-        let (locks, txn, mode) = (&self.server.locks.tables, ctx.txn(), LockMode::RowExclusive);
         if let Some(used) = self.state.open().and_then(|open| open.used.upgrade()) {
-            used.record_mode(oid, mode);
+            used.record_mode(oid, LOCK_MODE);
         }
-        let is_contested = locks.are_announced() && locks.is_against(oid, mode, txn.id());
+        let is_contested = self.is_contested(ctx, oid);
         if is_contested {
-            txn.hold(&table_lock_key(oid), mode, LockWait::Block { timeout: None }, Keep::ToTheEnd).await?;
+            ctx.txn().hold(&table_lock_key(oid), LOCK_MODE, LockWait::Block { timeout: None }, Keep::ToTheEnd).await?;
         }
-        let may_be_outdated = is_contested || locks.ends() != self.block.lock_ends;
+        let may_be_outdated = is_contested || self.has_seen_locks_end();
         self.sequences.lock().may_be_outdated |= may_be_outdated;
         Ok(may_be_outdated)
     }
 
+    /// Whether another transaction has announced a lock that conflicts with [`LOCK_MODE`].
+    fn is_contested(&self, ctx: &Context, oid: Oid) -> bool {
+        let locks = &self.server.locks.tables;
+        locks.are_announced() && locks.is_against(oid, LOCK_MODE, ctx.txn().id())
+    }
+
+    /// Whether an announced lock on any table has ended since the transaction began.
+    fn has_seen_locks_end(&self) -> bool {
+        self.server.locks.tables.ends() != self.block.lock_ends
+    }
+
     fn with_blocks<T>(&self, sequence: &SequenceDescriptor, action: impl FnOnce(&mut Blocks) -> T) -> T {
+        self.with_blocks_of(&mut self.sequences.lock(), sequence, action)
+    }
+
+    fn with_blocks_of<T>(
+        &self,
+        statement: &mut StatementSequences,
+        sequence: &SequenceDescriptor,
+        action: impl FnOnce(&mut Blocks) -> T,
+    ) -> T {
         if sequence.cache > 1 {
             self.state.sequences(|sequences| action(&mut sequences.blocks))
         } else {
-            action(&mut self.sequences.lock().blocks)
+            action(&mut statement.blocks)
         }
+    }
+
+    /// True if [`Functions::current_catalog`] would return the statement's catalog without a request.
+    fn is_catalog_current(&self, ctx: &Context, statement: &StatementSequences) -> bool {
+        if ctx.txn().is_fresh(ctx.snapshot()) && !statement.may_be_outdated {
+            return true;
+        }
+        let announcements = self.server.catalog_changes.announcements(ctx.fast_paths());
+        let current = self.server.catalogs.current_now(Some(&self.catalog), announcements);
+        current.is_some_and(|current| Arc::ptr_eq(&current, &self.catalog))
     }
 
     /// A catalog with the sequence as it is now, and with the transaction's own changes. The statement's catalog may be so old
@@ -221,6 +288,11 @@ fn find(catalog: &Catalog, oid: Oid) -> SqlResult<(&str, &SequenceDescriptor)> {
         },
         None => Err(missing(oid)),
     }
+}
+
+/// The number of values to allocate for `calls` calls.
+fn block_size(sequence: &SequenceDescriptor, calls: u64) -> u64 {
+    calls.next_multiple_of(sequence.cache.max(1).cast_unsigned())
 }
 
 fn missing(oid: Oid) -> SqlError {

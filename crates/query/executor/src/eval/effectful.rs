@@ -58,6 +58,9 @@ fn may_describe_large_object(function: FunctionId, args: &[Expr]) -> bool {
 }
 
 pub async fn value(ctx: &Context, expr: &Expr, row: &[Datum]) -> SqlResult<Datum> {
+    if let Some(value) = ctx.serial_now(expr) {
+        return value;
+    }
     let mut work = call_with_constant(ctx, expr).unwrap_or_else(|| boxed(ctx, expr, row));
     std::future::poll_fn(|task| -> Poll<_> { deeper(|| work.as_mut().poll(task)) }).await
 }

@@ -40,10 +40,11 @@ impl Operator for Values {
             [exprs] if evaluator == Evaluator::Synchronous => {
                 return NextBatch::Ready(evaluate_pure(ctx, exprs, &[]).map(|row| Some(Batch::from_values(row, 1))));
             }
+            [exprs] => return only_row(ctx, exprs),
             _ => {}
         }
         NextBatch::new(async move {
-            if evaluator == Evaluator::Asynchronous && rows.len() > 1 {
+            if evaluator == Evaluator::Asynchronous {
                 ctx.expect_evaluations(&mut rows.iter().flatten(), 1);
             }
             let mut batch = Batch::default();
@@ -54,4 +55,19 @@ impl Operator for Values {
             Ok(batch.non_empty())
         })
     }
+}
+
+/// A row with expressions that may wait. It needs a future only from the first one that does.
+fn only_row<'a>(ctx: &'a Context, exprs: &'a [Expr]) -> NextBatch<'a> {
+    let mut row = Vec::with_capacity(exprs.len());
+    let outcome = ctx.compute_now(exprs, &mut row);
+    if outcome.is_err() || row.len() == exprs.len() {
+        return NextBatch::Ready(outcome.map(|()| Some(Batch::from_values(row, 1))));
+    }
+    NextBatch::new(async move {
+        while let Some(expr) = exprs.get(row.len()) {
+            row.push(ctx.value(expr, &[]).await?);
+        }
+        Ok(Some(Batch::from_values(row, 1)))
+    })
 }

@@ -14,7 +14,12 @@ use crate::Functions;
 pub(crate) struct ExpectedCalls(BTreeMap<Oid, u64>);
 
 impl ExpectedCalls {
-    /// Notes one call. Returns the calls that were expected, this one included.
+    /// The calls that are expected, including one that is being made.
+    pub fn count(&self, sequence: Oid) -> u64 {
+        self.0.get(&sequence).map_or(1, |calls| (*calls).max(1))
+    }
+
+    /// Notes one call. Returns the [`ExpectedCalls::count`] before it.
     pub fn take(&mut self, sequence: Oid) -> u64 {
         let Some(calls) = self.0.get_mut(&sequence).filter(|calls| **calls > 0) else { return 1 };
         *calls -= 1;
