@@ -110,6 +110,7 @@ mod snapshot_reads;
 
 mod announce;
 mod commit;
+mod commit_order;
 mod footprint;
 mod hull;
 mod prepared;

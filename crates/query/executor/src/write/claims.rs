@@ -75,7 +75,7 @@ impl Drop for ClaimBatch<'_> {
 }
 
 /// Whether the statement must end without waiting for locks: it has been cancelled, has lost a conflict, or has met an outage.
-fn rules_out_requests(error: &SqlError) -> bool {
+pub(super) fn rules_out_requests(error: &SqlError) -> bool {
     error.kind().is_interruption() || error.kind() == ErrorKind::LockNotAvailable
 }
 

@@ -36,12 +36,12 @@ pub(super) fn path(ctx: &Context, node: &Modify, stages: Stages, mut rows: usize
     (ctx.fast_paths().allow(path, rows) && stages.permit(path)).then_some(path)
 }
 
-/// Whether the transaction consists of the insertion of one row, with no check but uniqueness after it.
+/// Whether the transaction consists of the insertion of one row, with no check but uniqueness after its statement.
 ///
 /// Until the commit a duplicate hides the committed row, which may grant access. So RETURNING must be unable to read tables.
-/// A foreign key violation would be reported in place of a duplicate, which matters only if the client gets the error.
+/// A deferred violation would be reported in place of a duplicate, which matters only if the client gets the error.
 pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) -> bool {
-    let stages = stages - Stage::References.when(ctx.shared.discards_errors);
+    let stages = stages - Stage::IndirectReferences.when(ctx.shared.discards_errors);
     ctx.shared.autocommit
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
         && stages.permit(FastPath::CheckAtCommit)

@@ -52,6 +52,10 @@ impl Encoded {
         self.0.reserve(rows * ROW_BYTES);
     }
 
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
     /// See [`trim`].
     pub fn trim(&mut self) {
         trim(&mut self.0);

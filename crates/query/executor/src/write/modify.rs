@@ -7,7 +7,7 @@ mod queue;
 use std::collections::{BTreeSet, VecDeque};
 
 use catalog::{TriggerDescriptor, TriggerEvent};
-use env::FastPath;
+use env::{BoxFuture, FastPath};
 use planner::plan::counter::Counter;
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
@@ -133,12 +133,16 @@ impl Modify {
         if self.phase == Phase::Writing {
             let claims = modification.claim_batch(ctx);
             let outcome = modification.write_input(ctx, &mut self.input, &claims, &mut returned).await;
-            if claims.finish(ctx, outcome).await? {
-                self.phase = Phase::Written;
+            match claims.finish(ctx, outcome).await {
+                Ok(true) => self.phase = Phase::Written,
+                Ok(false) => {}
+                Err(error) => return Err(modification.first_error(ctx, error).await),
             }
         }
         if self.phase == Phase::Written && (returned.is_empty() || !modification.has_after_events()) {
-            modification.finish(ctx).await?;
+            if let Err(error) = modification.finish(ctx).await {
+                return Err(modification.first_error(ctx, error).await);
+            }
             self.phase = Phase::Done;
         }
         Ok(returned.non_empty())
@@ -277,6 +281,12 @@ impl Modification {
             && ctx.fast_paths().take(FastPath::BatchedCounter);
         self.stages = self.compiled_stages - Stage::NestedStatements.when(self.batches_counter);
         Ok(())
+    }
+
+    /// See [`Writes::first_error`](super::store::Writes::first_error).
+    #[cold]
+    fn first_error<'a>(&'a self, ctx: &'a Context, later: SqlError) -> BoxFuture<'a, SqlError> {
+        Box::pin(self.writer.writes.first_error(ctx, &self.writer.root.table, later))
     }
 
     /// Drops the rows and events of a run, and the buffers that have grown large.

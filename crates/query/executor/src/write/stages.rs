@@ -6,13 +6,16 @@
 use std::ops::{BitOr, Sub};
 
 use catalog::{
-    Catalog, ColumnDescriptor, IndexDescriptor, PublishedAction, RelationKind, Table, TableDescriptor,
-    TriggerDescriptor, TriggerTiming,
+    Catalog, ColumnDescriptor, ColumnId, ForeignKeyDescriptor, IndexDescriptor, PublishedAction, RelationKind, Table,
+    TableDescriptor, TriggerDescriptor, TriggerTiming,
 };
 use env::FastPath;
+use functions::resolve::Resolver;
 use planner::plan::expression::may_run_statements;
 use planner::plan::write::{Operation, inverted_classes};
 use planner::plan::{Modify, Plan};
+use types::BuiltIn;
+use types::casts::CastContext;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Stage {
@@ -39,6 +42,8 @@ pub(crate) enum Stage {
     Exclusion,
     /// The table's own foreign keys.
     References,
+    /// The check of one of those may be deferred, or may call a user function.
+    IndirectReferences,
     /// The foreign keys that reference the table.
     Referenced,
     /// A publication forbids updates, for want of a replica identity.
@@ -62,23 +67,25 @@ impl Stages {
     #[inline]
     pub fn permit(self, path: FastPath) -> bool {
         use Stage::{
-            Bounds, Checks, ComputedEntries, Entries, Generated, NotNull, Policies, PrimaryKey, Published, Referenced,
-            References, RefusedUpdates, Returning, UniqueEntries,
+            Bounds, Checks, ComputedEntries, Entries, Generated, IndirectReferences, NotNull, Policies, PrimaryKey,
+            Published, Referenced, References, RefusedUpdates, Returning, UniqueEntries,
         };
         let storage = NotNull | PrimaryKey | Entries | RefusedUpdates;
+        let references = References | IndirectReferences;
         // A path accepts the stages that it runs or leaves in place, and those that its kind of write never reaches.
         let accepted = match path {
             FastPath::UnreadValue => {
-                storage | UniqueEntries | ComputedEntries | Generated | Checks | References | Referenced | Returning
+                storage | UniqueEntries | ComputedEntries | Generated | Checks | references | Referenced | Returning
             }
             FastPath::DirectInsert => storage | UniqueEntries | Referenced | Published,
-            FastPath::DirectDelete => storage | Bounds | Generated | Checks | References,
-            FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | References | UniqueEntries,
+            FastPath::DirectDelete => storage | Bounds | Generated | Checks | references,
+            FastPath::UnlockedDelete => storage | Bounds | Generated | Checks | references | UniqueEntries,
             FastPath::DirectIndexBuild => Entries | UniqueEntries,
             FastPath::CheckAtCommit => {
                 storage
                     | UniqueEntries
                     | ComputedEntries
+                    | References
                     | Referenced
                     | Bounds
                     | Generated
@@ -157,6 +164,7 @@ impl Stages {
             | Stage::Rewrite.when(rewrite.is_some() && table.stores_rows())
             | Stage::Checks.when(!checks.is_empty())
             | Stage::References.when(!foreign_keys.is_empty())
+            | Stage::IndirectReferences.when(foreign_keys.iter().any(|key| !is_direct(catalog, table, key)))
             | Stage::Referenced.when(!referenced_by.is_empty())
             | Stage::RefusedUpdates.when(catalog.check_replica_identity(table, PublishedAction::Update).is_err());
         let parts = indexes.iter().map(|index| Stages::of_index(table, index));
@@ -263,11 +271,23 @@ impl Stages {
             Operation::Insert(None) | Operation::Update(_) | Operation::Delete | Operation::Merge(_) => stages,
             Operation::Load => {
                 let triggers = Stage::Triggers | Stage::AfterTriggers | Stage::NestedStatements;
-                stages - (triggers | Stage::References | Stage::Referenced)
+                stages - (triggers | Stage::References | Stage::IndirectReferences | Stage::Referenced)
             }
             Operation::BuildIndex(id) => node.table.index(*id).map_or(stages, |it| Stages::of_index(&node.table, it)),
         }
     }
+}
+
+/// True if the statement checks the key, by looking up values of the same or a built-in type in one table.
+fn is_direct(catalog: &Catalog, table: &Table, key: &ForeignKeyDescriptor) -> bool {
+    let Some(parent) = catalog.table(key.target).filter(|parent| parent.stores_rows()) else { return false };
+    let needs_no_cast = |(own, referenced): (&ColumnId, &ColumnId)| {
+        let types = table.column(*own).zip(parent.column(*referenced)).map(|(own, referenced)| (own.ty, referenced.ty));
+        types.is_some_and(|(from, to)| {
+            from.oid == to.oid || Resolver::new(&BuiltIn).can_coerce(from.oid, to.oid, CastContext::Implicit)
+        })
+    };
+    !key.deferrable && key.columns.iter().zip(&key.target_columns).all(needs_no_cast)
 }
 
 impl Stage {

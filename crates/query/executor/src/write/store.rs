@@ -7,18 +7,19 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use catalog::IndexState;
+use catalog::{IndexState, Table};
 use env::FastPath;
 use keyspace::{Key, PackedWrite};
 use smallvec::SmallVec;
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Retry, SqlError, SqlResult};
 use txn::{LockMode, Snapshot, WrittenBy};
 use types::Row;
 
 use super::change::{Change, differ};
-use super::claims::postpone;
+use super::claims::{postpone, rules_out_requests};
 use super::encoded::{Encoded, EncodedEntries, EncodedEntry, Extent, trim};
 use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
+use super::named_key::NamedKey;
 use super::plan::IndexPlan;
 use super::stages::Stage;
 use crate::Context;
@@ -89,6 +90,8 @@ pub(super) struct Writes {
     /// Updated rows that change a key or leave their partition. Their lock must now exclude KEY SHARE.
     upgrades: Vec<Key>,
     unverified: Vec<Unverified>,
+    /// The unique keys of `written` have been buffered, and only the commit checks them.
+    is_left_to_commit: bool,
 }
 
 /// Stores the changes as writes of the command that has `snapshot`.
@@ -131,15 +134,15 @@ pub(super) async fn store(
         return writes.buffer(ctx, snapshot, false);
     }
     let claims = writes.unique_by_key(&writes.written);
-    // The commit must report a duplicate exactly as the statement would, although it knows only the key.
-    let is_checked_at_commit = options.is_last_write
-        && (matches!(claims[..], [only] if changes[only.change].plan.indexes[only.index].has_decodable_keys())
-            || ctx.shared.discards_errors && !claims.is_empty())
-        && !claims.iter().any(|claim| ctx.txn().may_inherit(writes.key(claim)))
-        && ctx.fast_paths().take(FastPath::CheckAtCommit);
-    let is_unlocked = !is_checked_at_commit && writes.may_claim_unlocked(ctx, &claims, options).await?;
-    let is_checked_at_commit = is_checked_at_commit || is_unlocked;
-    let is_checked_later = is_checked_at_commit || writes.postpone_claims(ctx, &claims, changes, options)?;
+    if options.is_last_write
+        && writes.may_leave_to_commit(ctx, &claims, changes)
+        && ctx.fast_paths().take(FastPath::CheckAtCommit)
+    {
+        drop(claims);
+        return writes.buffer(ctx, snapshot, true).inspect(|()| writes.is_left_to_commit = true);
+    }
+    let is_unlocked = writes.may_claim_unlocked(ctx, &claims, options).await?;
+    let is_checked_later = is_unlocked || writes.postpone_claims(ctx, &claims, changes, options)?;
     if !is_checked_later && let Some(write) = writes.first_duplicate(ctx, &claims, options).await? {
         return Err(Box::pin(duplicate(ctx, changes, write)).await);
     }
@@ -152,7 +155,7 @@ pub(super) async fn store(
         }
         Box::pin(latest::check_reused(ctx, keys)).await?;
     }
-    writes.buffer(ctx, snapshot, is_checked_at_commit)?;
+    writes.buffer(ctx, snapshot, is_unlocked)?;
     if is_unlocked && options.may_be_read && !may_replace_rows(ctx, changes) {
         let mut keys = Vec::with_capacity(claims.len());
         for claim in &claims {
@@ -245,6 +248,7 @@ impl Writes {
         self.written.reserve(changes);
         self.upgrades.clear();
         self.unverified.clear();
+        self.is_left_to_commit = false;
     }
 
     /// Frees the buffers that have grown large.
@@ -253,6 +257,34 @@ impl Writes {
         trim(&mut self.removed);
         trim(&mut self.written);
         trim(&mut self.upgrades);
+        self.is_left_to_commit = false;
+    }
+
+    /// The error of a statement that has failed with `later`. A duplicate that it has left to the commit takes precedence.
+    pub async fn first_error(&self, ctx: &Context, table: &Table, later: SqlError) -> SqlError {
+        let is_reported = later.0.retry == Retry::No && !ctx.shared.discards_errors;
+        if !self.is_left_to_commit || !is_reported || rules_out_requests(&later) {
+            return later;
+        }
+        let keys: Vec<Key> = self.written.iter().filter(|it| it.is_unique).map(|it| Key::from(self.key(it))).collect();
+        match latest::first_hidden(ctx, keys.clone()).await {
+            Ok(taken) => {
+                let named = taken.and_then(|at| NamedKey::of([table], &keys[at], &ctx.eval()));
+                named.map_or(later, |named| named.duplicate(&ctx.shared.catalog))
+            }
+            Err(error) => error,
+        }
+    }
+
+    /// True if the commit would report a duplicate among the claims of one row as the statement does. It knows only the keys.
+    fn may_leave_to_commit(&self, ctx: &Context, claims: &[&Write], changes: &[Change]) -> bool {
+        let keys = || claims.iter().map(|claim| self.key(claim));
+        let is_decodable = |claim: &&Write| changes[claim.change].plan.indexes[claim.index].has_decodable_keys();
+        let are_in_order =
+            || claims.is_sorted_by_key(|claim| claim.index) && ctx.txn().checks_in_key_order(keys(), self.bytes.size());
+        !claims.is_empty()
+            && (ctx.shared.discards_errors || claims.iter().all(is_decodable) && (claims.len() == 1 || are_in_order()))
+            && !keys().any(|key| ctx.txn().may_inherit(key))
     }
 
     /// Hands the writes to the transaction.
