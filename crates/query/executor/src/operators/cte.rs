@@ -16,10 +16,11 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope, S
 
 pub struct With {
     body: BoxOperator,
-    /// All CTEs, unless one of them modifies rows.
-    reusable: Option<Vec<SharedCte>>,
-    /// The data-modifying CTEs that have not run to completion.
+    ctes: Vec<SharedCte>,
+    /// The data-modifying CTEs.
     modifying: Vec<SharedCte>,
+    /// Some of those have not run to completion.
+    has_unfinished_writes: bool,
     /// Set in the outermost data-modifying WITH, which finishes the statement's writes.
     writes: Option<StatementWrites>,
     demand: Demand,
@@ -55,10 +56,10 @@ impl With {
             all.push(buffer.clone());
             scope = scope.with_cte(cte.id, buffer);
         }
-        let reusable = modifying.is_empty().then_some(all);
         Ok(With {
             body: opener(&body, &scope, demand)?,
-            reusable,
+            ctes: all,
+            has_unfinished_writes: !modifying.is_empty(),
             modifying,
             writes,
             demand: demand.clone(),
@@ -69,10 +70,13 @@ impl With {
     /// Completes the data-modifying CTEs, and then the statement's writes. The last CTE goes first: an earlier one
     /// cannot read its rows, so they need not be buffered.
     async fn finish_writes(&mut self, ctx: &Context) -> SqlResult<()> {
-        while let Some(cte) = self.modifying.pop() {
+        if !std::mem::take(&mut self.has_unfinished_writes) {
+            return Ok(());
+        }
+        for cte in self.modifying.iter().rev() {
             cte.lock().await.drain(ctx).await?;
         }
-        match self.writes.take() {
+        match &self.writes {
             Some(writes) => writes.finish(ctx).await,
             None => Ok(()),
         }
@@ -97,15 +101,15 @@ fn observes_set_config(cte: &Cte, ctes: &[Cte], body: &Plan) -> bool {
 
 impl Operator for With {
     fn reset(&mut self) -> bool {
-        let Some(ctes) = &self.reusable else { return false };
+        (self.has_unfinished_writes, self.ahead) = (!self.modifying.is_empty(), None);
         // A CTE may be read by the body and by the CTEs after it.
-        self.body.reset() && ctes.iter().rev().all(|cte| cte.try_lock().is_ok_and(|mut buffer| buffer.reset()))
+        self.body.reset() && self.ctes.iter().rev().all(|cte| cte.try_lock().is_ok_and(|mut buffer| buffer.reset()))
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             // A consumer that may stop early must not leave writes undone.
-            if !self.modifying.is_empty() && self.demand.rows() < usize::MAX {
+            if self.has_unfinished_writes && self.demand.rows() < usize::MAX {
                 let (rows, _) = self.ahead.insert(Default::default());
                 while let Some(batch) = self.body.next(ctx).await? {
                     rows.append(ctx, batch)?;
