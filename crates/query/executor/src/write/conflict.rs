@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use foldhash::fast::FixedState;
+use hashbrown::{HashMap, HashSet};
 use keyspace::Key;
 use planner::plan::write::{CheckedRow, ConflictAction, OnConflict};
 use smallvec::SmallVec;
@@ -32,6 +34,7 @@ pub(super) struct Upsert<'a> {
     pub arbiters: &'a [keyspace::IndexId],
     pub subplans: &'a Subplans,
     pub evaluator: Evaluator,
+    pub has_returning: bool,
     pub writer: &'a mut Writer,
     /// Not locked while a subquery of DO UPDATE runs, because that may read a data-modifying CTE.
     pub queue: &'a mut QueueHandle,
@@ -43,6 +46,8 @@ struct Proposed {
     /// Its keys in the unique arbiter indexes, each with the index's position.
     keys: ArbiterKeys,
 }
+
+type ByKey<T> = HashMap<Key, T, FixedState>;
 
 type ArbiterKeys = SmallVec<[(Key, usize); 1]>;
 
@@ -56,7 +61,7 @@ impl Proposed {
 #[derive(Default)]
 struct Keys {
     /// The keys that are taken, each with the primary key of the row that has it.
-    holders: BTreeMap<Key, Key>,
+    holders: ByKey<Key>,
     /// The keys that were free before the batch, sorted.
     absent: Vec<Key>,
     /// The keys that the transaction had not locked before a DO NOTHING, sorted.
@@ -64,7 +69,7 @@ struct Keys {
     /// The taken keys of secondary indexes that the transaction had not locked before a DO UPDATE, sorted.
     entry_locks: Vec<Key>,
     /// The primary keys of rows that the statement has inserted or updated.
-    written: BTreeSet<Key>,
+    written: HashSet<Key, FixedState>,
 }
 
 impl Keys {
@@ -85,7 +90,7 @@ impl Keys {
 }
 
 impl Upsert<'_> {
-    /// Stores and returns the resulting changes. The `rest` of each is a flag that is true for an update.
+    /// Stores and returns the resulting changes.
     pub async fn run(&mut self, ctx: &Context, insertions: Vec<Change>) -> SqlResult<Vec<Change>> {
         if self.writer.has_nested_commands(ctx) {
             for insertion in &insertions {
@@ -104,6 +109,11 @@ impl Upsert<'_> {
             }
         }
         Ok(changes)
+    }
+
+    /// The `rest` of a change.
+    fn update_flag(&self, is_update: bool) -> Row {
+        if self.has_returning { vec![Datum::Bool(is_update)] } else { Row::new() }
     }
 
     async fn is_excluded(&self, ctx: &Context, insertion: &Change) -> SqlResult<bool> {
@@ -153,7 +163,7 @@ impl Upsert<'_> {
         changes: &mut Vec<Change>,
     ) -> SqlResult<()> {
         let updates = !matches!(self.clause.action, ConflictAction::DoNothing);
-        let existing = if updates { lock_holders(ctx, &proposed, keys).await? } else { BTreeMap::new() };
+        let existing = if updates { lock_holders(ctx, &proposed, keys).await? } else { ByKey::default() };
         for row_key in existing.keys() {
             if ctx.txn().written_since(self.writer.snapshot, row_key)?.is_some() {
                 keys.written.insert(row_key.clone());
@@ -187,7 +197,7 @@ impl Upsert<'_> {
                     let row_key = plan.row_key(proposed.row())?;
                     keys.claim(proposed.keys, row_key);
                 }
-                changes.push(Change { rest: vec![Datum::Bool(false)], ..proposed.change });
+                changes.push(Change { rest: self.update_flag(false), ..proposed.change });
                 continue;
             };
             if !updates {
@@ -217,7 +227,7 @@ impl Upsert<'_> {
                 // A partitioned table of an earlier release may have no place for the hidden row id.
                 new.iter_mut().zip(old).skip(plan.visible).for_each(|(new, old)| new.clone_from(old));
                 let update = Change::new(&plan, Some(old.clone()), Some(new));
-                let update = Change { old_key: Some(holder), rest: vec![Datum::Bool(true)], ..update };
+                let update = Change { old_key: Some(holder), rest: self.update_flag(true), ..update };
                 self.update(ctx, update, keys, changes).await?;
             }
         }
@@ -226,7 +236,7 @@ impl Upsert<'_> {
 
     /// The existing rows that DO UPDATE may change, in the layout of the table that the statement names. They may be hidden,
     /// so they are checked before the WHERE clause sees them: its outcome would reveal their values.
-    fn conflicting_rows(&self, proposed: &[Proposed], keys: &Keys, existing: &BTreeMap<Key, Row>) -> Vec<Row> {
+    fn conflicting_rows(&self, proposed: &[Proposed], keys: &Keys, existing: &ByKey<Row>) -> Vec<Row> {
         let conflicting = |proposed: &Proposed| {
             let old = existing.get(keys.holder(&proposed.keys)?)?;
             Some(proposed.change.plan.to_ancestor(&self.writer.root, old.clone()))
@@ -270,8 +280,12 @@ impl Upsert<'_> {
         let mut keys = ArbiterKeys::new();
         let Some(row) = row else { return Ok(keys) };
         for (position, index) in self.arbiters(plan).collect::<SmallVec<[_; 2]>>() {
-            let entries = index.entries(ctx, row).await?;
-            keys.extend(entries.into_iter().filter(|entry| entry.is_unique).map(|entry| (entry.key, position)));
+            if !index.is_plain() {
+                let entries = index.entries(ctx, row).await?;
+                keys.extend(entries.into_iter().filter(|entry| entry.is_unique).map(|entry| (entry.key, position)));
+            } else if index.format().identifies(row) {
+                keys.push((index.format().key_of(row)?, position));
+            }
         }
         Ok(keys)
     }
@@ -352,6 +366,8 @@ async fn look_up(ctx: &Context, proposed: &[Proposed], updates: bool) -> SqlResu
         claim_absent(ctx, &wanted, unlocked.clone()).await?
     };
     let mut keys = Keys { unlocked, ..Keys::default() };
+    keys.holders.reserve(found.len());
+    keys.written.reserve(proposed.len());
     for ((key, index), value) in indexes.into_iter().zip(found) {
         match value {
             None => keys.absent.push(key.clone()),
@@ -399,14 +415,14 @@ async fn claim_absent(ctx: &Context, keys: &[Key], unlocked: Vec<Key>) -> SqlRes
 }
 
 /// Locks and reads the conflicting rows, by primary key.
-async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlResult<BTreeMap<Key, Row>> {
+async fn lock_holders(ctx: &Context, proposed: &[Proposed], keys: &Keys) -> SqlResult<ByKey<Row>> {
     let mut plans = SmallVec::<[(&Key, &WritePlan); FEW_KEYS]>::new();
     for Proposed { change, keys: own } in proposed {
         plans.extend(own.iter().filter_map(|(key, _)| keys.holders.get(key)).map(|holder| (holder, &*change.plan)));
     }
     let wanted = sort_by_key(&mut plans);
     let found = lock_rows(ctx, &wanted, &keys.entry_locks).await?;
-    let mut rows = BTreeMap::new();
+    let mut rows = ByKey::with_capacity_and_hasher(found.len(), FixedState::default());
     for ((key, plan), value) in plans.into_iter().zip(found) {
         let value = value.ok_or_else(|| malformed(key))?;
         rows.insert(key.clone(), read_row(ctx, plan.format().row_layout()?, key, &value).await?);

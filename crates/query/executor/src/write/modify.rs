@@ -4,10 +4,12 @@
 
 mod queue;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use catalog::{TriggerDescriptor, TriggerEvent};
 use env::{BoxFuture, FastPath};
+use foldhash::fast::FixedState;
+use hashbrown::HashSet;
 use planner::plan::counter::Counter;
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
@@ -561,6 +563,7 @@ impl Modification {
             arbiters: &arbiters,
             subplans: &self.subplans,
             evaluator: self.evaluator,
+            has_returning: !self.node.returning.is_empty(),
             writer: &mut self.writer,
             queue: &mut self.queue,
         };
@@ -574,14 +577,17 @@ impl Modification {
             Box::pin(self.check_merge_targets(ctx, policies, actions, count)).await?;
         }
         self.changes.reserve(count);
-        let (mut reached, mut bytes, rest) = (self.may_repeat_rows.then(BTreeSet::new), 0, self.rows.len() - count);
+        let capacity = if count > 1 { count } else { 0 };
+        let mut reached =
+            self.may_repeat_rows.then(|| HashSet::with_capacity_and_hasher(capacity, FixedState::default()));
+        let (mut bytes, rest) = (0, self.rows.len() - count);
         while bytes < COMPUTED_BYTES
             && self.rows.len() > rest
             && let Some(row) = self.rows.pop_front()
         {
             // Only the first change to a row counts.
             if let (Some(key), Some(reached)) = (&row.key, &mut reached)
-                && (!reached.insert(key.clone())
+                && (count > 1 && !reached.insert(key.clone())
                     || ctx.txn().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
             {
                 if matches!(self.node.operation, Operation::Merge(_)) {
@@ -654,7 +660,10 @@ impl Modification {
             let new = new.insert(std::mem::take(&mut self.spare_row));
             new.extend_from_slice(&values[..width]);
             for assignment in assignments {
-                new[assignment.column] = self.evaluator.value(ctx, &assignment.value, &values).await?;
+                new[assignment.column] = match self.evaluator {
+                    Evaluator::Synchronous => assignment.value.eval(&values, &ctx.eval())?,
+                    Evaluator::Asynchronous => ctx.value(&assignment.value, &values).await?,
+                };
             }
         }
         let rest = values.split_off(width);
