@@ -27,7 +27,6 @@ use super::exclusion::{self, ExclusionRead};
 use super::foreign_key::ReferentialQueue;
 use super::plan::WritePlan;
 use super::queued_rows::QueuedRows;
-use super::stages::Stage;
 use super::trigger::{AssignedColumns, Firing, TransitionTable, TriggerNumbers};
 use crate::{Context, Spool};
 
@@ -267,20 +266,21 @@ impl AfterQueue {
         Ok(())
     }
 
-    /// Queues the events of the changes that `command` has stored, which are all of one table.
-    pub async fn record(
+    /// Queues the foreign key events of the changes that `command` has stored, which are all of one table.
+    pub fn record_keys(&mut self, ctx: &Context, command: CommandId, changes: &[Change]) -> SqlResult<()> {
+        self.is_used = true;
+        self.foreign_keys.record(ctx, command, changes)
+    }
+
+    /// Queues the row triggers of stored changes, and adds their rows to the transition tables.
+    pub async fn record_triggers(
         &mut self,
         ctx: &Context,
-        command: CommandId,
         root: &WritePlan,
         assigned: &AssignedColumns,
         changes: &[Change],
     ) -> SqlResult<()> {
         self.is_used = true;
-        self.foreign_keys.record(ctx, command, changes).await?;
-        if !(changes[0].plan.stages | root.stages).has_any(Stage::AfterTriggers) {
-            return Ok(());
-        }
         for change in changes {
             self.capture(ctx, root, change)?;
             let (plan, event) = (&change.plan, change.event());
@@ -358,11 +358,16 @@ impl AfterQueue {
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
         let mut references = if has_triggers { self.foreign_keys.take_references() } else { Vec::new() };
-        self.run_referential_actions(ctx).await?;
+        // The rarer steps are boxed, to keep the future of a plain check small.
+        if self.foreign_keys.has_actions() {
+            Box::pin(self.run_referential_actions(ctx)).await?;
+        }
         if !has_triggers && !self.foreign_keys.has_actions() {
             references = self.foreign_keys.take_references();
         }
-        self.run_rechecks(ctx).await?;
+        if !self.rechecks.is_empty() {
+            Box::pin(self.run_rechecks(ctx)).await?;
+        }
         self.foreign_keys.check_references(ctx, references).await?;
         self.close_transition_tables(&mut rows);
         let statements: Vec<_> = self.statements.extract_if(.., |statement| !statement.is_postponed).collect();

@@ -245,7 +245,13 @@ impl Writer {
                 && changes.iter().any(|change| change.touched.may_overlap(plan.key_columns));
             let has_triggers = (plan.stages | self.root.stages).has_any(Stage::AfterTriggers);
             if !self.is_load && (has_keys || has_triggers) {
-                Box::pin(queue.record(ctx, self.snapshot.command, &self.root, &self.assigned, changes)).await?;
+                queue.record_keys(ctx, self.snapshot.command, changes)?;
+                if queue.foreign_keys.has_many_references() {
+                    Box::pin(queue.foreign_keys.check_early(ctx)).await?;
+                }
+                if has_triggers {
+                    Box::pin(queue.record_triggers(ctx, &self.root, &self.assigned, changes)).await?;
+                }
             }
         }
         Ok(())

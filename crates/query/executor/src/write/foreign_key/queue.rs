@@ -3,7 +3,7 @@
 //! A *child* row that is inserted or gets a new reference needs its parent, which is then locked KEY SHARE. A *parent* row
 //! that is deleted or gets a new key causes the constraint's [action](super::action).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -32,8 +32,8 @@ const ORDERED_GROUPS_MAX: usize = 256;
 
 #[derive(Default)]
 pub(in crate::write) struct ReferentialQueue {
-    /// By constraint.
-    references: BTreeMap<Oid, PendingReferences>,
+    /// Sorted by the OIDs of their constraints.
+    references: Vec<PendingReferences>,
     pub(super) actions: Vec<QueuedKeys>,
     /// The first of `actions` that the running command has queued.
     first_of_command: usize,
@@ -64,7 +64,7 @@ impl ReferentialQueue {
     }
 
     /// Queues the events of the changes that `command` has stored, which are all of one table.
-    pub async fn record(&mut self, ctx: &Context, command: CommandId, changes: &[Change]) -> SqlResult<()> {
+    pub fn record(&mut self, ctx: &Context, command: CommandId, changes: &[Change]) -> SqlResult<()> {
         let plan = &changes[0].plan;
         if ctx.is_replica() {
             return Ok(());
@@ -84,7 +84,20 @@ impl ReferentialQueue {
                 self.record_children(ctx, command, plan, key, changes)?;
             }
         }
-        for pending in self.references.values_mut().filter(|pending| pending.rows.len() >= pending.limit) {
+        Ok(())
+    }
+
+    /// Whether it is time for [`ReferentialQueue::check_early`].
+    pub fn has_many_references(&self) -> bool {
+        self.references.iter().any(PendingReferences::is_full)
+    }
+
+    /// Forgets references whose parents exist already.
+    pub async fn check_early(&mut self, ctx: &Context) -> SqlResult<()> {
+        for pending in &mut self.references {
+            if !pending.is_full() {
+                continue;
+            }
             pending.keep_dangling(ctx).await?;
         }
         Ok(())
@@ -173,15 +186,19 @@ impl ReferentialQueue {
         }
         for row in rows {
             if let Some(reference) = key.reference_of(ctx, row)? {
-                let pending = self.references.entry(key.descriptor.oid);
-                pending.or_insert_with(|| PendingReferences::new(ctx, key.clone())).add(ctx, reference)?;
+                let found = self.references.binary_search_by_key(&key.descriptor.oid, |it| it.key.descriptor.oid);
+                if let Err(at) = found {
+                    self.references.insert(at, PendingReferences::new(ctx, key.clone()));
+                }
+                let (Ok(at) | Err(at)) = found;
+                self.references[at].add(ctx, reference)?;
             }
         }
         Ok(())
     }
 
     pub fn take_references(&mut self) -> Vec<PendingReferences> {
-        std::mem::take(&mut self.references).into_values().collect()
+        std::mem::take(&mut self.references)
     }
 
     /// 23503 if a row has one of these references and no parent.
@@ -221,6 +238,10 @@ impl PendingReferences {
         PendingReferences { key, distinct: None, rows: HeldRows::new(ctx), limit: PENDING_REFERENCES_MAX }
     }
 
+    fn is_full(&self) -> bool {
+        self.rows.len() >= self.limit
+    }
+
     fn add(&mut self, ctx: &Context, reference: Row) -> SqlResult<()> {
         if self.rows.is_empty() || self.key.has_user_cast() {
             return self.rows.push(reference);
@@ -248,6 +269,9 @@ impl PendingReferences {
     async fn check(&self, ctx: &Context, may_be_outdated: bool) -> SqlResult<()> {
         let key = &self.key;
         let dangling = key.dangling(ctx, self.rows.rows(), ParentRead::Locked).await?;
+        if dangling.is_empty() {
+            return Ok(());
+        }
         let mut parent_keys = Vec::new();
         for reference in &dangling {
             match key.parent_key(ctx, reference).await? {
@@ -255,7 +279,7 @@ impl PendingReferences {
                 _ => return Err(key.missing_parent(ctx, reference)),
             }
         }
-        match Children::first_parent(ctx, key, &parent_keys).await? {
+        match Box::pin(Children::first_parent(ctx, key, &parent_keys)).await? {
             Some(parent) => Err(key.missing_parent(ctx, &dangling[parent])),
             None => Ok(()),
         }
