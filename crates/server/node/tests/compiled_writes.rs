@@ -222,3 +222,23 @@ async fn nextval_follows_privileges_roles_and_setval() {
     execute(&root, &["REVOKE USAGE ON s FROM app"]).await;
     check(&app, &[(next, "42501")]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_insert_leaves_its_keys_to_the_commit_and_still_waits_for_their_writer() {
+    let cluster = start_cluster(1, Knobs::default()).await;
+    let schema = "CREATE TABLE club (id int PRIMARY KEY);
+        CREATE TABLE member (id int PRIMARY KEY, badge int UNIQUE, club int REFERENCES club)";
+    let (client, other) = (session(&cluster, "on", schema).await, connect(cluster.node(0)).await);
+    execute(&other, &["SET search_path = paths_on", "INSERT INTO club VALUES (1)"]).await;
+    let insert = prepare(&client, "INSERT INTO member VALUES ($1, $2, 1)").await;
+    assert_eq!(outcome(&client, &insert, [1, 1]).await, Ok((Vec::new(), 1)));
+    check(&client, &[("SELECT uses FROM cairn.fast_paths WHERE name = 'check at commit'", "1")]).await;
+    for (badge, end, expected) in [(2, "ROLLBACK", Ok((Vec::new(), 1))), (3, "COMMIT", Err("23505".to_owned()))] {
+        execute(&other, &[&format!("BEGIN; INSERT INTO member VALUES (-{badge}, {badge}, 1)")]).await;
+        let finish = async {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            execute(&other, &[end]).await;
+        };
+        assert_eq!(tokio::join!(outcome(&client, &insert, [badge, badge]), finish).0, expected);
+    }
+}
