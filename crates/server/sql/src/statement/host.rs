@@ -305,11 +305,13 @@ impl Calls for SessionHost {
     }
 
     fn nextval_now(&self, ctx: &Context, function: FunctionId, sequence: Oid) -> Option<i64> {
-        let state = self.cx.state();
-        if state.runs_code_as_owners.load(Ordering::Relaxed) || !self.cx.session.block_is(|it| !it.modes.read_only) {
+        let state = self.cx().state();
+        if state.runs_code_as_owners.load(Ordering::Relaxed) || !self.cx().session.block_is(|it| !it.modes.read_only) {
             return None;
         }
-        self.functions.nextval_now(ctx, &self.used, function, sequence).inspect(|_| state.note_volatile_operation())
+        self.functions
+            .nextval_now(ctx, &self.run().used, function, sequence)
+            .inspect(|_| state.note_volatile_operation())
     }
 
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
