@@ -161,6 +161,19 @@ impl Context {
         (catalog.version().is_none() && !Arc::ptr_eq(&catalog, &self.shared.catalog)).then_some(catalog)
     }
 
+    /// Releases the transaction and all else that belongs to one run, so that the context can be kept for the next. Returns false
+    /// if it is still shared.
+    #[must_use]
+    pub fn suspend(&mut self) -> bool {
+        let Some(shared) = Arc::get_mut(&mut self.shared) else { return false };
+        let Some(host) = Arc::get_mut(&mut shared.host) else { return false };
+        host.suspend();
+        (shared.view, shared.deferred, shared.has_met_large_values) = (None, None, false.into());
+        shared.calls = CallMemo::default();
+        self.params.clear();
+        true
+    }
+
     /// The same statement over a catalog that includes its own changes.
     pub fn with_catalog(&self, catalog: Arc<Catalog>) -> Context {
         let shared = &*self.shared;

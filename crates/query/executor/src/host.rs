@@ -38,6 +38,9 @@ pub trait Host: Any + Send + Sync {
 
     fn settings(&self) -> &types::Settings;
 
+    /// See [`Context::suspend`].
+    fn suspend(&mut self) {}
+
     /// `None` if the node cannot write temporary files.
     fn spill_space(&self) -> Option<SpillSpace>;
 

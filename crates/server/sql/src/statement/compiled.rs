@@ -8,16 +8,16 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
 
 use catalog::Catalog;
+use env::FastPathMode;
 use env::sync::Mutex;
-use env::{FastPath, FastPathMode};
 use executor::{Batch, BoxOperator, Context, Demand, OnNewer, PlanRef, Scope};
 use foldhash::fast::FixedState;
+use gateway::SessionState;
 use hashbrown::HashMap;
 use sqlstate::SqlResult;
 use types::Datum;
 
-use super::snapshot::StatementSnapshot;
-use super::{Planned, Prepared, StatementContext, host};
+use super::{Planned, Prepared};
 
 /// A session forgets its compiled statements when their plans together exceed this size. Operators are taken to be as large as
 /// their plan, and no smaller than the minimum.
@@ -95,7 +95,7 @@ pub(super) struct StatementKey<'a> {
 
 /// All that decides the plan of a statement, besides the statistics of the node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Conditions {
+pub(super) struct Conditions {
     of_operators: OperatorConditions,
     settings_generation: u64,
     own_statistics: u64,
@@ -110,14 +110,8 @@ struct OperatorConditions {
 }
 
 impl Operators {
-    /// Operators that are not kept, so their scope may hold a profile or transition tables.
-    pub fn for_one_run(
-        cx: &StatementContext,
-        snapshot: &StatementSnapshot,
-        planned: &Arc<Planned>,
-        opening: Opening,
-        scope: Scope,
-    ) -> SqlResult<Operators> {
+    /// Opens the operators of a plan. They must not be [kept](Tree::keep_for) if `scope` has a profile or transition tables.
+    pub fn open(planned: &Arc<Planned>, opening: Opening, scope: Scope, ctx: Context) -> SqlResult<Operators> {
         let demand_if = |is_limited: bool| if is_limited { Demand::adjustable() } else { Demand::default() };
         let demand = demand_if(opening.is_demanded);
         let unchanged_for = demand_if(opening.is_demanded && !planned.writes && planned.setting_use.reads());
@@ -126,7 +120,6 @@ impl Operators {
             .running_statements(planned.calls_volatile_routine)
             .using_settings(planned.setting_use, unchanged_for.clone());
         let root = executor::open_for(&PlanRef::within(planned.clone(), |planned| &planned.plan), &scope, &demand)?;
-        let ctx = host::executor_context(cx, snapshot, Some(planned));
         let (unchanged_max, is_detached, owner) = (usize::MAX, false, None);
         let tree = Tree { root, ctx, demand, unchanged_for, unchanged_max, is_detached, opening, owner };
         Ok(Operators(Some(Box::new(tree))))
@@ -152,7 +145,7 @@ impl Drop for Operators {
         if let Some(mut tree) = self.0.take()
             && let Some(owner) = tree.owner.take()
             && tree.root.reset()
-            && host::suspend(&mut tree.ctx)
+            && tree.ctx.suspend()
         {
             tree.demand.set(usize::MAX);
             tree.unchanged_for.set(usize::MAX);
@@ -181,6 +174,11 @@ impl Tree {
         Ok(batch)
     }
 
+    /// Makes it return to `owner` after the run.
+    pub fn keep_for(&mut self, owner: Arc<Compiled>) {
+        self.owner = owner.may_reset.then_some(owner);
+    }
+
     pub fn forgo_reuse(&mut self) {
         self.owner = None;
     }
@@ -192,25 +190,10 @@ impl Compiled {
         self.idle.lock().as_mut().map(|tree| std::mem::take(&mut tree.ctx.params)).unwrap_or_default()
     }
 
-    /// Takes the operators that the last run has left, or else opens them.
-    pub fn open(
-        self: Arc<Self>,
-        cx: &StatementContext,
-        snapshot: &StatementSnapshot,
-        opening: Opening,
-    ) -> SqlResult<Operators> {
-        let idle = self.idle.lock().take();
-        let fits = |tree: &Tree| tree.opening == opening && Arc::ptr_eq(&tree.ctx.shared.catalog, &snapshot.catalog);
-        let mut operators = match idle {
-            Some(mut tree) if fits(&tree) => {
-                cx.fast_paths().count(FastPath::CompiledStatement);
-                host::resume(&mut tree.ctx, cx, snapshot);
-                Operators(Some(tree))
-            }
-            _ => Operators::for_one_run(cx, snapshot, &self.planned, opening, Scope::default())?,
-        };
-        operators.owner = self.may_reset.then_some(self);
-        Ok(operators)
+    /// Takes the operators that the last run has left, if they suit this one. Their context is suspended.
+    pub fn take_operators(&self, catalog: &Arc<Catalog>, opening: Opening) -> Option<Operators> {
+        let tree = self.idle.lock().take()?;
+        (tree.opening == opening && Arc::ptr_eq(&tree.ctx.shared.catalog, catalog)).then(|| Operators(Some(tree)))
     }
 }
 
@@ -218,11 +201,10 @@ impl CompiledStatements {
     /// The statement's generic plan, if it is [linked](CompiledStatements::link) and still valid. Otherwise the present epoch.
     pub fn find(
         &self,
-        cx: &StatementContext,
+        conditions: Conditions,
         catalog: &Arc<Catalog>,
         key: StatementKey<'_>,
     ) -> Result<Arc<Compiled>, u64> {
-        let conditions = Conditions::of(cx, catalog);
         let table = &mut *self.0.lock();
         table.follow(conditions, catalog);
         let is_valid = |link: &&Link| {
@@ -248,22 +230,14 @@ impl CompiledStatements {
         Some(compiled)
     }
 
-    /// Counts a run of the plan, and compiles it if it has run often enough.
+    /// Finds or makes the compiled form of a plan. `None` for a large one.
     pub fn compile(
         &self,
-        cx: &StatementContext,
+        conditions: Conditions,
         catalog: &Arc<Catalog>,
         planned: &Arc<Planned>,
     ) -> Option<Arc<Compiled>> {
-        let bytes = planned.bytes.max(PLAN_BYTES_MIN);
-        // A proxy session runs one statement.
-        if !cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run())
-            || bytes > BYTES_MAX / 8
-            || cx.state().is_proxy()
-        {
-            return None;
-        }
-        let conditions = Conditions::of(cx, catalog);
+        let bytes = Some(planned.bytes.max(PLAN_BYTES_MIN)).filter(|bytes| *bytes <= BYTES_MAX / 8)?;
         let table = &mut *self.0.lock();
         table.follow(conditions, catalog);
         if let Some(known) = table.by_plan.get(&address(planned)) {
@@ -310,16 +284,16 @@ impl Table {
 }
 
 impl Conditions {
-    fn of(cx: &StatementContext, catalog: &Arc<Catalog>) -> Conditions {
-        let (settings_generation, is_replica) = cx.state().settings(|it| (it.generation(), it.active().is_replica));
+    pub fn of(state: &SessionState, catalog: &Arc<Catalog>, own_statistics: u64) -> Conditions {
+        let (settings_generation, is_replica) = state.settings(|it| (it.generation(), it.active().is_replica));
         Conditions {
             of_operators: OperatorConditions {
                 catalog: address(catalog),
                 is_replica,
-                fast_paths: cx.fast_paths().mode(),
+                fast_paths: state.fast_paths.mode(),
             },
             settings_generation,
-            own_statistics: cx.session.block(|block| block.statistics.version()).unwrap_or(0),
+            own_statistics,
         }
     }
 }

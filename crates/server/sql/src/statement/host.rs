@@ -94,20 +94,7 @@ pub fn executor_context(
     Context { shared: Arc::new(shared), params: Vec::new(), check_depth: 0 }
 }
 
-/// Makes a context release its transaction and its session, and all else that belongs to one run. Returns false if it is still
-/// shared, and so cannot be [resumed](resume).
-pub(super) fn suspend(ctx: &mut Context) -> bool {
-    let Some(shared) = Arc::get_mut(&mut ctx.shared) else { return false };
-    let Some(host) = SessionHost::within(&mut shared.host) else { return false };
-    host.run = None;
-    host.functions.leave();
-    (shared.view, shared.deferred, shared.has_met_large_values) = (None, None, false.into());
-    shared.calls = CallMemo::default();
-    ctx.params.clear();
-    true
-}
-
-/// Prepares a [suspended](suspend) context for another run of its plan under the same catalog.
+/// Prepares a [suspended](Context::suspend) context for another run of its plan under the same catalog.
 pub(super) fn resume(ctx: &mut Context, cx: &StatementContext, snapshot: &StatementSnapshot) {
     let shared = Arc::get_mut(&mut ctx.shared).expect("a suspended context is not shared");
     match (&cx.pace, Arc::get_mut(&mut shared.pace)) {
@@ -118,7 +105,8 @@ pub(super) fn resume(ctx: &mut Context, cx: &StatementContext, snapshot: &Statem
 }
 
 fn begin_run(shared: &mut Shared, cx: &StatementContext, snapshot: &StatementSnapshot, is_resumed: bool) {
-    let host = SessionHost::within(&mut shared.host).expect("the host is new or suspended");
+    let host: &mut dyn Any = Arc::get_mut(&mut shared.host).expect("the host is new or suspended");
+    let host: &mut SessionHost = host.downcast_mut().expect("the context is a session's");
     let status = {
         let state = cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
@@ -151,12 +139,6 @@ fn budget(cx: &StatementContext, settings: &Active) -> (Budget, bool) {
 }
 
 impl SessionHost {
-    /// `None` if the host is shared.
-    fn within(host: &mut Arc<dyn Host>) -> Option<&mut SessionHost> {
-        let host: &mut dyn Any = Arc::get_mut(host)?;
-        host.downcast_mut()
-    }
-
     fn run(&self) -> &Run {
         self.run.as_ref().expect("only a running statement calls its host")
     }
@@ -252,6 +234,11 @@ impl Host for SessionHost {
 
     fn settings(&self) -> &types::Settings {
         self.functions.settings.eval()
+    }
+
+    fn suspend(&mut self) {
+        self.run = None;
+        self.functions.leave();
     }
 
     fn spill_space(&self) -> Option<SpillSpace> {

@@ -80,7 +80,7 @@ impl<'a> Request<'a> {
         look_up: impl FnOnce() -> SqlResult<Arc<Planned>>,
     ) -> SqlResult<Invocation> {
         let key = StatementKey { prepared: self.prepared, described: self.described };
-        let epoch = match cx.session.compiled.find(cx, catalog, key) {
+        let epoch = match cx.session.compiled.find(cx.session.conditions(catalog), catalog, key) {
             Ok(compiled) => {
                 cx.fast_paths().count(FastPath::PlanCache);
                 note_use(cx, &compiled.planned);

@@ -1,17 +1,20 @@
 //! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
 
+use std::sync::Arc;
+
+use env::FastPath;
 use executor::{Context, OnNewer, Scope};
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
 
-use super::compiled::{Opening, Operators};
+use super::compiled::{Compiled, Opening, Operators};
 use super::execution::{Consumer, Execution};
 use super::parameters::ParameterInput;
 use super::planning::Invocation;
 use super::snapshot::{StatementSnapshot, begin_statement, catalog_at};
 use super::{
-    Command, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
+    Command, Planned, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
     restricted, transaction,
 };
 
@@ -143,14 +146,27 @@ pub async fn open(
         on_newer => on_newer,
     };
     let opening = Opening { on_newer, is_demanded: matches!(consumer, Consumer::Portal { .. } | Consumer::Routine) };
-    let for_one_run = |scope| Operators::for_one_run(cx, snapshot, &planned, opening, cx.add_transition_tables(scope));
-    let mut operators = match consumer {
-        Consumer::Profiling(profile) => for_one_run(Scope::profiled(profile))?,
-        _ if cx.transition_tables.is_some() => for_one_run(Scope::default())?,
-        _ => match compiled.or_else(|| cx.session.compiled.compile(cx, &snapshot.catalog, &planned)) {
-            Some(compiled) => compiled.open(cx, snapshot, opening)?,
-            None => for_one_run(Scope::default())?,
-        },
+    let open_in = |scope| {
+        let ctx = host::executor_context(cx, snapshot, Some(&planned));
+        Operators::open(&planned, opening, cx.add_transition_tables(scope), ctx)
+    };
+    let may_keep = cx.transition_tables.is_none() && !matches!(consumer, Consumer::Profiling(_));
+    let compiled = if may_keep { compiled.or_else(|| compile(cx, snapshot, &planned)) } else { None };
+    let mut operators = match (consumer, compiled) {
+        (Consumer::Profiling(profile), _) => open_in(Scope::profiled(profile))?,
+        (_, Some(compiled)) => {
+            let mut operators = match compiled.take_operators(&snapshot.catalog, opening) {
+                Some(mut kept) => {
+                    cx.fast_paths().count(FastPath::CompiledStatement);
+                    host::resume(&mut kept.ctx, cx, snapshot);
+                    kept
+                }
+                None => open_in(Scope::default())?,
+            };
+            operators.keep_for(compiled);
+            operators
+        }
+        (_, None) => open_in(Scope::default())?,
     };
     operators.ctx.params = slots;
     let mut execution = Execution::of_plan(planned, operators);
@@ -158,6 +174,14 @@ pub async fn open(
         Box::pin(cx.guard(execution.prefetch(prefetch))).await?;
     }
     Ok(execution)
+}
+
+/// Counts a run of the plan, and compiles it if it has run often enough. A proxy session runs only one statement.
+fn compile(cx: &StatementContext, snapshot: &StatementSnapshot, planned: &Arc<Planned>) -> Option<Arc<Compiled>> {
+    if !cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run()) || cx.state().is_proxy() {
+        return None;
+    }
+    cx.session.compiled.compile(cx.session.conditions(&snapshot.catalog), &snapshot.catalog, planned)
 }
 
 /// The context in which an admitted plan runs.

@@ -21,7 +21,7 @@ use txn::{CatalogTimestamp, Footprint, Waits};
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
-use super::compiled::CompiledStatements;
+use super::compiled::{CompiledStatements, Conditions};
 use super::named::{NamedStatement, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use super::spare::Spares;
@@ -191,6 +191,11 @@ impl SessionContext {
     /// The uncommitted statistics of the transaction block; an empty set outside one.
     pub fn own_statistics(&self) -> Arc<UncommittedStatistics> {
         self.block(|block| block.statistics.clone()).unwrap_or_default()
+    }
+
+    /// The conditions under which a statement is planned now.
+    pub(super) fn conditions(&self, catalog: &Arc<Catalog>) -> Conditions {
+        Conditions::of(&self.state, catalog, self.block(|block| block.statistics.version()).unwrap_or(0))
     }
 
     pub fn has_block(&self) -> bool {
