@@ -202,12 +202,19 @@ impl TransactionCatalog {
 
     // ---- the parts of later versions ----
 
-    /// Fetches the latest version if `announcements` show that it may have changed. Otherwise no message is sent.
+    /// True if `announcements` show that the latest version may have changed since it was fetched.
+    #[inline]
+    pub fn needs_refresh(&self, announcements: &SchemaAnnouncements) -> bool {
+        announcements.is_pending || self.versions.lock().known_through != Some(announcements.ended)
+    }
+
+    /// Fetches the latest version if that is [needed](TransactionCatalog::needs_refresh). Otherwise no message is sent.
     pub async fn refresh_latest(&self, announcements: SchemaAnnouncements) -> TxnResult<()> {
-        let SchemaAnnouncements { ended, is_pending } = announcements;
-        if is_pending || self.versions.lock().known_through != Some(ended) {
+        if self.needs_refresh(&announcements) {
             let latest = Box::pin(self.cache.latest(None)).await?;
-            self.update(|versions| (versions.latest, versions.known_through) = (Some(latest), Some(ended)));
+            self.update(|versions| {
+                (versions.latest, versions.known_through) = (Some(latest), Some(announcements.ended))
+            });
         }
         Ok(())
     }

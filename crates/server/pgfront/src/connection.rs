@@ -279,7 +279,8 @@ where
     }
 
     async fn bind(&mut self, bind: &Bind<'_>) -> SqlResult<()> {
-        let params = bind.parameters.to_list();
+        let mut params = List::new();
+        bind.parameters.append_to(&mut params);
         let (param_formats, result_formats) = (bind.parameter_formats.to_list(), bind.result_formats.to_list());
         let bind = session::Bind {
             portal: bind.portal,

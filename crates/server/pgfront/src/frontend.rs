@@ -64,8 +64,13 @@ pub(crate) struct Received {
 
 impl Received {
     /// Releases this message, and moves the next one out of `input`. Returns false if that is not complete.
+    #[inline]
     pub fn take_from(&mut self, input: &mut BytesMut, bytes_max: usize) -> Result<bool, ProtocolViolation> {
         self.shared = None;
+        if input.is_empty() { Ok(false) } else { self.take_message(input, bytes_max) }
+    }
+
+    fn take_message(&mut self, input: &mut BytesMut, bytes_max: usize) -> Result<bool, ProtocolViolation> {
         self.copied.clear();
         let Some((kind, body_len)) = complete_header(input, bytes_max)? else { return Ok(false) };
         self.kind = kind;
@@ -158,11 +163,17 @@ pub(crate) struct Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    #[inline]
     pub fn to_list(&self) -> List<Option<&'a [u8]>> {
-        let (mut list, mut body) = (List::new(), Body(self.bytes));
-        (0..self.count).for_each(|_| list.push(body.value().expect("the list was decoded before")));
+        let mut list = List::new();
+        self.append_to(&mut list);
         list
+    }
+
+    /// Spares the copy of a returned list.
+    #[inline]
+    pub fn append_to(&self, list: &mut List<Option<&'a [u8]>>) {
+        let mut body = Body(self.bytes);
+        (0..self.count).for_each(|_| list.push(body.value().expect("the list was decoded before")));
     }
 }
 
@@ -311,6 +322,7 @@ impl<'a> Body<'a> {
         Ok(self.take(count * N)?.as_chunks().0)
     }
 
+    #[inline]
     fn value(&mut self) -> Result<Option<&'a [u8]>, ProtocolViolation> {
         match i32::from_be_bytes(self.array()?) {
             -1 => Ok(None),

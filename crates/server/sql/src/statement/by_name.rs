@@ -1,4 +1,4 @@
-//! The map of a session's prepared statements or portals.
+//! The map of a session's portals.
 
 use std::collections::BTreeMap;
 

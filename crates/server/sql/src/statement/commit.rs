@@ -64,13 +64,13 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
 async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     check_deferred(cx, true).await?;
     // The query of a holdable cursor may write, and a deferred trigger may declare another such cursor.
-    while read_portals(cx, Portal::is_holdable).await? {
-        check_deferred(cx, true).await?;
+    while cx.session.portals.may_have_running() && Box::pin(read_portals(cx, Portal::is_holdable)).await? {
+        Box::pin(check_deferred(cx, true)).await?;
     }
     latest_schema::check_commit(cx)?;
     let has_actions = |catalog: &catalog::Catalog| catalog.version().is_none() && ddl::has_commit_actions(catalog);
-    let may_have_written = cx.session.block_is(|block| block.open().is_some() && !block.never_writes());
-    if may_have_written && has_actions(&cx.catalog()) {
+    let may_have_written = |block: &Block| block.open().is_some() && !block.never_writes();
+    if has_actions(&cx.catalog()) && cx.session.block_is(may_have_written) {
         cx.session.dispatch.end_temporary_tables(cx).await?;
     }
     complete_change_notes(cx).await?;

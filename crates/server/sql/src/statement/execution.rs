@@ -266,12 +266,11 @@ impl Execution {
 
     pub(super) async fn prefetch(&mut self, rows: usize) -> SqlResult<()> {
         self.check_not_failed()?;
-        let Some(running) = &self.running else { return Ok(()) };
-        self.charge.get_or_insert_with(|| Box::new(HeldRows::new(&running.ctx)));
-        while self.ready.len() < rows {
+        while self.running.is_some() && self.ready.len() < rows {
             let wanted = if rows == usize::MAX { rows } else { rows - self.ready.len() };
             let Some(batch) = self.pull(wanted).await?.map(Batch::into_rows) else { break };
-            let charged = self.charge.as_mut().map_or(Ok(()), |charge| charge.charge(&batch));
+            let ctx = &self.running.as_ref().expect("it has just returned rows").ctx;
+            let charged = self.charge.get_or_insert_with(|| Box::new(HeldRows::new(ctx))).charge(&batch);
             charged.inspect_err(|_| self.has_failed = true)?;
             self.ready.extend(batch);
         }

@@ -29,7 +29,9 @@ use super::{Prefetched, Prepared, StatementContext, transaction};
 
 /// [`snapshot::begin_statement`] for a statement that may have the clause.
 pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
-    if let Some(at) = timestamp_of(cx, clause_of(prepared).filter(|_| !cx.is_nested())).await? {
+    if let Some(clause) = clause_of(prepared).filter(|_| !cx.is_nested())
+        && let Some(at) = timestamp_of(cx, Some(clause)).await?
+    {
         transaction::ensure_block(&cx.session);
         read_at(cx, Some(at))?;
     }

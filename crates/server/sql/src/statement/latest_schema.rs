@@ -27,7 +27,10 @@ use super::{Planned, StatementContext};
 pub(super) async fn refresh(cx: &StatementContext, is_exact: bool) -> SqlResult<()> {
     let locks = &cx.server().locks.tables;
     let announcements = SchemaAnnouncements { is_pending: is_exact && locks.were_announced(), ended: locks.ends() };
-    cx.guard(cx.session.catalog.refresh_latest(announcements)).await
+    if !cx.session.catalog.needs_refresh(&announcements) {
+        return Ok(());
+    }
+    Box::pin(cx.guard(cx.session.catalog.refresh_latest(announcements))).await
 }
 
 /// Gives the session's catalog the enum labels and the names of sequences that exist now.

@@ -1,20 +1,29 @@
 //! The session's prepared statements, by the names that Parse and PREPARE gave them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use env::Reservation;
 use env::sync::Mutex;
+use foldhash::fast::FixedState;
 use gateway::providers::PreparedRow;
+use hashbrown::HashMap;
 use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
 use types::SqlType;
 
-use super::by_name::ByName;
 use super::{Planned, Prepared};
 
 #[derive(Default)]
-pub struct NamedStatements(Mutex<ByName<NamedStatement>>);
+pub struct NamedStatements(Mutex<Statements>);
+
+#[derive(Default)]
+struct Statements {
+    /// Drivers replace it for each execution.
+    unnamed: Option<NamedStatement>,
+    named: ByName,
+}
+
+pub(super) type ByName = HashMap<String, NamedStatement, FixedState>;
 
 #[derive(Clone)]
 pub struct NamedStatement {
@@ -57,16 +66,20 @@ impl NamedStatements {
     }
 
     pub(crate) fn insert(&self, name: &str, mut statement: NamedStatement, memory: &SessionMemory) -> SqlResult<()> {
-        if !name.is_empty() {
+        if name.is_empty() {
+            self.0.lock().unnamed = Some(statement);
+        } else {
             let bytes = name.len() + statement.prepared.bytes_with(statement.described.as_deref());
             statement.charge = Some(Arc::new(memory.charge(bytes, "prepared statement")?));
+            self.0.lock().named.insert(name.to_owned(), statement);
         }
-        self.0.lock().insert(name, statement);
         Ok(())
     }
 
     pub fn get(&self, name: &str) -> SqlResult<NamedStatement> {
-        self.0.lock().get_mut(name).cloned().ok_or_else(|| {
+        let Statements { unnamed, named } = &*self.0.lock();
+        let found = if name.is_empty() { unnamed.as_ref() } else { named.get(name) };
+        found.cloned().ok_or_else(|| {
             let message = match name {
                 "" => "unnamed prepared statement does not exist".to_owned(),
                 name => format!("prepared statement \"{name}\" does not exist"),
@@ -76,24 +89,30 @@ impl NamedStatements {
     }
 
     pub fn remove(&self, name: &str) {
-        self.0.lock().remove(name);
+        let Statements { unnamed, named } = &mut *self.0.lock();
+        if name.is_empty() {
+            *unnamed = None;
+        } else {
+            named.remove(name);
+        }
     }
 
     /// Removes all but the unnamed statement, which SQL cannot refer to.
     pub fn clear(&self) {
-        self.0.lock().named.clear();
+        self.0.lock().named = ByName::default();
     }
 
-    pub(super) fn mark(&self) -> BTreeMap<String, NamedStatement> {
+    pub(super) fn mark(&self) -> ByName {
         self.0.lock().named.clone()
     }
 
-    pub(super) fn restore(&self, mark: BTreeMap<String, NamedStatement>) {
+    pub(super) fn restore(&self, mark: ByName) {
         self.0.lock().named = mark;
     }
 
     pub fn forget_plans(&self) {
-        self.0.lock().values_mut().for_each(|statement| statement.prepared.forget_plans());
+        let Statements { unnamed, named } = &*self.0.lock();
+        unnamed.iter().chain(named.values()).for_each(|statement| statement.prepared.forget_plans());
     }
 
     pub(super) fn rows(&self) -> Vec<PreparedRow> {
@@ -104,6 +123,8 @@ impl NamedStatements {
             parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
             from_sql: statement.from_sql,
         };
-        self.0.lock().named.iter().map(row).collect()
+        let mut rows: Vec<PreparedRow> = self.0.lock().named.iter().map(row).collect();
+        rows.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        rows
     }
 }

@@ -21,12 +21,25 @@ pub async fn plan(
     snapshot: &mut StatementSnapshot,
 ) -> SqlResult<Invocation> {
     match request.plan(cx, &snapshot.catalog) {
-        Err(error) if !snapshot.open.txn.is_historic() => Box::pin(plan_with_newer(cx, request, snapshot, error)).await,
-        Ok(invocation) if invocation.planned.statistics.must_load() => {
-            Box::pin(cx.server().load_statistics(&invocation.planned.statistics)).await;
+        Ok(invocation) if !invocation.planned.statistics.must_load() => Ok(invocation),
+        first => Box::pin(plan_again(cx, request, snapshot, first)).await,
+    }
+}
+
+/// Follows a first attempt that has failed, or that has lacked statistics.
+async fn plan_again(
+    cx: &StatementContext,
+    request: Request<'_>,
+    snapshot: &mut StatementSnapshot,
+    first: SqlResult<Invocation>,
+) -> SqlResult<Invocation> {
+    match first {
+        Err(error) if snapshot.open.txn.is_historic() => Err(error),
+        Err(error) => plan_with_newer(cx, request, snapshot, error).await,
+        Ok(invocation) => {
+            cx.server().load_statistics(&invocation.planned.statistics).await;
             request.plan(cx, &snapshot.catalog)
         }
-        planned => planned,
     }
 }
 

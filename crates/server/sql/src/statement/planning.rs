@@ -136,10 +136,10 @@ impl Invocation {
     }
 
     fn fill(&mut self, params: &[Datum]) {
-        if let Some(compiled) = &self.compiled {
+        let count = self.planned.slots.max(params.len());
+        if let Some(compiled) = self.compiled.as_ref().filter(|_| count > 0) {
             self.slots = compiled.take_slots();
         }
-        let count = self.planned.slots.max(params.len());
         self.slots.reserve_exact(count);
         self.slots.extend_from_slice(params);
         self.slots.resize_with(count, || Datum::Null);

@@ -298,9 +298,14 @@ impl Portals {
         }
     }
 
+    /// False if no portal needs its transaction.
+    pub(super) fn may_have_running(&self) -> bool {
+        self.may_have_running.load(Relaxed)
+    }
+
     /// The names of the portals that still need their transaction.
     pub(super) fn running(&self, is_wanted: fn(&Portal) -> bool) -> Vec<String> {
-        if !self.may_have_running.load(Relaxed) {
+        if !self.may_have_running() {
             return Vec::new();
         }
         self.names(|portal| portal.is_running() && is_wanted(portal))

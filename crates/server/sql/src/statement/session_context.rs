@@ -1,6 +1,5 @@
 //! The state that the statements of one session share.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -22,7 +21,7 @@ use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
 use super::compiled::{CompiledStatements, Conditions};
-use super::named::{NamedStatement, NamedStatements};
+use super::named::{self, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use super::spare::Spares;
 
@@ -252,5 +251,5 @@ pub struct RestartPoint {
     /// What has happened to the portals that are older than `portals`.
     pub(super) portal_changes: PortalChanges,
     /// The prepared statements, if a nested statement has changed them.
-    pub(super) statements: Option<BTreeMap<String, NamedStatement>>,
+    pub(super) statements: Option<named::ByName>,
 }

@@ -170,14 +170,18 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 
 /// Reads open portals to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
-    if cx.is_nested() {
+    if cx.is_nested() || !cx.session.portals.may_have_running() {
         return Ok(());
     }
+    Box::pin(detach_or_read_portals(cx)).await
+}
+
+async fn detach_or_read_portals(cx: &StatementContext) -> SqlResult<()> {
     let mut has_detached = false;
     for name in &cx.session.portals.running(|portal| portal.is_reading() && !portal.has_effects()) {
         let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
         let Progress::Running(execution) = &mut portal.progress else { continue };
-        has_detached |= Box::pin(cx.guard(execution.detach())).await.map_err(without_restart)?;
+        has_detached |= cx.guard(execution.detach()).await.map_err(without_restart)?;
     }
     if read_portals(cx, Portal::is_reading).await? || has_detached {
         // Their side effects are not the running statement's, and remain if it restarts.
