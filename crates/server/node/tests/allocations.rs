@@ -117,7 +117,7 @@ async fn prepared_statements_allocate_little() {
     let pipe = &mut pipes(&cluster, 1).remove(0);
     exchange(pipe, &message(b"", &[&[0, 3, 0, 0], b"user\0app\0database\0cairn\0\0"])).await;
     let mut counts = Vec::new();
-    for (statements, limit) in [(&[SELECT][..], 6), (&[UPDATE], 38), (&[INSERT], 58), (&TPC_B, 80)] {
+    for (statements, limit) in [(&[SELECT][..], 6), (&[UPDATE], 30), (&[INSERT], 40), (&TPC_B, 60)] {
         counts.push((allocations(pipe, statements).await, limit));
     }
     assert!(counts.iter().all(|(count, limit)| count <= limit), "the counts with their limits: {counts:?}");
