@@ -113,6 +113,7 @@ mod snapshot_reads;
 
 mod announce;
 mod commit;
+mod commit_order;
 mod footprint;
 mod hull;
 mod prepared;

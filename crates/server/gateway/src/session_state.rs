@@ -203,6 +203,14 @@ impl SessionState {
         self.inner.lock().settings.role().unwrap_or(&self.user).clone()
     }
 
+    /// The OID of [`SessionState::role`].
+    #[inline]
+    pub fn role_oid(&self) -> types::Oid {
+        let oid = self.inner.lock().settings.role_oid().unwrap_or(self.user.oid);
+        debug_assert_eq!(oid, self.role().oid);
+        oid
+    }
+
     /// `current_user` outside all SECURITY DEFINER routines.
     pub fn outer_role(&self) -> Identity {
         self.inner.lock().settings.outer_role().unwrap_or(&self.user).clone()
@@ -363,6 +371,11 @@ impl SessionState {
         Ok(())
     }
 
+    #[inline]
+    pub fn has_notifies(&self) -> bool {
+        !self.inner.lock().notifies.is_empty()
+    }
+
     pub fn take_notifies(&self) -> Vec<(String, String)> {
         let mut inner = self.inner.lock();
         inner.notifies_charge.clear();
@@ -375,6 +388,15 @@ impl SessionState {
         self.txn.store(txn.id().0, Ordering::Relaxed);
         let (handle, used) = (txn.lock_handle(), Arc::downgrade(used));
         *self.open.lock() = Some(OpenTransaction { handle, used, snapshots: Vec::new() });
+    }
+
+    /// Stops showing the tables of a transaction that has ended.
+    pub fn hide_tables(&self, used: &Arc<UsedTables>) {
+        if let Some(open) = &mut *self.open.lock()
+            && std::ptr::eq(open.used.as_ptr(), Arc::as_ptr(used))
+        {
+            open.used = Weak::new();
+        }
     }
 
     /// Registers an exported snapshot, and returns its ordinal within the transaction. `None` without a transaction.

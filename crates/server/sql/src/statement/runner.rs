@@ -1,17 +1,20 @@
 //! The steps that start a statement: its snapshot, its plan, its table locks and its operators.
 
+use std::sync::Arc;
+
+use env::FastPath;
 use executor::{Context, OnNewer, Scope};
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
 
-use super::compiled::{Opening, Operators, Resources};
+use super::compiled::{Compiled, Opening, Operators};
 use super::execution::{Consumer, Execution};
 use super::parameters::ParameterInput;
 use super::planning::Invocation;
 use super::snapshot::{StatementSnapshot, begin_statement, catalog_at};
 use super::{
-    Command, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
+    Command, Planned, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
     restricted, transaction,
 };
 
@@ -41,7 +44,7 @@ pub async fn start(
     if !invocation.checks.is_empty() {
         let checks = std::mem::take(&mut invocation.checks);
         let check = async {
-            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned), &mut Resources::default());
+            let ctx = host::executor_context(cx, &snapshot, Some(&invocation.planned));
             cx.guard(ctx.run_postponed(checks)).await
         };
         Box::pin(check).await?;
@@ -77,11 +80,11 @@ pub async fn admit(
         }
         let mut invocation = newer_relations::plan(cx, request, snapshot).await?;
         let planned = &invocation.planned;
-        if planned.locks {
-            if cx.is_read_only {
-                return Err(not_volatile(planned.verb()));
-            }
-            transaction::require_read_write(cx, planned.verb())?;
+        if planned.locks && cx.is_read_only {
+            return Err(not_volatile(planned.verb()));
+        }
+        if planned.locks && cx.session.block_is(|block| block.modes.read_only) {
+            return Err(session_functions::read_only_error(planned.verb()));
         }
         planned.check_privileges()?;
         if cx.is_nested() {
@@ -89,7 +92,9 @@ pub async fn admit(
             cx.check_conversion(planned)?;
         }
         if locks::lock_for_plan(cx, planned, snapshot).await? {
-            request.check_result_type(planned)?;
+            if invocation.compiled.is_none() {
+                request.check_result_type(planned)?;
+            }
             if planned.shows_session {
                 publish_session(cx);
             }
@@ -106,7 +111,7 @@ pub async fn open(
     invocation: Invocation,
     consumer: Consumer<'_>,
 ) -> SqlResult<Execution> {
-    let Invocation { planned, slots, .. } = invocation;
+    let Invocation { planned, slots, compiled, .. } = invocation;
     if planned.writes || planned.calls_volatile_routine {
         transaction::materialize_portals(cx).await?;
     }
@@ -141,24 +146,47 @@ pub async fn open(
         on_newer => on_newer,
     };
     let opening = Opening { on_newer, is_demanded: matches!(consumer, Consumer::Portal { .. } | Consumer::Routine) };
-    let for_one_run = |scope| Operators::for_one_run(&planned, opening, cx.add_transition_tables(scope));
-    let mut operators = match consumer {
-        Consumer::Profiling(profile) => for_one_run(Scope::profiled(profile))?,
-        _ if cx.transition_tables.is_some() => for_one_run(Scope::default())?,
-        _ => cx.session.compiled.open(cx.state(), &snapshot.catalog, &planned, opening)?,
+    let open_in = |scope| {
+        let ctx = host::executor_context(cx, snapshot, Some(&planned));
+        Operators::open(&planned, opening, cx.add_transition_tables(scope), ctx)
     };
-    let mut ctx = host::executor_context(cx, snapshot, Some(&planned), &mut operators.resources);
-    ctx.params = slots;
-    let mut execution = Execution::of_plan(planned, operators, ctx);
+    let may_keep = cx.transition_tables.is_none() && !matches!(consumer, Consumer::Profiling(_));
+    let compiled = if may_keep { compiled.or_else(|| compile(cx, snapshot, &planned)) } else { None };
+    let mut operators = match (consumer, compiled) {
+        (Consumer::Profiling(profile), _) => open_in(Scope::profiled(profile))?,
+        (_, Some(compiled)) => {
+            let mut operators = match compiled.take_operators(&snapshot.catalog, opening) {
+                Some(mut kept) => {
+                    cx.fast_paths().count(FastPath::CompiledStatement);
+                    host::resume(&mut kept.ctx, cx, snapshot);
+                    kept
+                }
+                None => open_in(Scope::default())?,
+            };
+            operators.keep_for(compiled);
+            operators
+        }
+        (_, None) => open_in(Scope::default())?,
+    };
+    operators.ctx.params = slots;
+    let mut execution = Execution::of_plan(planned, operators);
     if prefetch > 0 {
         Box::pin(cx.guard(execution.prefetch(prefetch))).await?;
     }
     Ok(execution)
 }
 
+/// Counts a run of the plan, and compiles it if it has run often enough. A proxy session runs only one statement.
+fn compile(cx: &StatementContext, snapshot: &StatementSnapshot, planned: &Arc<Planned>) -> Option<Arc<Compiled>> {
+    if !cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run()) || cx.state().is_proxy() {
+        return None;
+    }
+    cx.session.compiled.compile(cx.session.conditions(&snapshot.catalog), &snapshot.catalog, planned)
+}
+
 /// The context in which an admitted plan runs.
 pub fn executor_context(cx: &StatementContext, snapshot: &StatementSnapshot, invocation: Invocation) -> Context {
-    let ctx = host::executor_context(cx, snapshot, Some(&invocation.planned), &mut Resources::default());
+    let ctx = host::executor_context(cx, snapshot, Some(&invocation.planned));
     Context { params: invocation.slots, ..ctx }
 }
 

@@ -24,8 +24,14 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
     session.catalog.begin();
     let state = &mut *session.transaction();
     let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
-    let block =
-        state.block.insert(Block::new(explicit, modes.unwrap_or(defaults), settings, began_at, &mut state.spares));
+    let modes = modes.unwrap_or(defaults);
+    let block = state.block.insert(match state.spare_block.take() {
+        Some(mut spare) => {
+            spare.renew(explicit, modes, settings, began_at);
+            spare
+        }
+        None => Box::new(Block::new(explicit, modes, settings, began_at, session.ctids.clone())),
+    });
     block.timer =
         timeout.map(|timeout| session.state.cancel.start_transaction_timer(timeout, &session.server.config.env));
 }
@@ -68,6 +74,7 @@ pub async fn abort(session: &SessionContext) {
         open.rollback().await;
     }
     release_advisory_locks(session).await;
+    session.transaction().recycle(block);
 }
 
 /// Takes the transaction out of the block, so that another one can begin in it. The caller rolls it back.
@@ -148,6 +155,9 @@ pub async fn rollback_to(session: &SessionContext, position: usize) -> SqlResult
 
 /// Moves the `pg_notify` calls of the running statement to the transaction.
 pub fn queue_notifications(session: &SessionContext) -> SqlResult<()> {
+    if !session.state.has_notifies() {
+        return Ok(());
+    }
     session.state.take_notifies().iter().try_for_each(|(channel, payload)| notify(session, channel, payload))
 }
 
@@ -160,14 +170,18 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
 
 /// Reads open portals to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
-    if cx.is_nested() {
+    if cx.is_nested() || !cx.session.portals.may_have_running() {
         return Ok(());
     }
+    Box::pin(detach_or_read_portals(cx)).await
+}
+
+async fn detach_or_read_portals(cx: &StatementContext) -> SqlResult<()> {
     let mut has_detached = false;
     for name in &cx.session.portals.running(|portal| portal.is_reading() && !portal.has_effects()) {
         let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
         let Progress::Running(execution) = &mut portal.progress else { continue };
-        has_detached |= Box::pin(cx.guard(execution.detach())).await.map_err(without_restart)?;
+        has_detached |= cx.guard(execution.detach()).await.map_err(without_restart)?;
     }
     if read_portals(cx, Portal::is_reading).await? || has_detached {
         // Their side effects are not the running statement's, and remain if it restarts.
