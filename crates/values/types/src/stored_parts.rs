@@ -112,7 +112,7 @@ pub fn take_u8(input: &mut &[u8]) -> Result<u8, Malformed> {
 
 #[inline]
 pub(crate) fn take_text<'i>(input: &mut &'i [u8]) -> Result<&'i str, Malformed> {
-    std::str::from_utf8(take_body(input)?).map_err(|_| Malformed)
+    simdutf8::basic::from_utf8(take_body(input)?).map_err(|_| Malformed)
 }
 
 #[inline]
