@@ -269,14 +269,30 @@ fn skip_any(input: &mut &[u8], column: &KeyColumn) -> Option<()> {
 #[inline]
 pub(crate) fn take_word(input: &mut &[u8], column: &KeyColumn) -> Option<(Kind, i64)> {
     let kind = match column.ty.base() {
-        SqlType::INT4 if !column.descending => Kind::Int4,
-        SqlType::INT8 if !column.descending => Kind::Int8,
+        SqlType::INT4 => Kind::Int4,
+        SqlType::INT8 => Kind::Int8,
+        SqlType::DATE => Kind::Date,
+        SqlType::TIMESTAMP => Kind::Timestamp,
+        SqlType::TIMESTAMPTZ => Kind::TimestampTz,
         _ => return None,
     };
     let mut rest = *input;
-    let word = encoding::take_int(&mut rest).filter(|word| kind == Kind::Int8 || i32::try_from(*word).is_ok())?;
+    let word = if column.descending { take_inverted_int(&mut rest) } else { encoding::take_int(&mut rest) }?;
+    if matches!(kind, Kind::Int4 | Kind::Date) && i32::try_from(word).is_err() {
+        return None;
+    }
     *input = rest;
     Some((kind, word))
+}
+
+fn take_inverted_int(input: &mut &[u8]) -> Option<i64> {
+    let mut copy = [0; 1 + size_of::<i64>()];
+    let len = input.len().min(copy.len());
+    copy.iter_mut().zip(*input).for_each(|(own, byte)| *own = !byte);
+    let mut rest = &copy[..len];
+    let value = encoding::take_int(&mut rest)?;
+    *input = &input[len - rest.len()..];
+    Some(value)
 }
 
 fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {

@@ -94,7 +94,55 @@ impl Fields for [Datum] {
     }
 }
 
+/// Receives columns that arrive in the order of the output row.
+struct Appender<'v>(&'v mut Vec<Datum>);
+
+impl Fields for Appender<'_> {
+    #[inline]
+    fn set(&mut self, _position: usize, value: Datum) {
+        self.0.push(value);
+    }
+
+    #[inline]
+    fn take(&mut self, _position: usize, input: &mut &[u8]) -> Result<(), Malformed> {
+        stored::take_into(input, self.0)
+    }
+}
+
+/// [`Layout::append`] for many entries.
+#[derive(Clone, Copy)]
+pub struct Decoder<'l> {
+    layout: &'l Layout,
+    /// The key columns up to the last one that is needed.
+    key: &'l [(KeyColumn, Option<usize>)],
+    /// The columns of the output row are in the order of the entry, so each is built where it belongs.
+    is_in_order: bool,
+}
+
+impl Decoder<'_> {
+    /// After an error, `values` may end with a part of the row.
+    #[inline]
+    pub fn append(&self, key: &[u8], value: &[u8], values: &mut Vec<Datum>) -> Result<(), Malformed> {
+        if !self.is_in_order {
+            return self.layout.append(key, value, values);
+        }
+        let row = &mut Appender(values);
+        if !self.key.is_empty() {
+            read_key(self.key, key, row)?;
+        }
+        if self.layout.value.is_empty() { Ok(()) } else { self.layout.read_value(value, row) }
+    }
+}
+
 impl Layout {
+    #[inline]
+    pub fn decoder(&self) -> Decoder<'_> {
+        let needed = self.key.iter().rposition(|(_, position)| position.is_some()).map_or(0, |last| last + 1);
+        let of_key = self.key.iter().filter_map(|(_, position)| *position);
+        let is_in_order = of_key.chain(self.value.iter().map(|(_, position, _)| *position)).eq(0..self.width);
+        Decoder { layout: self, key: &self.key[..needed], is_in_order }
+    }
+
     /// Fills `row` from an entry: `key` is the whole key, table and index included.
     pub fn decode(&self, key: &[u8], value: &[u8], row: &mut Row) -> Result<(), Malformed> {
         row.clear();
@@ -234,6 +282,9 @@ mod tests {
         let (key, value) = entry();
         let mut row = Row::new();
         layout(wanted).decode(&key, &value, &mut row).unwrap();
+        let mut appended = vec![Datum::Null];
+        layout(wanted).decoder().append(&key, &value, &mut appended).unwrap();
+        assert_eq!(format!("{:?}", &appended[1..]), format!("{row:?}"));
         format!("{row:?}")
     }
 

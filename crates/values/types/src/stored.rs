@@ -129,23 +129,27 @@ pub fn take(input: &mut &[u8]) -> Result<Datum, Malformed> {
 
 /// Appends the next `count` values to `out`.
 pub fn take_many(input: &mut &[u8], count: usize, out: &mut Vec<Datum>) -> Result<(), Malformed> {
+    out.reserve(count);
+    (0..count).try_for_each(|_| take_into(input, out))
+}
+
+/// Appends the next value to `out`.
+#[inline(always)]
+pub(crate) fn take_into(input: &mut &[u8], out: &mut Vec<Datum>) -> Result<(), Malformed> {
     // This builds the value in place. `push` would copy it from the stack, and stall until its parts have been stored there.
     #[inline(always)]
     fn append<T>(out: &mut Vec<Datum>, content: T, variant: impl FnMut(T) -> Datum) {
         out.extend(std::iter::once(content).map(variant));
     }
-    out.reserve(count);
-    for _ in 0..count {
-        let whole = *input;
-        match take_u8(input)? {
-            tag::NULL => append(out, (), |()| Datum::Null),
-            tag::INT4 => append(out, narrow(take_int(input)?)?, Datum::Int4),
-            tag::INT8 => append(out, take_int(input)?, Datum::Int8),
-            tag::TEXT => append(out, take_text(input)?.into(), Datum::Text),
-            _ => {
-                *input = whole;
-                out.push(take_nested(input, 0)?);
-            }
+    let whole = *input;
+    match take_u8(input)? {
+        tag::NULL => append(out, (), |()| Datum::Null),
+        tag::INT4 => append(out, narrow(take_int(input)?)?, Datum::Int4),
+        tag::INT8 => append(out, take_int(input)?, Datum::Int8),
+        tag::TEXT => append(out, take_text(input)?.into(), Datum::Text),
+        _ => {
+            *input = whole;
+            out.push(take_nested(input, 0)?);
         }
     }
     Ok(())
@@ -172,8 +176,20 @@ pub fn json_field(mut value: &[u8], keys: &[Arc<str>]) -> Result<Option<Jsonb>, 
 }
 
 /// Skips one value.
-#[inline]
+#[inline(always)]
 pub fn skip(input: &mut &[u8]) -> Result<(), Malformed> {
+    match *input {
+        [tag::INT4 | tag::INT8 | tag::TIMESTAMP | tag::TIMESTAMPTZ, rest @ ..] => {
+            let last = rest.iter().take(10).position(|byte| *byte < 0x80).ok_or(Malformed)?;
+            *input = &rest[last + 1..];
+            Ok(())
+        }
+        _ => skip_any(input),
+    }
+}
+
+#[inline]
+fn skip_any(input: &mut &[u8]) -> Result<(), Malformed> {
     match take_u8(input)? {
         tag::NULL | tag::FALSE | tag::TRUE | tag::NUMERIC_NAN | tag::NUMERIC_INFINITY | tag::NUMERIC_NEG_INFINITY => {
             Ok(())
