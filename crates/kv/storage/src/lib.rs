@@ -39,7 +39,7 @@ mod sorted;
 
 pub use batch::{Batch, Operation};
 pub use bounds::{after_entries, entries_end};
-pub use cache::{CachedEngine, Latest, Leaf, LeafReader, Newest, NoFill};
+pub use cache::{CachedEngine, Latest, Leaf, LeafReader, Lookups, Newest, NoFill};
 pub use encryption::{FileCipher, StoreKeys};
 pub use engine::{DiskUsage, Durability, Engine, FreeSpace, Iter, Pressure, Snapshot, Stats};
 pub use error::{Error, Result};

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use keyspace::Span;
 
+use super::lookups::Lookups;
 use super::reader::LeafReader;
 use super::spans::SpanCache;
 use crate::{Engine, Family, Iter, Result, SUFFIX_LEN, Snapshot};
@@ -28,6 +29,10 @@ impl<'e> Latest<'e> {
 
     pub(super) fn with_spans(engine: &'e dyn Engine, spans: Option<&'e SpanCache>) -> Latest<'e> {
         Latest { engine, spans, snapshot: OnceLock::new() }
+    }
+
+    pub fn lookups(&self) -> Lookups<'_> {
+        Lookups::new(self, self.spans.filter(|spans| !spans.has_failed()))
     }
 
     /// The count of writes that the iterators are sure to include.

@@ -15,6 +15,9 @@ const SPARE_DIVISOR: usize = 16;
 /// A search first looks at this many entries on each side of the position that it expects.
 const NEAR: usize = 8;
 
+/// The number 1 in the fixed-point arithmetic of that expectation.
+const WHOLE: u64 = 1 << 32;
+
 /// The newest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Newest<'a> {
@@ -41,6 +44,9 @@ pub struct Leaf {
     shared: usize,
     /// For each slot, the bytes of its key after that prefix. Most steps of a search thus miss no cache line.
     abbreviations: Vec<u32>,
+    /// The abbreviation of the span's start, and [`WHOLE`] divided by its distance to that of the end.
+    lowest: u32,
+    scale: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,8 +59,13 @@ struct Slot {
 #[inline]
 fn abbreviate(key: &[u8], shared: usize) -> u32 {
     let rest = key.get(shared..).unwrap_or_default();
-    let padded = || std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0));
-    u32::from_be_bytes(rest.first_chunk().copied().unwrap_or_else(padded))
+    u32::from_be_bytes(match *rest {
+        [] => [0; 4],
+        [a] => [a, 0, 0, 0],
+        [a, b] => [a, b, 0, 0],
+        [a, b, c] => [a, b, c, 0],
+        [a, b, c, d, ..] => [a, b, c, d],
+    })
 }
 
 fn room_for(bytes: usize) -> Vec<u8> {
@@ -80,6 +91,8 @@ impl Leaf {
     fn abbreviated(mut self) -> Leaf {
         self.shared = self.span.start.iter().zip(self.span.end.iter()).take_while(|(a, b)| a == b).count();
         self.abbreviations = self.slots.iter().map(|slot| abbreviate(self.key(slot), self.shared)).collect();
+        self.lowest = abbreviate(&self.span.start, self.shared);
+        self.scale = WHOLE / u64::from(abbreviate(&self.span.end, self.shared).saturating_sub(self.lowest).max(1));
         self
     }
 
@@ -143,9 +156,9 @@ impl Leaf {
     /// spread evenly over a leaf's span, so interpolation tells which lines will be needed, and they are loaded at once.
     #[inline]
     fn count_below(&self, wanted: u32) -> usize {
-        let (low, high) = (abbreviate(&self.span.start, self.shared), abbreviate(&self.span.end, self.shared));
-        let share = (f64::from(wanted.saturating_sub(low)) / f64::from(high.saturating_sub(low).max(1))).min(1.0);
-        let [expected, offset] = [self.abbreviations.len(), self.data.len()].map(|len| (len as f64 * share) as usize);
+        let share = (u64::from(wanted.saturating_sub(self.lowest)) * self.scale).min(WHOLE);
+        let part_of = |len: usize| (len as u64 * share / WHOLE) as usize;
+        let (expected, offset) = (part_of(self.abbreviations.len()), part_of(self.data.len()));
         std::hint::black_box((self.slots.get(expected).map(|slot| slot.offset), self.data.get(offset).copied()));
         let all = &self.abbreviations[..];
         let (mut start, mut end) = (expected.saturating_sub(NEAR), all.len().min(expected + NEAR));

@@ -1,6 +1,5 @@
 //! The leaves of one shard of the span cache, in key order.
 
-use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -9,6 +8,7 @@ use keyspace::{Key, Span, index_prefix};
 
 use super::eviction::{Eviction, Queue, Ticket};
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
+use super::sorted_map::SortedMap;
 
 /// A larger leaf, which has a long row, is not cached.
 const LEAF_BYTES_MAX: usize = 64 << 10;
@@ -19,7 +19,7 @@ const LEAVES_MAX: usize = if cfg!(test) { 8 } else { 128 };
 
 pub(super) struct Leaves {
     /// By the start of their spans, which are disjoint and within the shard.
-    by_start: BTreeMap<Key, Cached>,
+    by_start: SortedMap<Cached>,
     start: Key,
     /// `None` in the last shard.
     end: Option<Key>,
@@ -64,7 +64,7 @@ pub(super) enum Load {
 impl Leaves {
     /// A shard for all keys.
     pub fn new(eviction: Arc<Eviction>) -> Leaves {
-        Leaves { by_start: BTreeMap::new(), start: Key::MIN, end: None, eviction }
+        Leaves { by_start: SortedMap::new(), start: Key::MIN, end: None, eviction }
     }
 
     pub fn end(&self) -> Option<&Key> {
@@ -74,7 +74,7 @@ impl Leaves {
     /// Returns the ticket, the start and the memory of each leaf.
     pub fn check_invariants(&self) -> Vec<(Ticket, Key, usize)> {
         let mut previous_end = &self.start;
-        for (start, Cached { leaf, .. }) in &self.by_start {
+        for (start, Cached { leaf, .. }) in self.by_start.iter() {
             assert!(*start == leaf.span.start && *start < leaf.span.end, "a leaf is filed under its span");
             assert!(std::mem::replace(&mut previous_end, &leaf.span.end) <= start, "leaves do not overlap");
         }
@@ -128,6 +128,12 @@ impl Leaves {
         self.covering(key).map(Cached::read)
     }
 
+    /// The same without a copy of the key.
+    #[inline]
+    pub fn at_key(&self, key: &Key) -> Option<&Arc<Leaf>> {
+        self.covering_key(key).map(Cached::read)
+    }
+
     /// The leaf that contains the keys just below `end`.
     pub fn below(&self, end: &Key) -> Option<&Arc<Leaf>> {
         let (_, cached) = self.by_start.range::<Key, _>(..end).next_back()?;
@@ -157,9 +163,12 @@ impl Leaves {
 
     fn covering(&self, key: &[u8]) -> Option<&Cached> {
         // Keys compare faster than slices.
-        let key = Key::from(key);
-        let (_, cached) = self.by_start.range::<Key, _>(..=&key).next_back()?;
-        (key < cached.leaf.span.end).then_some(cached)
+        self.covering_key(&Key::from(key))
+    }
+
+    fn covering_key(&self, key: &Key) -> Option<&Cached> {
+        let (_, cached) = self.by_start.range::<Key, _>(..=key).next_back()?;
+        (*key < cached.leaf.span.end).then_some(cached)
     }
 
     // ---- changing ----

@@ -12,10 +12,12 @@ mod eviction;
 mod latest;
 mod leaf;
 mod leaves;
+mod lookups;
 mod no_fill;
 mod reader;
 mod rows;
 mod shards;
+mod sorted_map;
 mod spans;
 mod write_log;
 
@@ -28,6 +30,7 @@ use keyspace::{Key, Span, index_prefix};
 
 pub use self::latest::Latest;
 pub use self::leaf::{Leaf, Newest};
+pub use self::lookups::Lookups;
 pub use self::no_fill::NoFill;
 pub use self::reader::LeafReader;
 use self::rows::RowCache;
@@ -37,8 +40,9 @@ use crate::{
     SortedBatch, Stats,
 };
 
-/// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf.
-const MISSES_PER_LEAF: u32 = 16;
+/// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf. A load reads every level,
+/// where a lookup reads one block.
+const MISSES_PER_LEAF: u32 = 64;
 /// While absent keys fall between stored ones, one in this many loads the gap after it, which no Bloom filter speeds up.
 const MISSES_PER_GAP: u32 = 64;
 
@@ -204,8 +208,9 @@ impl Engine for CachedEngine {
         if spans.is_check_due() {
             self.check_row(prefix)?;
         }
+        let key = Key::from(prefix);
         let in_leaf =
-            spans.shards.read(prefix, |leaves| leaves.at(prefix).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix)));
+            spans.shards.read_key(&key, |leaves| leaves.at_key(&key).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix)));
         let lookup = match in_leaf.unwrap_or_else(|| self.cached_row(prefix, suffix)) {
             Lookup::Miss => self.load(prefix, suffix)?,
             cached => cached,

@@ -91,7 +91,7 @@ impl<'l> LeafReader<'l> {
     }
 
     /// The cached leaf at `key` has the newest versions of its span, unless a write is on its way to the engine.
-    fn check_leaf(&self, key: &[u8]) -> Result<()> {
+    pub(super) fn check_leaf(&self, key: &[u8]) -> Result<()> {
         let writes_seen = self.latest.writes_seen();
         let Some(leaf) = self.cache.shards.read(key, |leaves| leaves.peek(key)) else { return Ok(()) };
         if !self.cache.writes.is_unwritten(&leaf.span, writes_seen) || self.cache.has_failed() {

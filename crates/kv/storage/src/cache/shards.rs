@@ -3,7 +3,6 @@
 //! Scans need the order of keys, so keys cannot be hashed to shards. Instead a shard is split when it exceeds about a megabyte
 //! or one index, and merged when eviction has emptied it. Only these two steps exclude the users of other shards.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use env::sync::{CachePadded, ReadMostly, RwLock};
@@ -11,11 +10,12 @@ use keyspace::Key;
 
 use super::eviction::Eviction;
 use super::leaves::Leaves;
+use super::sorted_map::SortedMap;
 
 /// The shards cover all keys. The closures that are passed to its methods must not call them again.
 pub(super) struct Shards(ReadMostly<ByStart>);
 
-type ByStart = BTreeMap<Key, Box<CachePadded<RwLock<Leaves>>>>;
+type ByStart = SortedMap<Box<CachePadded<RwLock<Leaves>>>>;
 
 #[inline]
 fn containing<'s>(shards: &'s ByStart, key: &Key) -> &'s RwLock<Leaves> {
@@ -37,7 +37,13 @@ impl Shards {
     /// Reads the shard that contains `key`.
     #[inline]
     pub fn read<T>(&self, key: &[u8], read: impl FnOnce(&Leaves) -> T) -> T {
-        read(&containing(&self.0.read(), &key.into()).read())
+        self.read_key(&key.into(), read)
+    }
+
+    /// The same without a copy of the key.
+    #[inline]
+    pub fn read_key<T>(&self, key: &Key, read: impl FnOnce(&Leaves) -> T) -> T {
+        read(&containing(&self.0.read(), key).read())
     }
 
     /// Reads the shard that contains the keys just below `end`.

@@ -106,7 +106,16 @@ proptest! {
                 Step::Write(batch) => write(&cache, &batch),
                 Step::Ingest(batch) => cache.ingest(&batch.into()).unwrap(),
                 Step::ReleaseStale => cache.release_stale(),
-                Step::Seek(row, suffix) => prop_assert!(seek(&cache, row, suffix) == seek(&*cache.engine, row, suffix)),
+                Step::Seek(row, suffix) => {
+                    prop_assert!(seek(&cache, row, suffix) == seek(&*cache.engine, row, suffix));
+                    let latest = cache.latest();
+                    let mut lookups = latest.lookups();
+                    for row in [row, row + 1, row / 2] {
+                        let found = lookups.seek_suffix(&key(row), suffix.to_be_bytes()).unwrap();
+                        let found = found.map(|(suffix, value)| (suffix, Bytes::copy_from_slice(value)));
+                        prop_assert!(found == seek(&*cache.engine, row, suffix));
+                    }
+                }
                 Step::Scan(span, is_forward) => {
                     let rows = (0..ROWS).filter(|row| span.contains(&key(*row)));
                     let newest = rows.map(|row| (key(row), seek(&*cache.engine, row, 0)));
