@@ -78,7 +78,7 @@ pub use garbage::{
 };
 pub use intent::{Intent, Intents, get_intent, put_intent, remove_intent, resolve_intent};
 pub use pins::Pins;
-pub use read::{changed_in, get, head_at, is_vacant, key_changed_since, newest, version_by_writer};
+pub use read::{changed_in, get, get_in_place, head_at, is_vacant, key_changed_since, newest, version_by_writer};
 pub use record::{Record, get_record, put_record, records, remove_record};
 pub use run::{admits_run, expand_run, run_versions};
 pub use scan::{Direction, Limits, Row, Visit, scan, scan_parts};

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 use keyspace::{Key, Span, Timestamp, TxnId};
-use storage::{Family, SUFFIX_LEN, Snapshot, after_entries, entries_end};
+use storage::{Family, Lookups, SUFFIX_LEN, Snapshot, after_entries, entries_end};
 
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key, suffix, suffix_timestamp};
 use crate::{Result, Version, VersionHead};
@@ -10,6 +10,14 @@ use crate::{Result, Version, VersionHead};
 /// The value of `key` as of `at`; `None` where there is none or it is deleted. One seek.
 pub fn get(snapshot: &dyn Snapshot, key: &[u8], at: Timestamp) -> Result<Option<Version>> {
     version_at(snapshot.seek_suffix(key, suffix(at))?)
+}
+
+/// The value of [`get`], without a copy.
+#[inline]
+pub fn get_in_place<'l>(lookups: &'l mut Lookups<'_>, key: &Key, at: Timestamp) -> Result<Option<&'l [u8]>> {
+    let Some((found, stored)) = lookups.seek_suffix(key, suffix(at))? else { return Ok(None) };
+    let head = decode_head(suffix_timestamp(found), stored)?;
+    Ok((!head.deleted).then(|| &stored[HEADER_LEN..]))
 }
 
 /// The newest version of `key`, deletions included. One seek.

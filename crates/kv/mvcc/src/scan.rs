@@ -67,48 +67,67 @@ pub fn scan_parts<E: From<Error>>(
     at: Timestamp,
     direction: Direction,
     limits: Limits,
-    mut visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
+    visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
 ) -> std::result::Result<(Option<Span>, Vec<DeletedRun>), E> {
-    let (mut rows, mut bytes, mut runs) = (0, 0, Vec::new());
-    let mut step = |row: Row<'_>| -> Step<E> {
-        let keeps_row = match visit(row)? {
-            Visit::Drop => return Ok(None),
-            Visit::StopBefore => true,
-            Visit::Take { bytes: taken } => {
-                rows += 1;
-                bytes += taken;
-                if (limits.rows == 0 || rows < limits.rows) && (limits.bytes == 0 || bytes < limits.bytes) {
-                    return Ok(None);
-                }
-                false
-            }
-        };
-        Ok(Some(rest_of(span, direction, row.key, keeps_row)))
-    };
+    let (mut visitor, mut runs) = (Visitor::new(visit, limits), Vec::new());
     for part in parts {
         let mut finder = RunFinder::default();
-        let rest = match leaves::scan(snapshot, &part, at, direction, &mut finder, &mut step)? {
+        let stop = match leaves::scan(snapshot, &part, at, direction, &mut finder, &mut visitor)? {
             leaves::End::Reached => None,
-            leaves::End::Stopped(rest) => Some(rest),
-            leaves::End::Declined(left) => Scan::new(snapshot, left, at, direction, &mut finder).run(&mut step)?,
+            leaves::End::Stopped(stop) => Some(stop),
+            leaves::End::Declined(left) => Scan::new(snapshot, left, at, direction, &mut finder).run(&mut visitor)?,
         };
-        if rest.is_none() {
+        if stop.is_none() {
             finder.finish(&part, direction, span.start < part.start && part.end < span.end);
         }
         runs.append(&mut finder.runs);
-        if rest.is_some() {
-            return Ok((rest.filter(|rest| !rest.is_empty()), runs));
+        if let Some(Stop { key, keeps_row }) = stop {
+            return Ok((Some(rest_of(span, direction, key, keeps_row)).filter(|rest| !rest.is_empty()), runs));
         }
     }
     Ok((None, runs))
 }
 
-/// The outcome of visiting a row: the rest of the span if the scan stops there.
-type Step<E> = std::result::Result<Option<Span>, E>;
+/// The caller's function, and what is left of the limits.
+struct Visitor<V> {
+    visit: V,
+    rows_left: u64,
+    bytes_left: usize,
+}
 
-/// The part of `span` that a scan visits after `key`, or from it on.
-fn rest_of(span: &Span, direction: Direction, key: &[u8], keeps_row: bool) -> Span {
-    let here = Key::from(key);
+/// The row at which a scan has stopped, and whether it belongs to the rest.
+struct Stop {
+    key: Key,
+    keeps_row: bool,
+}
+
+impl<V> Visitor<V> {
+    fn new(visit: V, Limits { rows, bytes }: Limits) -> Visitor<V> {
+        let rows_left = if rows == 0 { u64::MAX } else { rows };
+        Visitor { visit, rows_left, bytes_left: if bytes == 0 { usize::MAX } else { bytes } }
+    }
+
+    #[inline(always)]
+    fn step<E>(&mut self, row: Row<'_>) -> std::result::Result<Option<Stop>, E>
+    where
+        V: FnMut(Row<'_>) -> std::result::Result<Visit, E>,
+    {
+        let keeps_row = match (self.visit)(row)? {
+            Visit::Drop => return Ok(None),
+            Visit::StopBefore => true,
+            Visit::Take { bytes } if self.rows_left > 1 && self.bytes_left > bytes => {
+                self.rows_left -= 1;
+                self.bytes_left -= bytes;
+                return Ok(None);
+            }
+            Visit::Take { .. } => false,
+        };
+        Ok(Some(Stop { key: row.key.into(), keeps_row }))
+    }
+}
+
+/// The part of `span` that a scan visits after `here`, or from it on.
+fn rest_of(span: &Span, direction: Direction, here: Key, keeps_row: bool) -> Span {
     match (direction, keeps_row) {
         (Direction::Forward, true) => Span::new(here, span.end.clone()),
         (Direction::Forward, false) => Span::new(here.successor(), span.end.clone()),

@@ -3,7 +3,7 @@
 use keyspace::{Span, Timestamp, TxnId, compare_keys};
 use storage::{Family, Iter, SUFFIX_LEN, Snapshot, after_entries, entries_end};
 
-use super::{Direction, Row, Step};
+use super::{Direction, Row, Stop, Visit, Visitor};
 use crate::deleted::RunFinder;
 use crate::version::{HEADER_LEN, data_key, decode_head, split_data_key};
 use crate::{Error, Result, VersionHead};
@@ -40,11 +40,14 @@ impl<'s> Scan<'s> {
         Scan { iter, span, at, direction, started: false, key: Vec::new(), stored: Vec::new(), head, finder }
     }
 
-    /// Visits rows until `step` returns the rest of the scan.
-    pub fn run<E: From<Error>>(mut self, mut step: impl FnMut(Row<'_>) -> Step<E>) -> Step<E> {
+    /// Visits rows until the visitor stops the scan.
+    pub fn run<E: From<Error>>(
+        mut self,
+        visitor: &mut Visitor<impl FnMut(Row<'_>) -> std::result::Result<Visit, E>>,
+    ) -> std::result::Result<Option<Stop>, E> {
         while let Some(row) = self.next()? {
-            if let Some(rest) = step(row)? {
-                return Ok(Some(rest));
+            if let Some(stop) = visitor.step(row)? {
+                return Ok(Some(stop));
             }
         }
         Ok(None)

@@ -3,7 +3,7 @@
 use keyspace::{Span, Timestamp};
 use storage::{Newest, Snapshot};
 
-use super::{Direction, Row, Step, rest_of};
+use super::{Direction, Row, Stop, Visit, Visitor, rest_of};
 use crate::Error;
 use crate::deleted::RunFinder;
 use crate::version::{HEADER_LEN, decode_head, suffix_timestamp};
@@ -16,8 +16,7 @@ const SEEKS_MIN: usize = 8;
 
 pub(super) enum End {
     Reached,
-    /// The visitor has stopped the scan. This is the resume span.
-    Stopped(Span),
+    Stopped(Stop),
     /// This part of the span is left to the engine, because it is not to be cached or too many rows are too new.
     Declined(Span),
 }
@@ -28,7 +27,7 @@ pub(super) fn scan<E: From<Error>>(
     at: Timestamp,
     direction: Direction,
     finder: &mut RunFinder,
-    mut step: impl FnMut(Row<'_>) -> Step<E>,
+    visitor: &mut Visitor<impl FnMut(Row<'_>) -> Result<Visit, E>>,
 ) -> Result<End, E> {
     let Some(mut leaves) = snapshot.leaves(span) else { return Ok(End::Declined(span.clone())) };
     let (is_forward, mut left) = (direction == Direction::Forward, span.clone());
@@ -48,17 +47,17 @@ pub(super) fn scan<E: From<Error>>(
                 continue;
             }
             finder.note_row(span, direction);
-            let rest = if head.at <= at {
-                step(Row { key, value: &value[HEADER_LEN..], at: head.at, writer: head.writer })?
+            let stop = if head.at <= at {
+                visitor.step(Row { key, value: &value[HEADER_LEN..], at: head.at, writer: head.writer })?
             } else if seeks >= SEEKS_MIN + steps / STEPS_PER_SEEK {
-                return Ok(End::Declined(rest_of(span, direction, key, true)));
+                return Ok(End::Declined(rest_of(span, direction, key.into(), true)));
             } else {
                 seeks += 1;
                 let Some(older) = crate::get(snapshot, key, at)? else { continue };
-                step(Row { key, value: &older.value, at: older.at, writer: older.writer })?
+                visitor.step(Row { key, value: &older.value, at: older.at, writer: older.writer })?
             };
-            if let Some(rest) = rest {
-                return Ok(End::Stopped(rest));
+            if let Some(stop) = stop {
+                return Ok(End::Stopped(stop));
             }
         }
         if is_forward {
