@@ -30,6 +30,17 @@ pub struct LocalScan<'s> {
     pub txn: Option<TxnId>,
 }
 
+/// A [`ReadRequest`](crate::range::ReadRequest) for keys that have no base, without a lock.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalGets<'k> {
+    pub keys: &'k [Key],
+    pub at: Timestamp,
+    pub txn: Option<TxnId>,
+}
+
+/// Takes the position of a key that has a row, and the value. It returns false to abandon the read.
+pub type ValueVisitor<'v> = &'v mut dyn FnMut(usize, &[u8]) -> bool;
+
 /// Takes the key and the value of a row. It returns false to abandon the page.
 pub type RowVisitor<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> bool;
 
@@ -57,6 +68,11 @@ pub trait LocalRanges: Send + Sync + 'static {
 
     /// [`RangeBody::Read`](crate::range::RangeBody::Read). If the result is `None`, the rows that were visited are invalid.
     fn scan(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _: RowVisitor<'_>) -> Option<LocalPage> {
+        None
+    }
+
+    /// Like [`LocalRanges::scan`] for the leading keys that are in the range. Returns their number, which is not 0.
+    fn get_many(&self, _: RangeId, _: Epoch, _: LocalGets<'_>, _: ValueVisitor<'_>) -> Option<usize> {
         None
     }
 

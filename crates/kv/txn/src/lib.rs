@@ -99,6 +99,7 @@ mod weak_locks;
 mod copies;
 mod hold;
 mod implicit_locks;
+mod in_place;
 mod inserts;
 mod lease;
 mod lock_set;
@@ -127,7 +128,7 @@ pub mod fake;
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::branch::{Base, Link, TypeOid};
 pub use rpc::cluster::{IDS_PER_REQUEST_MAX, IdKind};
-pub use rpc::local::RowVisitor;
+pub use rpc::local::{RowVisitor, ValueVisitor};
 pub use rpc::prepared::{AdvisoryLock, PreparedTxn, TableLock};
 pub use rpc::range::{
     Allocation, ChangesReply, ChangesRequest, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue,

@@ -15,6 +15,7 @@ use rpc::range::{
 use smallvec::SmallVec;
 
 use crate::error::unexpected;
+use crate::in_place::InPlace;
 use crate::read_group::ReadGroup;
 use crate::route::{Route, Sent};
 use crate::state::Core;
@@ -23,7 +24,7 @@ use crate::{Conflict, Snapshot, TxnError, TxnResult};
 /// How often a constraint check retries when the rows that it locks keep changing.
 pub(crate) const CHECK_TRIES_MAX: u32 = 5;
 
-/// The most keys that are read by local calls. One request for more is cheaper, and packs their locks.
+/// The most keys that are read by a local call each. One request for more is cheaper, and packs their locks.
 const LOCAL_KEYS_MAX: usize = 16;
 
 /// Positions in the caller's list of keys.
@@ -240,6 +241,13 @@ impl Core {
         at: Timestamp,
         lock: Option<LockSpec>,
     ) -> TxnResult<(Found, &'p [usize])> {
+        if lock.is_none()
+            && ask.len() > 1
+            && ask.len() == keys.len()
+            && let Some(found) = self.copy_local_rows(keys, at)
+        {
+            return Ok((found, &[]));
+        }
         let mut found = Found::default();
         if ask.len() > LOCAL_KEYS_MAX || !self.may_read_locally(lock) {
             return Ok((found, ask));
@@ -263,6 +271,18 @@ impl Core {
         ranges.retain(|range| !is_requested(*range));
         state.counters.reads_sent.requests += ranges.len() as u64;
         Ok((found, rest))
+    }
+
+    /// `None` unless leaders on this node have all keys, and need not wait.
+    fn copy_local_rows(&self, keys: &[Key], at: Timestamp) -> Option<Found> {
+        let (in_place, mut found) = (InPlace::of(self)?, Found::default());
+        let counts = in_place.get(keys, at, &mut |position, value| {
+            found.rows.reserve(keys.len() - position);
+            found.rows.push((position, Bytes::copy_from_slice(value)));
+            true
+        })?;
+        in_place.count(&mut self.state.lock(), counts);
+        Some(found)
     }
 
     async fn read_positions(

@@ -27,10 +27,10 @@ impl ReadCounts {
         self.bytes += (key.len() + value.len()) as u64;
     }
 
-    pub(crate) fn add_page(&mut self, rows: u64, bytes: u64) {
-        self.requests += 1;
-        self.entries = self.entries.saturating_add(rows);
-        self.bytes += bytes;
+    pub(crate) fn add(&mut self, other: ReadCounts) {
+        self.requests += other.requests;
+        self.entries = self.entries.saturating_add(other.entries);
+        self.bytes += other.bytes;
     }
 
     pub(crate) fn add_reply(&mut self, reply: &ReadReply, requests: u64) {

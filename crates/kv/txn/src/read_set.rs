@@ -105,6 +105,11 @@ impl ReadSet {
         self.bound();
     }
 
+    pub fn add_keys(&mut self, keys: &[Key]) {
+        self.reads.reserve(keys.len().min(SPANS_MAX));
+        keys.iter().for_each(|key| self.add_key(key));
+    }
+
     pub fn add_span(&mut self, span: Span) {
         if span.is_empty() || self.is_untracked(&span) {
             return;

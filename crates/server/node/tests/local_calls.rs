@@ -95,6 +95,31 @@ async fn calls_do_not_admit_write_skew() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_call_shows_many_rows_at_the_snapshot_and_adds_them_to_the_read_set() {
+    let cluster = one_node().await;
+    let client = cluster.node(0).txn();
+    let (txn, keys) = (begin(client, TxnOptions::default()).await, ["b", "c", "a", "b"].map(key));
+    write(client, "a", "new").await;
+    let (before, mut rows) = (txn.reads_sent(), Vec::new());
+    assert!(txn.visit_rows(txn.snapshot(), &keys, &mut |position, value| {
+        rows.push((position, value.to_vec()));
+        true
+    }));
+    assert_eq!(rows, [0, 2, 3].map(|position| (position, b"old".to_vec())));
+    let counts = txn.reads_sent().since(before);
+    assert_eq!((counts.requests, counts.entries), (1, 3));
+    assert!(!txn.visit_rows(txn.snapshot(), &keys, &mut |_, _| false));
+
+    txn.put(key("b"), None, true).unwrap();
+    assert!(!txn.visit_rows(txn.snapshot().with_own_writes(), &keys, &mut |_, _| true));
+    // This read pushes the commit above the new version of `a`.
+    let other = begin(client, TxnOptions::default()).await;
+    other.get(other.snapshot(), &keys, None).await.unwrap();
+    other.rollback().await;
+    assert!(matches!(txn.commit().await, Err(TxnError::Serialization { .. })));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_undated_transaction_reads_one_key_once() {
     let cluster = one_node().await;
     let client = cluster.node(0).txn();

@@ -62,6 +62,10 @@ pub fn note_get(request: &Evaluation<'_>, key: &Key) {
     note_reads(request, 1, |_| Span::point(key.clone()));
 }
 
+pub fn note_gets(request: &Evaluation<'_>, keys: &[Key]) {
+    note_reads(request, keys.len(), |index| Span::point(keys[index].clone()));
+}
+
 /// Counts a scan without a program, and its rows.
 pub fn note_scan(request: &Evaluation<'_>, span: &Span, rows: u64) {
     let of_rows = rows / ROWS_PER_MICROSECOND;

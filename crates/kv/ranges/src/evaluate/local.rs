@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Timestamp};
-use rpc::local::{LocalGet, LocalPage, LocalScan, LocalValue, RowVisitor};
+use rpc::local::{LocalGet, LocalGets, LocalPage, LocalScan, LocalValue, RowVisitor, ValueVisitor};
 use rpc::range::{Allocation, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvResult};
 
@@ -53,6 +53,19 @@ pub fn scan(
     let page = local_scan::scan_at_once(&request, scan, visit).ok()??;
     cost::note_scan(&request, &scan.scan.span, page.rows);
     Some(page)
+}
+
+pub fn get_many(
+    shared: &Arc<Shared>,
+    range: RangeId,
+    epoch: Epoch,
+    gets: LocalGets<'_>,
+    visit: ValueVisitor<'_>,
+) -> Option<usize> {
+    let request = evaluation(shared, range, epoch)?;
+    let count = local_scan::gets_at_once(&request, gets, visit).ok()??;
+    cost::note_gets(&request, &gets.keys[..count]);
+    Some(count)
 }
 
 pub fn commit<'a>(

@@ -1,16 +1,17 @@
-//! A page of a scan for this node's own gateway, which sees each row where it is stored. The steps are those of `fence.rs`.
+//! Reads of many rows for this node's own gateway, which sees each row where it is stored. The steps are those of `fence.rs`.
 
 use env::buggify;
-use mvcc::{Limits, Row, Visit};
+use keyspace::Key;
+use mvcc::{Row, Visit};
 use rpc::KvResult;
-use rpc::local::{LocalPage, LocalScan, RowVisitor};
+use rpc::local::{LocalGets, LocalPage, LocalScan, RowVisitor, ValueVisitor};
 
-use super::Evaluation;
 use super::fence::Covered;
-use super::page::{ROW_OVERHEAD, RowFilter, VISITED_BYTES_MAX, direction, rest_of, scan_occupied};
-use super::point::ticket_at_once;
+use super::page::{ROW_OVERHEAD, RowFilter, Walk};
+use super::point::{has_writer, ticket_at_once};
 use super::prefetch::reads_from_disk;
-use super::read::{NARROWED_ROWS_MAX, PAGE_INTENTS_MAX, narrow};
+use super::read::{is_short, span_of_page};
+use super::{Evaluation, engine_error};
 use crate::replica::timestamp_cache::Read;
 
 /// `None` if the page would have to wait, or to merge intents, or if `visit` has refused a row.
@@ -28,35 +29,58 @@ pub fn scan_at_once(
     {
         return Ok(None);
     }
-    let limits = Limits { rows: scan.rows_max, bytes: env.knobs().scan_page_bytes };
-    let span = match scan.rows_max {
-        1..=NARROWED_ROWS_MAX => narrow(request, &ticket, scan, at, limits.bytes, &mut RowFilter::new(None)?, &mut 0)?,
-        _ => scan.span.clone(),
-    };
-    let span = replica.intents.limit_span(span, scan.reverse, PAGE_INTENTS_MAX);
+    let bytes_max = env.knobs().scan_page_bytes;
+    let mut narrowing = is_short(scan).then(|| RowFilter::new(None)).transpose()?;
+    let span = span_of_page(request, &ticket, scan, at, bytes_max, narrowing.as_mut(), &mut 0)?;
     let has_own_intents = || txn.is_some_and(|txn| !replica.intents.of_txn(&span, txn, 1).is_empty());
     let look = || if request.obstacle(&span, at, txn).is_some() || has_own_intents() { Err(()) } else { Ok(()) };
     let Ok((fenced, ())) = request.fence(Read { at, reader: txn }, [Covered::Span(&span)], look) else {
         return Ok(None);
     };
-    let (mut rows, mut bytes, mut is_refused) = (0, 0, false);
+    let (mut rows, mut is_refused) = (0, false);
     let visit_row = |row: Row<'_>| {
-        if bytes + rows * ROW_OVERHEAD >= VISITED_BYTES_MAX {
+        if !visit(row.key, row.value) {
+            is_refused = true;
             return Ok(Visit::StopBefore);
         }
-        is_refused = !visit(row.key, row.value);
-        let size = row.key.len() + row.value.len();
-        (rows, bytes) = (rows + 1, bytes + size);
-        Ok(if is_refused { Visit::StopBefore } else { Visit::Take { bytes: size + ROW_OVERHEAD } })
+        rows += 1;
+        Ok(Visit::Take { bytes: row.key.len() + row.value.len() + ROW_OVERHEAD })
     };
-    let empty = fenced.empty_spans(&ticket);
-    let rest = scan_occupied(&empty, &fenced.latest(), &span, at, direction(scan), limits, visit_row)?;
-    if is_refused || !fenced.confirm_at_once(&ticket, at)? {
+    let (empty, latest) = (fenced.empty_spans(&ticket), fenced.latest());
+    let (resume, visited) =
+        Walk { request, empty: &empty, snapshot: &latest, at, bytes_max }.page(scan, &span, visit_row)?;
+    let page = LocalPage { rows: rows as u64, bytes: (visited - rows * ROW_OVERHEAD) as u64, resume };
+    Ok((!is_refused && fenced.confirm_at_once(&ticket, at)?).then_some(page))
+}
+
+/// Reads the leading keys that are in the range, and returns their number. `None` if one would have to wait, or if `visit` has
+/// refused a row.
+pub fn gets_at_once(
+    request: &Evaluation<'_>,
+    LocalGets { keys, at, txn }: LocalGets<'_>,
+    visit: ValueVisitor<'_>,
+) -> KvResult<Option<usize>> {
+    let Some(ticket) = ticket_at_once(request) else { return Ok(None) };
+    let (descriptor, reader) = (request.replica.descriptor(), &request.shared.reader);
+    let Some(span) = keys.first().and_then(|key| descriptor.spans.span_at(key)) else { return Ok(None) };
+    let is_inside = |key: &&Key| span.start <= **key && **key < span.end || descriptor.spans.contains(key);
+    let keys = &keys[..keys.iter().take_while(is_inside).count()];
+    if reader.needs_prefetch() && !keys.iter().all(|key| reader.has_cached(key))
+        || buggify!(&request.shared.env, "fast_path_declined", 0.3)
+    {
         return Ok(None);
     }
-    let resume = rest_of(scan, &span, rest);
-    if let Some(rest) = resume.as_ref().filter(|_| !scan.reverse) {
-        request.shared.reader.read_ahead(replica, bytes + rows * ROW_OVERHEAD, rest);
+    let look = || keys.iter().find(|key| has_writer(request, key, at, txn)).map_or(Ok(()), Err);
+    let Ok((fenced, ())) = request.fence(Read { at, reader: txn }, keys.iter().map(Covered::Key), look) else {
+        return Ok(None);
+    };
+    let latest = fenced.latest();
+    let mut lookups = latest.lookups();
+    for (position, key) in keys.iter().enumerate() {
+        let value = mvcc::get_in_place(&mut lookups, key, at).map_err(engine_error)?;
+        if value.is_some_and(|value| !visit(position, value)) {
+            return Ok(None);
+        }
     }
-    Ok(Some(LocalPage { rows: rows as u64, bytes: bytes as u64, resume }))
+    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(keys.len()))
 }

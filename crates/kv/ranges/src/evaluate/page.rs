@@ -158,15 +158,10 @@ impl Page<'_> {
         if let Some(fragment) = program.fragment() {
             return self.reduce(scan, &narrowed, from_intents, fragment);
         }
-        let limits = Limits { rows: scan.rows_max, bytes: bytes_left };
         let mut rows: Vec<KeyValue> = Vec::new();
         let (request, read, intents) = (self.request, self.read, &self.intents);
-        let (mut visited, mut filtered) = (0, 0);
+        let mut filtered = 0;
         let visit = |row: Row<'_>| {
-            if visited >= VISITED_BYTES_MAX {
-                return Ok(Visit::StopBefore);
-            }
-            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
             if intents.visible.contains_key(row.key) || intents.skipped.contains(row.key) {
                 return Ok(Visit::Drop);
             }
@@ -183,11 +178,8 @@ impl Page<'_> {
             rows.push(row);
             Ok(Visit::Take { bytes })
         };
-        let rest = scan_occupied(&self.empty, self.snapshot, &narrowed, self.read.at, direction(scan), limits, visit)?;
-        let mut resume = rest_of(scan, &narrowed, rest);
-        if let Some(rest) = resume.as_ref().filter(|_| !scan.reverse) {
-            request.shared.reader.read_ahead(&request.replica, visited, rest);
-        }
+        let walk = Walk { request, empty: &self.empty, snapshot: self.snapshot, at: read.at, bytes_max: bytes_left };
+        let (mut resume, visited) = walk.page(scan, &narrowed, visit)?;
         let from_versions = rows.len();
         for row in from_intents.into_iter().filter(|row| resume.as_ref().is_none_or(|rest| !rest.contains(&row.key))) {
             match program.pass(&row.key, &row.value)? {
@@ -287,6 +279,42 @@ impl Page<'_> {
         let row = row.map(|(value, at)| KeyValue { key: key.clone(), value, at });
         self.bytes += row.as_ref().map_or(0, row_bytes);
         ReadResult::of_key(row)
+    }
+}
+
+/// Visits the stored rows of a page, for a response or for the gateway of this node.
+pub struct Walk<'w> {
+    pub request: &'w Evaluation<'w>,
+    /// See [`scan_occupied`].
+    pub empty: &'w View<'w>,
+    pub snapshot: &'w dyn Snapshot,
+    pub at: Timestamp,
+    /// The limit on the rows that the visitor takes. 0 means no limit.
+    pub bytes_max: usize,
+}
+
+impl Walk<'_> {
+    /// Visits `span`, with which `scan` begins. Returns the rest of the scan and the size of the visited rows.
+    pub fn page(
+        self,
+        scan: &ScanOp,
+        span: &Span,
+        mut visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>,
+    ) -> KvResult<(Option<Span>, usize)> {
+        let (limits, mut visited) = (Limits { rows: scan.rows_max, bytes: self.bytes_max }, 0);
+        let within_limit = |row: Row<'_>| {
+            if visited >= VISITED_BYTES_MAX {
+                return Ok(Visit::StopBefore);
+            }
+            visited += row.key.len() + row.value.len() + ROW_OVERHEAD;
+            visit(row)
+        };
+        let rest = scan_occupied(self.empty, self.snapshot, span, self.at, direction(scan), limits, within_limit)?;
+        let resume = rest_of(scan, span, rest);
+        if let Some(rest) = resume.as_ref().filter(|_| !scan.reverse) {
+            self.request.shared.reader.read_ahead(&self.request.replica, visited, rest);
+        }
+        Ok((resume, visited))
     }
 }
 

@@ -24,11 +24,11 @@ use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
 /// A scan with a row limit up to this is narrowed. A larger limit is just the page size of a long scan.
-pub const NARROWED_ROWS_MAX: u64 = 256;
+const NARROWED_ROWS_MAX: u64 = 256;
 /// Among this many reads, the scans of one key prefix are not narrowed. They are short, and that would double their cost.
 const LOOKUPS_MIN: usize = 16;
 /// Intents in the span of one page. The work for a page then does not grow with the size of an unresolved transaction.
-pub const PAGE_INTENTS_MAX: usize = 4000;
+const PAGE_INTENTS_MAX: usize = 4000;
 
 pub async fn read(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<ReadReply> {
     if read.lock.is_some() && read.txn.is_none() {
@@ -123,7 +123,7 @@ fn within_range<'r>(
     let reads_base = layer::reads_base(read);
     let is_narrowed = |scan: &ScanOp| {
         let is_one_of_many_lookups = read.reads.len() >= LOOKUPS_MIN && scan.span.end == scan.span.start.prefix_end();
-        (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max) && !skips_locked && !is_one_of_many_lookups && !reads_base
+        is_short(scan) && !skips_locked && !is_one_of_many_lookups && !reads_base
     };
     for (position, op) in read.reads.iter().enumerate() {
         if visited >= VISITED_BYTES_MAX {
@@ -133,14 +133,11 @@ fn within_range<'r>(
             return Err(request.stale_epoch());
         }
         let span = match op {
-            ReadOp::Scan(scan) if is_narrowed(scan) => {
-                narrow(request, ticket, scan, read.at, read.bytes_max, programs.at(position), &mut visited)?
+            ReadOp::Scan(scan) => {
+                let narrowing = is_narrowed(scan).then_some(programs.at(position));
+                span_of_page(request, ticket, scan, read.at, read.bytes_max, narrowing, &mut visited)?
             }
-            _ => span_of(op),
-        };
-        let span = match op {
-            ReadOp::Scan(scan) => request.replica.intents.limit_span(span, scan.reverse, PAGE_INTENTS_MAX),
-            ReadOp::Get { .. } | ReadOp::Writer { .. } => span,
+            ReadOp::Get { .. } | ReadOp::Writer { .. } => span_of(op),
         };
         reads.push(Narrowed { op, span });
     }
@@ -176,8 +173,30 @@ fn span_of(op: &ReadOp) -> Span {
     }
 }
 
+/// True if the scan's row limit is low enough for [narrowing](span_of_page).
+pub fn is_short(scan: &ScanOp) -> bool {
+    (1..=NARROWED_ROWS_MAX).contains(&scan.rows_max)
+}
+
+/// The part of a scan's span that its page may visit. With `narrowing`, that ends with the last of the rows that pass this filter.
+pub fn span_of_page(
+    request: &Evaluation<'_>,
+    ticket: &Ticket,
+    scan: &ScanOp,
+    at: Timestamp,
+    bytes_max: usize,
+    narrowing: Option<&mut RowFilter>,
+    all_visited: &mut usize,
+) -> KvResult<Span> {
+    let span = match narrowing {
+        Some(program) => narrow(request, ticket, scan, at, bytes_max, program, all_visited)?,
+        None => scan.span.clone(),
+    };
+    Ok(request.replica.intents.limit_span(span, scan.reverse, PAGE_INTENTS_MAX))
+}
+
 /// Estimates where a scan or its page will end. The rows are read again for the response, within these bounds.
-pub fn narrow(
+fn narrow(
     request: &Evaluation<'_>,
     ticket: &Ticket,
     scan: &ScanOp,

@@ -18,7 +18,7 @@ use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
-use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
+use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
 use rpc::range::{Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
@@ -470,6 +470,10 @@ impl LocalRanges for Store {
 
     fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
         local::scan(&self.shared, range, epoch, scan, visit)
+    }
+
+    fn get_many(&self, range: RangeId, epoch: Epoch, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {
+        local::get_many(&self.shared, range, epoch, gets, visit)
     }
 
     fn commit<'a>(

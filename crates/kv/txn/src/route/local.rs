@@ -8,7 +8,7 @@ use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, RangeId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
-use rpc::local::{LocalGet, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor};
+use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
 use rpc::range::{Allocation, CommitRequest, RangeBody, RangeReply, SequenceRequest, Writes};
 
 use super::{Route, Router, Sent};
@@ -32,6 +32,10 @@ impl LocalLeader<'_> {
 
     pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
         self.ranges.scan(self.range, self.epoch, scan, visit)
+    }
+
+    pub fn get_many(self, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {
+        self.ranges.get_many(self.range, self.epoch, gets, visit)
     }
 }
 

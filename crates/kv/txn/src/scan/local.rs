@@ -1,11 +1,11 @@
 //! Pages that a leader on this node shows to the caller, instead of copying them into a response.
 
-use env::FastPath;
 use rpc::local::{LocalPage, LocalScan, RowVisitor};
 use rpc::range::{ReadResult, ScanOp};
 
 use super::Scan;
-use crate::TxnResult;
+use crate::in_place::InPlace;
+use crate::{ReadCounts, TxnResult};
 
 impl Scan {
     /// Calls `visit` with the key and the value of each row of the next page, which may have none.
@@ -14,9 +14,7 @@ impl Scan {
     /// `visit` has returned false. The scan has then not advanced, and the caller must discard the rows that it has seen.
     pub fn visit_page(&mut self, visit: RowVisitor<'_>) -> TxnResult<bool> {
         let (core, reverse) = (&*self.core, self.spec.reverse);
-        if core.is_undated || !core.may_read_locally(None) {
-            return Ok(false);
-        }
+        let Some(in_place) = InPlace::of(core) else { return Ok(false) };
         let Some((left, at)) = self.plain_read() else { return Ok(false) };
         let router = &core.client.router;
         let route = if reverse { router.cached_before(&left.end) } else { router.cached(&left.start) };
@@ -28,8 +26,7 @@ impl Scan {
         let scan = ScanOp { span, reverse, rows_max: self.rows_left.min(self.page_rows), program: None };
         let local = LocalScan { scan: &scan, at, txn: core.reader() };
         let Some(LocalPage { rows, bytes, resume }) = leader.scan(local, visit) else { return Ok(false) };
-        core.fast_paths.count(FastPath::LocalCall);
-        core.state.lock().counters.reads_sent.add_page(rows, bytes);
+        in_place.count(&mut core.state.lock(), ReadCounts { requests: 1, bytes, entries: rows });
         let left = left.clone();
         self.take(ReadResult { resume, ..ReadResult::default() }, left, scan.span)?;
         (self.covered, self.rows_left) = (None, self.rows_left - rows);
