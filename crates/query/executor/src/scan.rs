@@ -30,8 +30,9 @@ use std::sync::Arc;
 
 use columnar::fragment::{KeyFilter, Reduction};
 use env::{BoxFuture, FastPath};
+use functions::Expr;
 use keyspace::Key;
-use planner::plan::{self, failure::can_fail};
+use planner::plan::{self, KeyRanges, failure::can_fail};
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait};
 
@@ -45,7 +46,7 @@ use crate::deferred_error::DeferredError;
 use crate::expressions::Predicate;
 use crate::large_values::has_unread;
 use crate::operator::KeyFilters;
-use crate::spans::{PointKey, Targets, key_targets};
+use crate::spans::{PointKey, RangeKey, Targets, key_targets};
 use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
@@ -78,6 +79,7 @@ pub struct Scan {
 struct Access {
     reader: Reader,
     point: Option<PointKey>,
+    range: Option<RangeKey>,
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one for each scan of a plan")]
@@ -139,7 +141,8 @@ impl Scan {
     fn prepare(&mut self, ctx: &Context) -> SqlResult<()> {
         if self.access.is_none() {
             let reader = Reader::new(ctx, &self.node)?;
-            self.access = Some(Access { point: PointKey::of(&self.node, reader.index()), reader });
+            let (point, range) = (PointKey::of(&self.node, reader.index()), RangeKey::of(&self.node, reader.index()));
+            self.access = Some(Access { reader, point, range });
         }
         Ok(())
     }
@@ -151,7 +154,7 @@ impl Scan {
             return Ok(None);
         }
         self.prepare(ctx)?;
-        let Some(Access { reader, point: Some(point) }) = &mut self.access else { return Ok(None) };
+        let Some(Access { reader, point: Some(point), .. }) = &mut self.access else { return self.start_now(ctx) };
         let lookup = match point.evaluate(ctx, reader.index(), &[])? {
             Some(key) => {
                 let request = Request { node: &self.node, reader, lock: self.lock, demand: 1, limit: None };
@@ -172,6 +175,29 @@ impl Scan {
                 Ok(None)
             }
         }
+    }
+
+    /// Starts a scan of one span or of a whole index. Returns its first rows if they need neither a wait nor the filter.
+    fn start_now(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
+        if self.may_run_as_fragment(ctx) || !ctx.may_go_on() {
+            return Ok(None);
+        }
+        let targets = match (&mut self.access, &self.node.ranges) {
+            (Some(Access { reader, range: Some(range), .. }), _) => range.evaluate(ctx, reader.index(), &[])?,
+            (Some(Access { reader, .. }), KeyRanges::All) if self.node.filter.is_none() => {
+                Targets::of_index(reader.index())
+            }
+            _ => return Ok(None),
+        };
+        ctx.count_reads(&self.node, 1, 0);
+        let limit = self.prepare_reading(ctx, &targets);
+        let (reader, demand) = (&*reader_of(&mut self.access), self.demand.rows());
+        let request = Request { node: &self.node, reader, lock: self.lock, demand, limit };
+        self.state = State::Running(Running::new(Source::of(ctx, &request, targets, None), limit));
+        let (State::Running(running), None) = (&mut self.state, &self.filter) else { return Ok(None) };
+        let rows = running.first_rows(ctx, &request)?;
+        running.intake.count_produced(rows.as_ref().map_or(0, Batch::len));
+        Ok(rows)
     }
 
     /// Whether the end is known without a further request.
@@ -226,10 +252,14 @@ impl Scan {
         key_targets(ctx, &self.node, reader_of(&mut self.access).index(), &[]).await.map(Some)
     }
 
-    async fn start_at(&mut self, ctx: &Context, targets: Targets) -> SqlResult<State> {
-        if ctx.is_large(&self.node)
-            && self.lock.is_none()
+    fn may_run_as_fragment(&self, ctx: &Context) -> bool {
+        self.lock.is_none()
             && (self.demand.rows() == usize::MAX || self.node.has_rare_matches)
+            && ctx.is_large(&self.node)
+    }
+
+    async fn start_at(&mut self, ctx: &Context, targets: Targets) -> SqlResult<State> {
+        if self.may_run_as_fragment(ctx)
             && let Some(state) = Box::pin(self.open_fragment(ctx, &targets)).await?
         {
             return Ok(state);
@@ -239,18 +269,36 @@ impl Scan {
     }
 
     async fn start_reading(&mut self, ctx: &Context, targets: Targets) -> SqlResult<State> {
-        let (reader, limit) = (reader_of(&mut self.access), limit_of(ctx, &self.node));
-        // A range that does not know where the consumer stops would raise the errors of rows beyond that.
-        let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
-        if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, &targets)
-            && self.filter.is_some()
-            && !(may_stop_early && can_fail(filter))
-        {
-            reader.push_down(ctx, filter, self.lock.is_some());
-        }
-        let request = Request { node: &self.node, reader, lock: self.lock, demand: self.demand.rows(), limit };
+        let limit = self.prepare_reading(ctx, &targets);
+        let (reader, demand) = (&*reader_of(&mut self.access), self.demand.rows());
+        let request = Request { node: &self.node, reader, lock: self.lock, demand, limit };
         let source = Source::open(ctx, &request, targets, self.approximation.clone()).await?;
         Ok(State::Running(Running::new(source, limit)))
+    }
+
+    /// Pushes the filter down if that pays. Returns the [`limit_of`] the scan.
+    fn prepare_reading(&mut self, ctx: &Context, targets: &Targets) -> Option<u64> {
+        let limit = limit_of(ctx, &self.node);
+        // A range that does not know where the consumer stops would raise the errors of rows beyond that.
+        let may_stop_early = self.demand.rows() < usize::MAX && limit.is_none();
+        if let (Some(filter), Targets::Spans(_)) = (&self.node.filter, targets)
+            && self.filter.is_some()
+            && !(may_stop_early && can_fail(filter))
+            && !(limit.is_none() && self.filters_in_place(ctx, filter))
+        {
+            reader_of(&mut self.access).push_down(ctx, filter, self.lock.is_some());
+        }
+        limit
+    }
+
+    /// A filter with parameters needs a new program for each run. That costs more than decoding a few rows where they are stored.
+    fn filters_in_place(&self, ctx: &Context, filter: &Expr) -> bool {
+        let is_short = self.node.statistics.is_some() && !ctx.is_large(&self.node);
+        is_short
+            && self.lock.is_none()
+            && self.demand.rows() == usize::MAX
+            && ctx.txn().is_on_single_node()
+            && filter.any(&mut |part| matches!(part, Expr::Param { .. }))
     }
 
     /// The rows of the next page that pass the filter, perhaps none, and the outcome of filtering. `None` at the end.

@@ -31,6 +31,37 @@ async fn measure(nodes: usize) -> (Vec<String>, Vec<u64>) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reads_in_place_find_the_rows_of_requests() {
+    let cluster = start_cluster(1, Knobs::default()).await;
+    let client = connect(cluster.node(0)).await;
+    client.batch_execute(SCHEMA).await.unwrap();
+    let further = "
+        CREATE TABLE dated (day date, at timestamp, id bigint, tags int[], PRIMARY KEY (day, id));
+        CREATE INDEX ON dated (at DESC, id DESC); CREATE INDEX ON dated USING gin (tags);
+        INSERT INTO dated SELECT date '2000-01-01' - i % 3, timestamp '2000-01-01' + (i - 500) * interval '1 hour', i - 500, ARRAY[i % 40]
+        FROM generate_series(1, 1000) i; ANALYZE";
+    client.batch_execute(further).await.unwrap();
+    let queries = [
+        "SELECT n, id FROM child WHERE parent_id BETWEEN 10 AND 19 ORDER BY id",
+        "SELECT n FROM child WHERE parent_id = 7 AND n > 1 ORDER BY id DESC",
+        "SELECT n FROM child WHERE parent_id = 7.5 OR id > 2000",
+        "SELECT n FROM child WHERE id IN (5, 2000, 3, 999) ORDER BY id DESC",
+        "SELECT n FROM child ORDER BY parent_id, id OFFSET 700 LIMIT 9",
+        "SELECT at::text, id FROM dated WHERE at < '2000-01-01 03:00' ORDER BY at DESC, id DESC LIMIT 7",
+        "SELECT day::text, tags::text FROM dated WHERE id = -7",
+        "SELECT day::text, id FROM dated WHERE tags @> ARRAY[3] ORDER BY id",
+    ];
+    for query in QUERIES.into_iter().chain(queries) {
+        client.batch_execute("SET cairn.fast_paths = off").await.unwrap();
+        let expected = run(&client, query).await;
+        client.batch_execute("SET cairn.fast_paths = on").await.unwrap();
+        for _ in 0..3 {
+            assert_eq!(run(&client, query).await, expected, "{query}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_sends_one_request_for_each_step_of_all_runs() {
     let (rows, requests) = measure(3).await;
     assert_eq!(requests, [3, 5]);

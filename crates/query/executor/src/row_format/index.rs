@@ -106,6 +106,10 @@ impl IndexFormat {
         self.suffix.is_empty() && self.id == IndexId::PRIMARY
     }
 
+    pub fn is_sharded(&self) -> bool {
+        self.shards.is_some()
+    }
+
     /// `/table/index`, the start of every key.
     pub fn prefix(&self) -> &[u8] {
         &self.prefix

@@ -10,7 +10,7 @@ use keyspace::{Key, Span};
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
 use types::references::{self, has_references};
-use types::rows::{Layout, WHOLE_ROW, take_tuple};
+use types::rows::{Decoder, Layout, WHOLE_ROW, take_tuple};
 use types::{Datum, Row, stored};
 
 use super::push_down;
@@ -84,6 +84,12 @@ impl Reader {
         (self.is_covering() && self.system_columns.is_empty()).then_some(&self.access.layout)
     }
 
+    /// Decodes a whole row of the scan from an entry if the index is covering, and otherwise from the row that it points to.
+    /// `None` if the scan has system columns.
+    pub(super) fn decoder(&self) -> Option<Decoder<'_>> {
+        self.system_columns.is_empty().then(|| self.access.layout.decoder())
+    }
+
     /// Prepares the program with which ranges evaluate `filter`, if they can. Each run must pass the same filter.
     pub fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
@@ -115,9 +121,7 @@ impl Reader {
     /// The rows of fetched entries, at least one, or of what the program has made of them, without their keys. `None` unless
     /// the entries have all that is needed.
     pub(super) fn batch(&self, entries: &[(Key, Bytes)], is_pushed: bool) -> SqlResult<Option<Batch>> {
-        if !self.system_columns.is_empty() {
-            return Ok(None);
-        }
+        let Some(decoder) = self.decoder() else { return Ok(None) };
         let layout = &self.access.layout;
         let mut values = Vec::with_capacity(entries.len() * layout.width);
         for (key, value) in entries {
@@ -125,7 +129,7 @@ impl Reader {
                 true if value.first() == Some(&WHOLE_ROW) => return Ok(None),
                 false if has_references(value) => return Ok(None),
                 true => stored::take_many(&mut &value[..], layout.width, &mut values),
-                false => layout.append(key, value, &mut values),
+                false => decoder.append(key, value, &mut values),
             };
             decoded.map_err(|_| malformed(key))?;
         }

@@ -1,5 +1,6 @@
 //! Turns the entries of a scan's source into rows, or into entries that have all columns of the scan.
 
+use bytes::Bytes;
 use keyspace::Key;
 use sqlstate::SqlResult;
 use types::references::has_references;
@@ -21,6 +22,8 @@ pub(super) struct Running {
     /// What has been read and not returned: entries with all columns, or else the primary keys of rows.
     pub fetched: Option<Page>,
     pub unfetched: Vec<Key>,
+    /// How many of those keys are fetched next, once that is decided.
+    due: Option<usize>,
     pub intake: Intake,
     pub pending: Option<Box<PendingRows>>,
     /// An entry could not be decoded in place. Others are likely to have large values too.
@@ -37,7 +40,7 @@ pub(super) enum Found {
 impl Running {
     pub fn new(source: Source, limit: Option<u64>) -> Running {
         let (fetched, unfetched, intake, pending) = Default::default();
-        Running { source, limit, fetched, unfetched, intake, pending, has_refused_entry: false }
+        Running { source, limit, fetched, unfetched, due: None, intake, pending, has_refused_entry: false }
     }
 
     /// Whether the end is known without a further request.
@@ -63,11 +66,20 @@ impl Running {
             if let Some(page) = self.fetched.take() {
                 return Ok(Some(Found::Entries(page)));
             }
+            if let Some(rows) = self.fetch_in_place(ctx, request) {
+                return Ok(Some(Found::Rows(rows)));
+            }
             if !self.unfetched.is_empty() {
-                let entries = request.reader.fetch(ctx, self.next_keys(request)).await?;
+                let entries = request.reader.fetch(ctx, self.take_due_keys(request)).await?;
                 return Ok(Some(Found::Entries(Page { entries, is_pushed: false, is_locked: false })));
             }
         }
+    }
+
+    /// The first [`Found::Rows`] of a scan, if they need no wait.
+    pub fn first_rows(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Batch>> {
+        debug_assert!(self.fetched.is_none() && self.unfetched.is_empty(), "nothing has been read");
+        Ok(self.read_in_place(ctx, request)?.and_then(Batch::non_empty).or_else(|| self.fetch_in_place(ctx, request)))
     }
 
     /// Drops up to `request.demand` entries of a scan without a filter or a lock. Returns how many it has dropped.
@@ -75,11 +87,24 @@ impl Running {
         let mut left = request.demand;
         while left > 0 {
             ctx.yield_if_due().await?;
-            let Some(mut page) = self.source.next(ctx, request).await? else { break };
-            ctx.count_reads(request.node, 0, page.entries.len() as u64);
-            let skipped = left.min(page.entries.len());
-            page.entries.drain(..skipped);
-            left -= skipped;
+            let (mut count, mut entries) = (0, Vec::new());
+            let is_read = self.source.visit_page(ctx, &mut |key, value| {
+                count += 1;
+                if count > left {
+                    entries.push((Key::from(key), Bytes::copy_from_slice(value)));
+                }
+                true
+            })?;
+            let page = if is_read {
+                Page { entries, is_pushed: false, is_locked: false }
+            } else {
+                let Some(mut page) = self.source.next(ctx, request).await? else { break };
+                count = page.entries.len();
+                page.entries.drain(..left.min(count));
+                page
+            };
+            ctx.count_reads(request.node, 0, count as u64);
+            left -= left.min(count);
             if !page.entries.is_empty() {
                 self.accept(request.reader, page)?;
             }
@@ -97,14 +122,51 @@ impl Running {
     }
 
     /// Each key costs a read, so a page is fetched in parts that follow the demand.
-    fn next_keys(&mut self, request: &Request<'_>) -> Vec<Key> {
-        let mut count = self.unfetched.len();
-        if request.lock.is_none() {
-            count = count.min(self.intake.next_size(request.demand, 1.0));
-            self.intake.count_taken(count);
+    fn count_due_keys(&mut self, request: &Request<'_>) -> usize {
+        *self.due.get_or_insert_with(|| {
+            let mut count = self.unfetched.len();
+            if request.lock.is_none() {
+                count = count.min(self.intake.next_size(request.demand, 1.0).max(1));
+                self.intake.count_taken(count);
+            }
+            count
+        })
+    }
+
+    fn take_due_keys(&mut self, request: &Request<'_>) -> Vec<Key> {
+        let count = self.count_due_keys(request);
+        self.due = None;
+        if count == self.unfetched.len() {
+            std::mem::take(&mut self.unfetched)
+        } else {
+            self.unfetched.drain(..count).collect()
         }
-        let later = self.unfetched.split_off(count);
-        std::mem::replace(&mut self.unfetched, later)
+    }
+
+    /// Decodes the rows of the next keys where a replica on this node stores them. `None` if there are no keys, or if the rows must
+    /// be requested, which also reports a missing or malformed one.
+    fn fetch_in_place(&mut self, ctx: &Context, request: &Request<'_>) -> Option<Batch> {
+        if self.unfetched.is_empty() || self.has_refused_entry || request.lock.is_some() {
+            return None;
+        }
+        let (decoder, count) = (request.reader.decoder()?, self.count_due_keys(request));
+        let (keys, mut values) = (&self.unfetched[..count], Vec::new());
+        let (mut rows, mut is_refused) = (0, false);
+        let is_read = ctx.txn().visit_rows(ctx.snapshot(), keys, &mut |position, value| {
+            if rows == 0 {
+                values.reserve_exact(count * request.node.columns.len());
+            }
+            rows += 1;
+            is_refused = has_references(value) || decoder.append(&keys[position], value, &mut values).is_err();
+            !is_refused
+        });
+        self.has_refused_entry = is_refused;
+        if !is_read || rows < count {
+            return None;
+        }
+        self.unfetched.drain(..count);
+        self.due = None;
+        Some(Batch::from_values(values, count))
     }
 
     /// Decodes the next page where a replica on this node stores it. Returns its rows, or none if it only has their keys. `None` if
@@ -120,18 +182,20 @@ impl Running {
         let is_read = if !reader.is_covering() {
             let mut locator = reader.locator()?;
             self.source.visit_page(ctx, &mut |entry, value| {
-                keys.reserve(reserved.saturating_sub(count));
+                if count == 0 {
+                    keys.reserve(reserved);
+                }
                 count += 1;
                 is_refused = locator.locate(entry, value).map(|key| keys.push(key)).is_none();
                 !is_refused
             })?
-        } else if let Some(layout) = reader.entry_layout().filter(|_| request.lock.is_none()) {
+        } else if let Some(decoder) = reader.decoder().filter(|_| request.lock.is_none()) {
             self.source.visit_page(ctx, &mut |key, value| {
                 if count == 0 {
-                    values.reserve(reserved * layout.width);
+                    values.reserve(reserved * request.node.columns.len());
                 }
                 count += 1;
-                is_refused = has_references(value) || layout.append(key, value, &mut values).is_err();
+                is_refused = has_references(value) || decoder.append(key, value, &mut values).is_err();
                 !is_refused
             })?
         } else {

@@ -47,16 +47,23 @@ impl Source {
             let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;
             return Ok(Source::Nearest(Box::new(nearest), VecDeque::new()));
         }
-        let spans = match targets {
-            Targets::Points(keys) => return Ok(Source::Points(in_order(keys, node.reverse))),
-            Targets::Spans(spans) if node.shards_read().is_some() => {
-                return Ok(Source::Shards(Box::new(Merge::new(ctx, request, &spans))));
-            }
-            Targets::Spans(spans) => spans,
-        };
-        let skip = match SkipScan::range_of(node) {
+        let may_skip = matches!(targets, Targets::Spans(_)) && node.shards_read().is_none();
+        let skip = match SkipScan::range_of(node).filter(|_| may_skip) {
             Some(range) => Box::pin(SkipScan::open(ctx, reader.index(), range, node.reverse)).await?.map(Box::new),
             None => None,
+        };
+        Ok(Source::of(ctx, request, targets, skip))
+    }
+
+    /// The source of a scan that does not search for neighbours.
+    pub fn of(ctx: &Context, request: &Request<'_>, targets: Targets, skip: Option<Box<SkipScan>>) -> Source {
+        let Request { node, reader, .. } = *request;
+        let spans = match targets {
+            Targets::Points(keys) => return Source::Points(in_order(keys, node.reverse)),
+            Targets::Spans(spans) if node.shards_read().is_some() => {
+                return Source::Shards(Box::new(Merge::new(ctx, request, &spans)));
+            }
+            Targets::Spans(spans) => spans,
         };
         let program = reader.program(ctx, &spans);
         let rows_max = request.rows_max(program.is_some());
@@ -83,7 +90,7 @@ impl Source {
             }
             _ => {}
         }
-        Ok(Source::Spans { scans, skip })
+        Source::Spans { scans, skip }
     }
 
     /// Whether the end is known without a further request.
@@ -95,10 +102,19 @@ impl Source {
         }
     }
 
-    /// See [`txn::Scan::visit_page`].
+    /// See [`txn::Scan::visit_page`]. It takes no lock.
     pub fn visit_page(&mut self, ctx: &Context, visit: RowVisitor<'_>) -> SqlResult<bool> {
         match self {
             Source::Spans { scans, .. } => scans.visit_page(ctx, visit),
+            Source::Points(keys) if !keys.is_empty() => {
+                let count = keys.len().min(BATCH_ROWS);
+                let now = &keys.make_contiguous()[..count];
+                let is_read = ctx.txn().visit_rows(ctx.snapshot(), now, &mut |at, value| visit(&now[at], value));
+                if is_read {
+                    keys.drain(..count);
+                }
+                Ok(is_read)
+            }
             Source::Points(_) | Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => Ok(false),
         }
     }

@@ -4,7 +4,6 @@
 //! that grow, until one of them ends. The complete lists are intersected, and the scan's filter does the rest. The work is
 //! therefore proportional to the shortest list, and each round of pages shares its requests.
 
-use bytes::Bytes;
 use env::Reservation;
 use functions::inverted::Query;
 use keyspace::{Key, Span};
@@ -19,7 +18,7 @@ use super::interval::Interval;
 use super::spatial::{SpatialSearch, SpatialSpan};
 use crate::Context;
 use crate::row_format::missing_index;
-use crate::row_format::{IndexFormat, TableFormat};
+use crate::row_format::{IndexFormat, RowLocator, TableFormat, malformed};
 
 /// The entries of the first page of a list in an intersection, and the factor by which its pages grow.
 const FIRST_PAGE: usize = 64;
@@ -44,9 +43,9 @@ enum Postings<'f> {
 }
 
 struct List<'f> {
-    index: &'f IndexFormat,
-    /// They are decoded only if the list is read to its end.
-    entries: Vec<(Key, Bytes)>,
+    locator: RowLocator<'f>,
+    /// The primary key of each entry that has been read.
+    keys: Vec<Key>,
     unread: Span,
     /// What a search of a spatial index has left to read, in place of `unread`.
     spatial: Vec<SpatialSpan>,
@@ -85,7 +84,7 @@ pub(super) async fn candidates(
             }
         }
     }
-    postings.into_keys(table).map(Some)
+    Ok(Some(postings.into_keys()))
 }
 
 /// Reads up to so many further entries of each list. Returns false if they do not fit into memory.
@@ -96,41 +95,61 @@ async fn read_pages(ctx: &Context, pages: &mut [(&mut List<'_>, usize)], held: &
         specs
             .push(ScanSpec { rows_max: share.min(*size) as u64, ..ScanSpec::new(ctx.snapshot(), list.unread.clone()) });
     }
-    let found = match <[ScanSpec; 1]>::try_from(specs) {
-        Ok([only]) => vec![read_list(ctx, only).await?],
+    let mut bytes = 0;
+    match <[ScanSpec; 1]>::try_from(specs) {
+        Ok([only]) => bytes = pages[0].0.read(ctx, only).await?,
         Err(specs) => {
-            ctx.txn().scan_many(specs).await?.into_iter().map(|page| page.into_iter().map(pair).collect()).collect()
+            for ((list, size), entries) in pages.iter_mut().zip(ctx.txn().scan_many(specs).await?) {
+                bytes += entries.iter().map(|entry| list.push(entry)).sum::<SqlResult<usize>>()?;
+                list.advance(entries.last().map(|last| &last.key[..]), entries.len() >= share.min(*size));
+            }
         }
-    };
-    let bytes = found.iter().flatten().map(|(key, value)| ENTRY_OVERHEAD + key.len() + value.len()).sum();
-    for ((list, size), entries) in pages.iter_mut().zip(found) {
-        match entries.last().filter(|_| entries.len() >= share.min(*size)) {
-            Some((last, _)) => list.unread.start = last.successor(),
-            None => list.is_complete = true,
-        }
-        list.entries.extend(entries);
     }
     Ok(held.grow(bytes).is_ok())
 }
 
-/// All entries of a scan that has no other to share its requests with.
-async fn read_list(ctx: &Context, spec: ScanSpec) -> SqlResult<Vec<(Key, Bytes)>> {
-    let (mut scan, mut entries) = (ctx.txn().scan(spec), Vec::new());
-    let mut copy = |key: &[u8], value: &[u8]| {
-        entries.push((Key::from(key), Bytes::copy_from_slice(value)));
-        true
-    };
-    if !scan.visit_page(&mut copy)? {
-        entries.clear();
+impl List<'_> {
+    /// Adds an entry, and returns the memory to charge for it.
+    fn push(&mut self, KeyValue { key, value, .. }: &KeyValue) -> SqlResult<usize> {
+        self.keys.push(self.locator.locate(key, value).ok_or_else(|| malformed(key))?);
+        Ok(ENTRY_OVERHEAD + key.len() + value.len())
     }
-    while !scan.has_ended() {
-        entries.extend(scan.next_page().await?.into_iter().map(pair));
-    }
-    Ok(entries)
-}
 
-fn pair(entry: KeyValue) -> (Key, Bytes) {
-    (entry.key, entry.value)
+    /// Moves past a scan's `last` entry. The list has ended unless the scan has reached its limit.
+    fn advance(&mut self, last: Option<&[u8]>, has_reached_limit: bool) {
+        match last.filter(|_| has_reached_limit) {
+            Some(last) => self.unread.start = Key::from(last).successor(),
+            None => self.is_complete = true,
+        }
+    }
+
+    /// Runs a scan that has no other to share its requests with. Returns the memory to charge for its entries.
+    async fn read(&mut self, ctx: &Context, spec: ScanSpec) -> SqlResult<usize> {
+        let (limit, mut scan) = (self.keys.len() + spec.rows_max as usize, ctx.txn().scan(spec));
+        let (mut bytes, mut last) = (0, None);
+        while !scan.has_ended() {
+            let (keys_before, bytes_before) = (self.keys.len(), bytes);
+            let is_read = scan.visit_page(&mut |key, value| {
+                let Some(row) = self.locator.locate(key, value) else { return false };
+                self.keys.push(row);
+                bytes += ENTRY_OVERHEAD + key.len() + value.len();
+                if self.keys.len() == limit {
+                    last = Some(Key::from(key));
+                }
+                true
+            })?;
+            if !is_read {
+                self.keys.truncate(keys_before);
+                bytes = bytes_before;
+                for entry in scan.next_page().await? {
+                    bytes += self.push(&entry)?;
+                    last = Some(entry.key);
+                }
+            }
+        }
+        self.advance(last.as_deref(), self.keys.len() >= limit);
+        Ok(bytes)
+    }
 }
 
 /// One round of a spatial search. Returns false if the entries do not fit into memory.
@@ -142,8 +161,7 @@ async fn read_spatial(ctx: &Context, list: &mut List<'_>, held: &mut Reservation
         let (found, rest) = span.advance(page)?;
         list.spatial.extend(rest);
         for (entry, _) in found {
-            bytes += ENTRY_OVERHEAD + entry.key.len() + entry.value.len();
-            list.entries.push(pair(entry));
+            bytes += list.push(&entry)?;
         }
     }
     list.is_complete = list.spatial.is_empty();
@@ -163,20 +181,24 @@ impl<'f> Postings<'f> {
         match search {
             InvertedSearch::Intersection(searches) => each(searches).map(Postings::intersection),
             InvertedSearch::Union(searches) => each(searches).map(Postings::union),
-            InvertedSearch::Term(term) => Postings::of_query(
-                table.index(term.index).ok_or_else(missing_index)?,
-                term,
-                queries.next().unwrap_or(Query::All),
-            ),
+            InvertedSearch::Term(term) => {
+                let index = table.index(term.index).ok_or_else(missing_index)?;
+                Postings::of_query(index, &table.locator(index)?, term, queries.next().unwrap_or(Query::All))
+            }
         }
     }
 
-    fn of_query(index: &'f IndexFormat, term: &InvertedTerm, query: Query) -> SqlResult<Postings<'f>> {
+    fn of_query(
+        index: &IndexFormat,
+        locator: &RowLocator<'f>,
+        term: &InvertedTerm,
+        query: Query,
+    ) -> SqlResult<Postings<'f>> {
         let each = |queries: Vec<Query>| -> SqlResult<Vec<_>> {
-            queries.into_iter().map(|query| Postings::of_query(index, term, query)).collect()
+            queries.into_iter().map(|query| Postings::of_query(index, locator, term, query)).collect()
         };
         let list = |unread: Span, spatial: Vec<SpatialSpan>| {
-            Postings::List(List { index, entries: Vec::new(), unread, spatial, is_complete: false })
+            Postings::List(List { locator: locator.clone(), keys: Vec::new(), unread, spatial, is_complete: false })
         };
         let is_prefix = matches!(query, Query::Prefix(_));
         let entry = match query {
@@ -229,7 +251,7 @@ impl<'f> Postings<'f> {
         match self {
             Postings::All => unreachable!("no union or intersection has all rows as a part"),
             Postings::List(list) => {
-                let size = if is_intersected { FIRST_PAGE.max(list.entries.len() * PAGE_GROWTH) } else { usize::MAX };
+                let size = if is_intersected { FIRST_PAGE.max(list.keys.len() * PAGE_GROWTH) } else { usize::MAX };
                 pages.push((list, size));
             }
             Postings::Intersection(parts) => parts.iter_mut().for_each(|part| part.next_pages(true, pages)),
@@ -238,22 +260,19 @@ impl<'f> Postings<'f> {
     }
 
     /// The sorted primary keys of a complete set.
-    fn into_keys(self, table: &TableFormat) -> SqlResult<Vec<Key>> {
-        let each = |parts: Vec<Postings<'f>>| -> SqlResult<Vec<Vec<Key>>> {
-            parts.into_iter().filter(Postings::is_complete).map(|part| part.into_keys(table)).collect()
+    fn into_keys(self) -> Vec<Key> {
+        let each = |parts: Vec<Postings<'f>>| -> Vec<Vec<Key>> {
+            parts.into_iter().filter(Postings::is_complete).map(Postings::into_keys).collect()
         };
         let mut keys: Vec<Key> = match self {
             Postings::All => unreachable!("the set of all rows is never complete"),
-            Postings::List(List { index, entries, .. }) => {
-                let locator = table.locator(index)?;
-                locator.row_keys(entries.iter().map(|(key, value)| (key, &value[..])))?
-            }
-            Postings::Union(parts) => each(parts)?.into_iter().flatten().collect(),
-            Postings::Intersection(parts) => each(parts)?.into_iter().reduce(intersect).unwrap_or_default(),
+            Postings::List(list) => list.keys,
+            Postings::Union(parts) => each(parts).into_iter().flatten().collect(),
+            Postings::Intersection(parts) => each(parts).into_iter().reduce(intersect).unwrap_or_default(),
         };
         keys.sort();
         keys.dedup();
-        Ok(keys)
+        keys
     }
 }
 

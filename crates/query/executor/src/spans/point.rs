@@ -5,7 +5,7 @@ use keyspace::Key;
 use planner::plan::expression::is_row_free;
 use planner::plan::{KeyMatch, KeyRanges, Scan};
 use sqlstate::SqlResult;
-use types::{Datum, Row};
+use types::{Datum, EvalContext, Row};
 
 use super::convert::Position;
 use crate::row_format::IndexFormat;
@@ -28,8 +28,7 @@ impl PointKey {
             KeyRanges::Some(ranges) if ranges.len() == 1 && ranges[0].bounds.is_empty() => Some(&ranges[0].equal[..]),
             _ => None,
         })?;
-        let has_one_time_terms = || scan.filter.iter().flat_map(Expr::filter_terms).any(is_row_free);
-        if !index.unique || equal.len() != index.key.len() || has_one_time_terms() {
+        if !index.unique || equal.len() != index.key.len() || has_one_time_terms(scan) {
             return None;
         }
         let parts = equal.each().map(|part| part.try_map(pure_value)).collect::<Option<_>>()?;
@@ -49,21 +48,37 @@ impl PointKey {
     }
 
     fn encode(&mut self, ctx: &Context, index: &IndexFormat, outer: &[Datum]) -> SqlResult<bool> {
-        let eval = ctx.eval();
-        for (part, (column, _)) in self.parts.iter().zip(&index.key) {
-            let value = part.eval(outer, &eval)?;
-            if !value.is_null()
-                && let Position::At(value) = Position::of(value, part.ty(), column.ty, &eval)
-            {
-                self.values.push(value);
-            }
-        }
+        push_values(&self.parts, index, outer, &ctx.eval(), &mut self.values)?;
         // A key that lacks a part is no point.
         index.put_point(&self.values, &mut self.encoded)
     }
 }
 
-fn pure_value(part: &KeyMatch) -> Option<&Expr> {
+/// Appends the values of the leading key parts, except those that no key can have.
+#[inline]
+pub(super) fn push_values(
+    parts: &[PlanRef<Expr>],
+    index: &IndexFormat,
+    outer: &[Datum],
+    eval: &EvalContext<'_>,
+    values: &mut Row,
+) -> SqlResult<()> {
+    for (part, (column, _)) in parts.iter().zip(&index.key) {
+        let value = part.eval(outer, eval)?;
+        if !value.is_null()
+            && let Position::At(value) = Position::of(value, part.ty(), column.ty, eval)
+        {
+            values.push(value);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn has_one_time_terms(scan: &Scan) -> bool {
+    scan.filter.iter().flat_map(Expr::filter_terms).any(is_row_free)
+}
+
+pub(super) fn pure_value(part: &KeyMatch) -> Option<&Expr> {
     match part {
         KeyMatch::Value(value) if !may_wait(value) => Some(value),
         _ => None,

@@ -133,17 +133,32 @@ impl SkipScan {
     async fn probe(&self, ctx: &Context, span: &Span, shared: usize, rows_max: u64) -> SqlResult<(Vec<Key>, bool)> {
         let mut scan =
             ctx.txn().scan(ScanSpec { reverse: self.reverse, rows_max, ..ScanSpec::new(ctx.snapshot(), span.clone()) });
-        let (page, mut groups) = (scan.next_page().await?, Vec::<Key>::new());
-        for key in page.iter().map(|entry| &entry.key) {
-            if groups.last().is_none_or(|group| !key.starts_with(group)) {
-                let mut rest = &key[shared..];
-                for column in &self.skipped {
-                    keys::take(&mut rest, column).ok_or_else(|| malformed(key))?;
-                }
-                groups.push(Key::from(&key[..key.len() - rest.len()]));
+        let (mut groups, mut count) = (Vec::new(), 0);
+        let is_read = scan.visit_page(&mut |key, _| {
+            count += 1;
+            self.note_group(key, shared, &mut groups).is_some()
+        })?;
+        if !is_read {
+            groups.clear();
+            count = 0;
+        }
+        if count == 0 && !scan.has_ended() {
+            for entry in scan.next_page().await? {
+                count += 1;
+                self.note_group(&entry.key, shared, &mut groups).ok_or_else(|| malformed(&entry.key))?;
             }
         }
-        Ok((groups, scan.has_ended() && (page.len() as u64) < rows_max))
+        Ok((groups, scan.has_ended() && count < rows_max))
+    }
+
+    /// Adds the prefix of an entry's group, unless that is the last one of `groups`. `None` if the key is malformed.
+    fn note_group(&self, key: &[u8], shared: usize, groups: &mut Vec<Key>) -> Option<()> {
+        if groups.last().is_none_or(|group| !key.starts_with(group)) {
+            let mut rest = &key[shared..];
+            self.skipped.iter().try_for_each(|column| keys::skip(&mut rest, column))?;
+            groups.push(Key::from(&key[..key.len() - rest.len()]));
+        }
+        Some(())
     }
 
     /// Moves a span of the pattern into a group.

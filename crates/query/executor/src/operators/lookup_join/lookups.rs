@@ -10,7 +10,7 @@ use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::scan::{KeyedRow, Reader};
-use crate::spans::{Entries, PointKey, Targets, scan_targets};
+use crate::spans::{Entries, PointKey, RangeKey, Targets, scan_targets};
 use crate::speculation::run_ahead;
 use crate::{Batch, Context, PlanRef};
 
@@ -34,6 +34,7 @@ pub struct Lookups {
     scan: PlanRef<Scan>,
     reader: Reader,
     point: Option<PointKey>,
+    range: Option<RangeKey>,
     /// For consecutive input rows.
     pub pending: VecDeque<Matches>,
     quota: Quota,
@@ -99,6 +100,7 @@ impl Lookups {
         let reader = Reader::new(ctx, &scan)?;
         Ok(Lookups {
             point: PointKey::of(&scan, reader.index()),
+            range: RangeKey::of(&scan, reader.index()),
             reader,
             scan,
             pending: VecDeque::new(),
@@ -129,9 +131,12 @@ impl Lookups {
         for at in first..outer.len() {
             let mut matches = Matches::default();
             let (index, row) = (self.reader.index(), outer.row(at));
-            let found = match self.point.as_mut().filter(|_| ctx.fast_paths().are_enabled()) {
-                Some(point) => point.evaluate(ctx, index, row).map(|key| Targets::Points(Vec::from_iter(key))),
-                None => scan_targets(ctx, &self.scan, index, row).await,
+            let found = match (ctx.fast_paths().are_enabled(), &mut self.point, &mut self.range) {
+                (true, Some(point), _) => {
+                    point.evaluate(ctx, index, row).map(|key| Targets::Points(Vec::from_iter(key)))
+                }
+                (true, _, Some(range)) => range.evaluate(ctx, index, row),
+                _ => scan_targets(ctx, &self.scan, index, row).await,
             };
             key_bytes += found.as_ref().map_or(0, Targets::key_bytes);
             match found {
