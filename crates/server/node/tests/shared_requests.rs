@@ -53,6 +53,7 @@ async fn reads_in_place_find_the_rows_of_requests() {
     ];
     for query in QUERIES.into_iter().chain(queries) {
         client.batch_execute("SET cairn.fast_paths = off").await.unwrap();
+        client.batch_execute(query).await.expect(query);
         let expected = run(&client, query).await;
         client.batch_execute("SET cairn.fast_paths = on").await.unwrap();
         for _ in 0..3 {
