@@ -5,40 +5,23 @@ use keyspace::{Key, RangeId, Timestamp};
 use rpc::local::{LocalGets, ValueVisitor};
 use smallvec::SmallVec;
 
-use crate::read_group::ReadGroup;
 use crate::state::{Core, State};
 use crate::{ReadCounts, Snapshot, Transaction};
 
-/// The permission to read in place.
-pub(crate) struct InPlace<'c> {
-    core: &'c Core,
-    group: Option<ReadGroup>,
-}
-
-impl<'c> InPlace<'c> {
-    /// The futures of a group gain nothing from waiting for each other if no read can leave this node.
-    pub fn of(core: &'c Core) -> Option<InPlace<'c>> {
-        if core.is_undated || !core.fast_paths.are_enabled() {
-            return None;
-        }
-        let group = ReadGroup::of(core);
-        let shares_requests = group.is_some() && (core.client.router.has_peers() || core.fast_paths.are_eager());
-        (!shares_requests).then_some(InPlace { core, group })
+impl Core {
+    pub(crate) fn may_read_in_place(&self) -> bool {
+        !self.is_undated && self.may_read_locally(None)
     }
 
-    /// Counts calls as the requests that they replace. Those of a group would have shared theirs.
-    pub fn count(&self, state: &mut State, mut counts: ReadCounts) {
-        self.core.fast_paths.count(FastPath::LocalCall);
-        if self.group.as_ref().is_some_and(ReadGroup::note_call) {
-            self.core.fast_paths.count(FastPath::SharedRequest);
-            counts.requests = 0;
-        }
+    /// Counts calls as the requests that they replace.
+    pub(crate) fn count_calls(&self, state: &mut State, counts: ReadCounts) {
+        self.fast_paths.count(FastPath::LocalCall);
         state.counters.reads_sent.add(counts);
     }
 
     /// Visits the committed rows of `keys` in their order. If the result is `None`, the rows that were visited are invalid.
-    pub fn get(&self, keys: &[Key], at: Timestamp, visit: ValueVisitor<'_>) -> Option<ReadCounts> {
-        let (router, txn) = (&self.core.client.router, self.core.reader());
+    pub(crate) fn get_in_place(&self, keys: &[Key], at: Timestamp, visit: ValueVisitor<'_>) -> Option<ReadCounts> {
+        let (router, txn) = (&self.client.router, self.reader());
         if keys.iter().any(|key| router.may_inherit(key)) {
             return None;
         }
@@ -64,7 +47,9 @@ impl Transaction {
     /// caller must then discard the rows that it has seen.
     pub fn visit_rows(&self, snapshot: Snapshot, keys: &[Key], visit: ValueVisitor<'_>) -> bool {
         let core = &**self.core();
-        let Some(in_place) = InPlace::of(core) else { return false };
+        if !core.may_read_in_place() {
+            return false;
+        }
         let at = {
             let state = &mut *core.state.lock();
             if !keys.iter().all(|key| matches!(state.read_own(key, snapshot.command, false), Ok((None, true)))) {
@@ -72,9 +57,9 @@ impl Transaction {
             }
             core.read_timestamp(state, snapshot)
         };
-        let Some(counts) = in_place.get(keys, at, visit) else { return false };
+        let Some(counts) = core.get_in_place(keys, at, visit) else { return false };
         let state = &mut *core.state.lock();
-        in_place.count(state, counts);
+        core.count_calls(state, counts);
         if core.tracks_reads() {
             state.reads.add_keys(keys);
         }

@@ -15,7 +15,6 @@ use rpc::range::{
 use smallvec::SmallVec;
 
 use crate::error::unexpected;
-use crate::in_place::InPlace;
 use crate::read_group::ReadGroup;
 use crate::route::{Route, Sent};
 use crate::state::Core;
@@ -244,6 +243,7 @@ impl Core {
         if lock.is_none()
             && ask.len() > 1
             && ask.len() == keys.len()
+            && self.may_read_in_place()
             && let Some(found) = self.copy_local_rows(keys, at)
         {
             return Ok((found, &[]));
@@ -275,13 +275,13 @@ impl Core {
 
     /// `None` unless leaders on this node have all keys, and need not wait.
     fn copy_local_rows(&self, keys: &[Key], at: Timestamp) -> Option<Found> {
-        let (in_place, mut found) = (InPlace::of(self)?, Found::default());
-        let counts = in_place.get(keys, at, &mut |position, value| {
+        let mut found = Found::default();
+        let counts = self.get_in_place(keys, at, &mut |position, value| {
             found.rows.reserve(keys.len() - position);
             found.rows.push((position, Bytes::copy_from_slice(value)));
             true
         })?;
-        in_place.count(&mut self.state.lock(), counts);
+        self.count_calls(&mut self.state.lock(), counts);
         Some(found)
     }
 

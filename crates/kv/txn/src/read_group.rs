@@ -29,8 +29,6 @@ struct GroupState {
     queue: Mutex<ReadQueue>,
     /// A future has yielded, so more reads may follow without any response.
     is_yielding: AtomicBool,
-    /// A future has read [in place](crate::in_place).
-    has_called: AtomicBool,
 }
 
 #[derive(Default)]
@@ -64,8 +62,7 @@ pub async fn yield_now() {
 
 impl ReadGroup {
     pub fn new(core: Arc<Core>) -> ReadGroup {
-        let (queue, is_yielding, has_called) = Default::default();
-        ReadGroup(Arc::new(GroupState { core, queue, is_yielding, has_called }))
+        ReadGroup(Arc::new(GroupState { core, queue: Mutex::default(), is_yielding: AtomicBool::new(false) }))
     }
 
     /// The group whose futures are being polled, if it belongs to this transaction.
@@ -85,11 +82,6 @@ impl ReadGroup {
 
     pub fn is_yielding(&self) -> bool {
         self.0.is_yielding.load(Relaxed)
-    }
-
-    /// Records a read in place. Returns true if the group has made one before.
-    pub fn note_call(&self) -> bool {
-        self.0.has_called.swap(true, Relaxed)
     }
 
     pub fn enqueue(

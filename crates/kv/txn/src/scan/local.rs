@@ -4,7 +4,6 @@ use rpc::local::{LocalPage, LocalScan, RowVisitor};
 use rpc::range::{ReadResult, ScanOp};
 
 use super::Scan;
-use crate::in_place::InPlace;
 use crate::{ReadCounts, TxnResult};
 
 impl Scan {
@@ -14,7 +13,9 @@ impl Scan {
     /// `visit` has returned false. The scan has then not advanced, and the caller must discard the rows that it has seen.
     pub fn visit_page(&mut self, visit: RowVisitor<'_>) -> TxnResult<bool> {
         let (core, reverse) = (&*self.core, self.spec.reverse);
-        let Some(in_place) = InPlace::of(core) else { return Ok(false) };
+        if !core.may_read_in_place() {
+            return Ok(false);
+        }
         let Some((left, at)) = self.plain_read() else { return Ok(false) };
         let router = &core.client.router;
         let route = if reverse { router.cached_before(&left.end) } else { router.cached(&left.start) };
@@ -26,7 +27,7 @@ impl Scan {
         let scan = ScanOp { span, reverse, rows_max: self.rows_left.min(self.page_rows), program: None };
         let local = LocalScan { scan: &scan, at, txn: core.reader() };
         let Some(LocalPage { rows, bytes, resume }) = leader.scan(local, visit) else { return Ok(false) };
-        in_place.count(&mut core.state.lock(), ReadCounts { requests: 1, bytes, entries: rows });
+        core.count_calls(&mut core.state.lock(), ReadCounts { requests: 1, bytes, entries: rows });
         let left = left.clone();
         self.take(ReadResult { resume, ..ReadResult::default() }, left, scan.span)?;
         (self.covered, self.rows_left) = (None, self.rows_left - rows);
