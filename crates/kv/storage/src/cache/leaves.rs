@@ -1,10 +1,9 @@
 //! The leaves of one shard of the span cache, in key order.
 
-use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use keyspace::{Key, Span, index_prefix};
+use keyspace::{Key, Span, compare_keys, index_prefix};
 
 use super::eviction::{Eviction, Queue, Ticket};
 use super::leaf::{LEAF_BYTES, Leaf, Newest};
@@ -128,26 +127,20 @@ impl Leaves {
         self.covering(key).map(Cached::read)
     }
 
-    /// The same without a copy of the key.
-    #[inline]
-    pub fn at_key(&self, key: &Key) -> Option<&Arc<Leaf>> {
-        self.covering_key(key).map(Cached::read)
-    }
-
     /// The leaf that contains the keys just below `end`.
     pub fn below(&self, end: &Key) -> Option<&Arc<Leaf>> {
-        let (_, cached) = self.by_start.range::<Key, _>(..end).next_back()?;
+        let (_, cached) = self.by_start.below(end)?;
         (cached.leaf.span.end >= *end).then(|| cached.read())
     }
 
     /// The end of the last leaf that starts below `key`, or else the start of the shard.
     pub fn gap_start(&self, key: &Key) -> &Key {
-        self.by_start.range::<Key, _>(..key).next_back().map_or(&self.start, |(_, cached)| &cached.leaf.span.end)
+        self.by_start.below(key).map_or(&self.start, |(_, cached)| &cached.leaf.span.end)
     }
 
     /// The start of the first leaf above `key`, or else the end of the shard.
     pub fn gap_end(&self, key: &[u8]) -> Option<&Key> {
-        self.by_start.range::<[u8], _>((Excluded(key), Unbounded)).next().map(|(start, _)| start).or(self.end())
+        self.by_start.above(key).map(|(start, _)| start).or(self.end())
     }
 
     /// False if `key` is below or above all leaves. It is cheaper than a search.
@@ -162,13 +155,8 @@ impl Leaves {
     }
 
     fn covering(&self, key: &[u8]) -> Option<&Cached> {
-        // Keys compare faster than slices.
-        self.covering_key(&Key::from(key))
-    }
-
-    fn covering_key(&self, key: &Key) -> Option<&Cached> {
-        let (_, cached) = self.by_start.range::<Key, _>(..=key).next_back()?;
-        (*key < cached.leaf.span.end).then_some(cached)
+        let (_, cached) = self.by_start.floor(key)?;
+        compare_keys(key, &cached.leaf.span.end).is_lt().then_some(cached)
     }
 
     // ---- changing ----
@@ -188,7 +176,7 @@ impl Leaves {
             (leaf, queue) = (Arc::new(Leaf::of(span, leaf.entries().chain(next.leaf.entries()))), next.ticket.queue);
         }
         // Merge with a small predecessor, because scans of a moving window extend the cached span a little at a time.
-        let before = self.by_start.range::<Key, _>(..&leaf.span.start).next_back().filter(|(_, previous)| {
+        let before = self.by_start.below(&leaf.span.start).filter(|(_, previous)| {
             previous.leaf.span.end == leaf.span.start && previous.leaf.data_bytes() + leaf.data_bytes() <= LEAF_BYTES
         });
         if let Some(start) = before.map(|(start, _)| start.clone()) {
@@ -204,7 +192,7 @@ impl Leaves {
     /// Applies puts of versions to the leaf that contains the first key, if one does. The other keys must be in its span.
     pub fn put<'v>(&mut self, mut versions: impl Iterator<Item = Newest<'v>>, new_keys: NewKeys) {
         let Some(first) = versions.next() else { return };
-        let before = self.by_start.range_mut(..=Key::from(first.key)).next_back();
+        let before = self.by_start.floor_mut(first.key);
         let Some((start, cached)) = before.filter(|(_, cached)| *first.key < *cached.leaf.span.end) else { return };
         let (queue, old_weight) = (cached.ticket.queue, weight(&cached.leaf));
         // A scan that is reading the leaf keeps its copy.
@@ -243,7 +231,7 @@ impl Leaves {
     }
 
     fn last_overlapping(&self, span: &Span) -> Option<Key> {
-        let (start, cached) = self.by_start.range::<Key, _>(..&span.end).next_back()?;
+        let (start, cached) = self.by_start.below(&span.end)?;
         (cached.leaf.span.end > span.start).then(|| start.clone())
     }
 

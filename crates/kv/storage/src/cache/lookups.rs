@@ -32,7 +32,7 @@ impl<'l> Lookups<'l> {
             if cache.is_check_due() {
                 LeafReader::new(cache, self.latest, &Span::all()).check_leaf(key)?;
             }
-            self.leaf = cache.shards.read_key(key, |leaves| leaves.at_key(key).cloned());
+            self.leaf = cache.shards.read(key, |leaves| leaves.at(key).cloned());
         }
         match self.leaf.as_ref().map(|leaf| leaf.find(key)) {
             Some(None) => return Ok(None),

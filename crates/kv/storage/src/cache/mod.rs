@@ -208,9 +208,8 @@ impl Engine for CachedEngine {
         if spans.is_check_due() {
             self.check_row(prefix)?;
         }
-        let key = Key::from(prefix);
         let in_leaf =
-            spans.shards.read_key(&key, |leaves| leaves.at_key(&key).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix)));
+            spans.shards.read(prefix, |leaves| leaves.at(prefix).map(|leaf| Lookup::in_leaf(leaf, prefix, suffix)));
         let lookup = match in_leaf.unwrap_or_else(|| self.cached_row(prefix, suffix)) {
             Lookup::Miss => self.load(prefix, suffix)?,
             cached => cached,

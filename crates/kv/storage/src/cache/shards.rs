@@ -18,8 +18,8 @@ pub(super) struct Shards(ReadMostly<ByStart>);
 type ByStart = SortedMap<Box<CachePadded<RwLock<Leaves>>>>;
 
 #[inline]
-fn containing<'s>(shards: &'s ByStart, key: &Key) -> &'s RwLock<Leaves> {
-    let (_, shard) = shards.range::<Key, _>(..=key).next_back().expect("the first shard starts at the lowest key");
+fn containing<'s>(shards: &'s ByStart, key: &[u8]) -> &'s RwLock<Leaves> {
+    let (_, shard) = shards.floor(key).expect("the first shard starts at the lowest key");
     &shard.0
 }
 
@@ -37,19 +37,13 @@ impl Shards {
     /// Reads the shard that contains `key`.
     #[inline]
     pub fn read<T>(&self, key: &[u8], read: impl FnOnce(&Leaves) -> T) -> T {
-        self.read_key(&key.into(), read)
-    }
-
-    /// The same without a copy of the key.
-    #[inline]
-    pub fn read_key<T>(&self, key: &Key, read: impl FnOnce(&Leaves) -> T) -> T {
         read(&containing(&self.0.read(), key).read())
     }
 
     /// Reads the shard that contains the keys just below `end`.
     pub fn read_below<T>(&self, end: &Key, read: impl FnOnce(&Leaves) -> T) -> T {
         let shards = self.0.read();
-        let below = shards.range::<Key, _>(..end).next_back();
+        let below = shards.below(end);
         read(&below.map_or_else(|| containing(&shards, end), |(_, shard)| &shard.0).read())
     }
 
@@ -94,7 +88,7 @@ impl Shards {
     pub fn merge_sparse(&self) {
         let starts: Vec<Key> = self.0.read().keys().skip(1).cloned().collect();
         let is_sparse = |shards: &ByStart, start: &Key| {
-            let pair = shards.range::<Key, _>(..start).next_back().zip(shards.get(start));
+            let pair = shards.below(start).zip(shards.get(start));
             pair.is_some_and(|((_, previous), shard)| previous.0.read().may_absorb(&shard.0.read()))
         };
         for start in starts.iter().filter(|start| is_sparse(&self.0.read(), start)) {
