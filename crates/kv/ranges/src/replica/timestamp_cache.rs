@@ -269,16 +269,33 @@ impl Segments {
         }
     }
 
+    /// The usual case: no read of the span is as late as this one. Otherwise it returns false and changes nothing.
+    fn replace_earlier(&mut self, span: &Span, read: Read) -> bool {
+        let mut overlapping = Vec::with_capacity(8);
+        let before_end = self.0.range_mut::<Key, _>(..&span.end).rev();
+        overlapping.extend(before_end.take_while(|(_, segment)| segment.end > span.start));
+        if overlapping.iter().any(|(_, segment)| segment.read.merge(read) != read) {
+            return false;
+        }
+        let after = overlapping.first().filter(|(_, last)| last.end > span.end).map(|(_, last)| Segment::clone(last));
+        if let Some((_, first)) = overlapping.pop_if(|(start, _)| **start < span.start) {
+            first.end = span.start.clone();
+        }
+        if !overlapping.is_empty() {
+            self.0.extract_if(span.start.clone()..span.end.clone(), |_, _| true).for_each(drop);
+        }
+        self.0.insert(span.start.clone(), Segment { end: span.end.clone(), read });
+        self.0.extend(after.map(|segment| (span.end.clone(), segment)));
+        true
+    }
+
     fn raise_overlapping(&mut self, span: &Span, read: Read) {
+        if self.replace_earlier(span, read) {
+            return;
+        }
         self.cut(&span.start);
         self.cut(&span.end);
         // Now every segment is either inside the span or outside it.
-        if self.0.range::<Key, _>(&span.start..&span.end).all(|(_, segment)| segment.read.merge(read) == read) {
-            // The usual case: no read of the span is as late as this one.
-            self.0.extract_if(span.start.clone()..span.end.clone(), |_, _| true).for_each(drop);
-            self.0.insert(span.start.clone(), Segment { end: span.end.clone(), read });
-            return;
-        }
         let mut gaps = Vec::new();
         let mut covered = span.start.clone();
         let inside = self.0.range_mut::<Key, _>((Bound::Included(&span.start), Bound::Excluded(&span.end)));
