@@ -89,11 +89,16 @@ impl RowOrder {
 
     /// An entry for each row, in order. The sort is stable and can be cancelled.
     pub async fn sort(&self, ctx: &Context, rows: &Batch) -> SqlResult<Vec<Entry>> {
-        let entries = (0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)).collect();
+        let mut entries: Vec<Entry> =
+            (0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)).collect();
         if rows.len() > CACHED_ROWS {
             return Box::pin(self.sort_in_stages(ctx, rows, entries)).await;
         }
-        merge_sort::sorted(ctx, entries, |a: &Entry, b: &Entry| self.compare_entries(rows, a, b)).await
+        entries.sort_unstable();
+        for ties in entries.chunk_by_mut(|a, b| a.0 == b.0).filter(|ties| ties.len() > 1) {
+            ties.sort_by(|a, b| self.compare(rows.row(a.1), rows.row(b.1)));
+        }
+        Ok(entries)
     }
 
     fn compare_entries(&self, rows: &Batch, a: &Entry, b: &Entry) -> Ordering {
