@@ -26,7 +26,14 @@ pub(crate) struct RowEncoder<'a> {
 impl<'a> RowEncoder<'a> {
     pub fn new(fields: &'a [Field], formats: &'a Formats, ctx: &'a EvalContext<'a>) -> RowEncoder<'a> {
         let converter = ctx.environment.client_encoding();
-        RowEncoder { fields, formats, converter, copies_strings: converter.is_identity() && formats.are_text(), ctx }
+        // Only `"char"` has a binary form that differs from its text.
+        let is_copied = |(position, field): (usize, &Field)| match formats.of(position) {
+            0 => true,
+            format => format == 1 && field.ty.oid != SqlType::CHAR.oid,
+        };
+        let copies_strings =
+            converter.is_identity() && (formats.are_text() || fields.iter().enumerate().all(is_copied));
+        RowEncoder { fields, formats, converter, copies_strings, ctx }
     }
 
     /// Appends a DataRow, or nothing if it fails.
@@ -121,7 +128,8 @@ mod tests {
     #[test]
     fn a_copied_string_equals_an_encoded_one() {
         let fields = [SqlType::TEXT; 3].map(|ty| Field { name: "x".into(), ty, origin: None });
-        let (ctx, formats) = (EvalContext::detached(), Formats::default());
+        let (ctx, formats) = (EvalContext::detached(), Formats::new(&[1, 0, 1]));
+        assert!(RowEncoder::new(&fields, &formats, &ctx).copies_strings);
         for length in [0, 1, SMALL_BYTES_MAX / 2, SMALL_BYTES_MAX] {
             let row = [Datum::text("ä"), Datum::text("x".repeat(length)), Datum::text("y".repeat(length))];
             let [copied, encoded] = [true, false].map(|copies_strings| {
