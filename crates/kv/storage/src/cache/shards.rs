@@ -3,7 +3,6 @@
 //! Scans need the order of keys, so keys cannot be hashed to shards. Instead a shard is split when it exceeds about a megabyte
 //! or one index, and merged when eviction has emptied it. Only these two steps exclude the users of other shards.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use env::sync::{CachePadded, ReadMostly, RwLock};
@@ -11,15 +10,16 @@ use keyspace::Key;
 
 use super::eviction::Eviction;
 use super::leaves::Leaves;
+use super::sorted_map::SortedMap;
 
 /// The shards cover all keys. The closures that are passed to its methods must not call them again.
 pub(super) struct Shards(ReadMostly<ByStart>);
 
-type ByStart = BTreeMap<Key, Box<CachePadded<RwLock<Leaves>>>>;
+type ByStart = SortedMap<Box<CachePadded<RwLock<Leaves>>>>;
 
 #[inline]
-fn containing<'s>(shards: &'s ByStart, key: &Key) -> &'s RwLock<Leaves> {
-    let (_, shard) = shards.range::<Key, _>(..=key).next_back().expect("the first shard starts at the lowest key");
+fn containing<'s>(shards: &'s ByStart, key: &[u8]) -> &'s RwLock<Leaves> {
+    let (_, shard) = shards.floor(key).expect("the first shard starts at the lowest key");
     &shard.0
 }
 
@@ -37,13 +37,13 @@ impl Shards {
     /// Reads the shard that contains `key`.
     #[inline]
     pub fn read<T>(&self, key: &[u8], read: impl FnOnce(&Leaves) -> T) -> T {
-        read(&containing(&self.0.read(), &key.into()).read())
+        read(&containing(&self.0.read(), key).read())
     }
 
     /// Reads the shard that contains the keys just below `end`.
     pub fn read_below<T>(&self, end: &Key, read: impl FnOnce(&Leaves) -> T) -> T {
         let shards = self.0.read();
-        let below = shards.range::<Key, _>(..end).next_back();
+        let below = shards.below(end);
         read(&below.map_or_else(|| containing(&shards, end), |(_, shard)| &shard.0).read())
     }
 
@@ -88,7 +88,7 @@ impl Shards {
     pub fn merge_sparse(&self) {
         let starts: Vec<Key> = self.0.read().keys().skip(1).cloned().collect();
         let is_sparse = |shards: &ByStart, start: &Key| {
-            let pair = shards.range::<Key, _>(..start).next_back().zip(shards.get(start));
+            let pair = shards.below(start).zip(shards.get(start));
             pair.is_some_and(|((_, previous), shard)| previous.0.read().may_absorb(&shard.0.read()))
         };
         for start in starts.iter().filter(|start| is_sparse(&self.0.read(), start)) {
