@@ -229,7 +229,11 @@ async fn a_lone_insert_leaves_its_keys_to_the_commit_and_still_waits_for_their_w
     let schema = "CREATE TABLE club (id int PRIMARY KEY);
         CREATE TABLE member (id int PRIMARY KEY, badge int UNIQUE, club int REFERENCES club)";
     let (client, other) = (session(&cluster, "on", schema).await, connect(cluster.node(0)).await);
-    execute(&other, &["SET search_path = paths_on", "INSERT INTO club VALUES (1)"]).await;
+    execute(
+        &other,
+        &["SET search_path = paths_on", "INSERT INTO club VALUES (1); INSERT INTO member VALUES (0, 0, 1)"],
+    )
+    .await;
     let insert = prepare(&client, "INSERT INTO member VALUES ($1, $2, 1)").await;
     assert_eq!(outcome(&client, &insert, [1, 1]).await, Ok((Vec::new(), 1)));
     check(&client, &[("SELECT uses FROM cairn.fast_paths WHERE name = 'check at commit'", "1")]).await;
