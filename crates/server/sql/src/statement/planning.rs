@@ -80,7 +80,7 @@ impl<'a> Request<'a> {
         look_up: impl FnOnce() -> SqlResult<Arc<Planned>>,
     ) -> SqlResult<Invocation> {
         let key = StatementKey { prepared: self.prepared, described: self.described };
-        let epoch = match cx.session.compiled.find(cx, catalog, key) {
+        let epoch = match cx.session.compiled.find(cx.session.conditions(catalog), catalog, key) {
             Ok(compiled) => {
                 cx.fast_paths().count(FastPath::PlanCache);
                 note_use(cx, &compiled.planned);
@@ -136,10 +136,10 @@ impl Invocation {
     }
 
     fn fill(&mut self, params: &[Datum]) {
-        if let Some(compiled) = &self.compiled {
+        let count = self.planned.slots.max(params.len());
+        if let Some(compiled) = self.compiled.as_ref().filter(|_| count > 0) {
             self.slots = compiled.take_slots();
         }
-        let count = self.planned.slots.max(params.len());
         self.slots.reserve_exact(count);
         self.slots.extend_from_slice(params);
         self.slots.resize_with(count, || Datum::Null);

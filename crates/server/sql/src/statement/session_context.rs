@@ -1,6 +1,5 @@
 //! The state that the statements of one session share.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -21,8 +20,8 @@ use txn::{CatalogTimestamp, Footprint, Waits};
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
-use super::compiled::CompiledStatements;
-use super::named::{NamedStatement, NamedStatements};
+use super::compiled::{CompiledStatements, Conditions};
+use super::named::{self, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use super::spare::Spares;
 
@@ -193,6 +192,11 @@ impl SessionContext {
         self.block(|block| block.statistics.clone()).unwrap_or_default()
     }
 
+    /// The conditions under which a statement is planned now.
+    pub(super) fn conditions(&self, catalog: &Arc<Catalog>) -> Conditions {
+        Conditions::of(&self.state, catalog, self.block(|block| block.statistics.version()).unwrap_or(0))
+    }
+
     pub fn has_block(&self) -> bool {
         self.transaction().block.is_some()
     }
@@ -247,5 +251,5 @@ pub struct RestartPoint {
     /// What has happened to the portals that are older than `portals`.
     pub(super) portal_changes: PortalChanges,
     /// The prepared statements, if a nested statement has changed them.
-    pub(super) statements: Option<BTreeMap<String, NamedStatement>>,
+    pub(super) statements: Option<named::ByName>,
 }
