@@ -203,7 +203,7 @@ impl Functions {
         if self.sequences.lock().authorized.contains(&oid) {
             return Ok(());
         }
-        let role = self.state.role().oid;
+        let role = self.state.role_oid();
         if !ctx.fast_paths().are_enabled() || !self.state.sequences(|it| it.is_granted(&self.catalog, role, oid)) {
             self.find_local(oid)?;
             self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;

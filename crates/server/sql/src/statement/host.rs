@@ -396,7 +396,7 @@ impl Authority for SessionHost {
 
     fn may_replace_rows(&self, table: &TableDescriptor) -> bool {
         let (state, catalog) = (self.cx().state(), &self.functions.catalog);
-        [state.role().oid, state.outer_role().oid].into_iter().all(|role| {
+        [state.role_oid(), state.outer_role().oid].into_iter().all(|role| {
             let principal = catalog.principal(state.database.oid, role);
             let mut ancestors =
                 std::iter::successors(Some(table), |table| Some(&**catalog.table(table.partition_of?)?));
