@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use keyspace::cluster_version::V9;
-use keyspace::{BlockBuilder, Key, PackedWrite, Span, Timestamp, TxnId};
+use keyspace::{BlockBuilder, Key, PackedWrite, ReplicaId, Span, Timestamp, TxnId};
 use rpc::range::*;
+use storage::{Batch, Durability, RaftLog};
 
 use crate::cluster::{Client, Cluster, replica, replicated, split, until};
 use crate::merges::Merge;
@@ -107,4 +108,43 @@ async fn a_snapshot_brings_the_run_that_a_later_entry_names() {
     until("installing the snapshot", || cluster.replica(2, 2).is_some_and(|(_, applied)| applied > 0)).await;
     resolve(&client, committed).await;
     check(&cluster, &client, 2).await;
+}
+
+/// Makes the vote in a stopped node's log of a range unreadable.
+fn damage_log(cluster: &Cluster, node: u64, range: u64) {
+    let ((_env, engine), mut batch) = (cluster.open_stopped(node), Batch::new());
+    RaftLog::open(engine.clone(), range).unwrap().set_hard_state(vec![0xff; 3].into(), &mut batch);
+    engine.write(&batch, Durability::Logged).unwrap();
+    engine.sync().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn destroying_a_damaged_right_side_keeps_the_run_that_the_left_side_replays() {
+    const PAUSE: Duration = Duration::from_secs(3);
+    for seed in 0..8 {
+        let (mut cluster, client) = replicated(10 + seed, 3).await;
+        let (committed, node) = (commit_run(&client).await, 1 + cluster.leader("n").await % 3);
+        tokio::time::sleep(PAUSE).await;
+        cluster.sync(node);
+        cluster.crash_after_background_flush(node);
+        cluster.start(node);
+        upgrade(&cluster, 3);
+        resolve(&client, committed).await;
+        split(&client, "m", 3).await;
+        until("applying the split", || cluster.replica(node, 3).is_some_and(|(_, applied)| applied > 0)).await;
+        cluster.sync(node);
+        cluster.crash(node);
+        damage_log(&cluster, node, 3);
+        cluster.start(node);
+        until("finding the damage", || cluster.store(node).defects().len() == 1).await;
+        tokio::time::sleep(PAUSE).await;
+        let remove = vec![ReplicaId(300 + node)];
+        client.admin("n", AdminRequest::ChangeReplicas { add: vec![], remove }).await.unwrap();
+        until("destroying the replica", || cluster.store(node).defects().is_empty()).await;
+        tokio::time::sleep(Duration::from_millis(seed)).await;
+        cluster.restart(node).await;
+        tokio::time::sleep(5 * PAUSE).await;
+        assert_eq!(cluster.store(node).defects(), [], "seed {seed}");
+        cluster.check_replicas_agree("a").await;
+    }
 }

@@ -165,7 +165,7 @@ pub fn load(replicas: &mut Replicas) -> storage::Result<()> {
     }
     // The process may have stopped before the logs of removed replicas were erased.
     for range in state::left(&*replicas.shared.engine)? {
-        if RaftLog::open(replicas.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() > 0) {
+        if !RaftLog::open(replicas.shared.engine.clone(), range.0).is_ok_and(|log| log.last_index() == 0) {
             replicas.flushes.erase_now(range);
         }
     }
@@ -391,11 +391,7 @@ fn destroy(replicas: &mut Replicas, range: RangeId) {
     let mut batch = Batch::new();
     state::destroy(&mut batch, range, peer.replica.id);
     if peer.is_initialized() {
-        // After a crash, ranges split from this one are recreated from its log until they are flushed. So the log
-        // stays until the next flush, and the state is deleted atomically with that flush.
-        state::clear_data(&mut batch, &peer.identity.descriptor.spans);
-        let erase_log = move |replicas: &mut Replicas| replicas.flushes.erase_after_flush(range);
-        replicas.writer.write(vec![range], batch, Durability::Unlogged, erase_log);
+        destroy_with_next_flush(replicas, &peer.identity.descriptor, batch);
     } else {
         peer.consensus.into_log().destroy(&mut batch);
         replicas.writer.write(vec![range], batch, Durability::Logged, |_| {});
@@ -407,12 +403,22 @@ fn destroy_broken(replicas: &mut Replicas, range: RangeId) {
     tracing::info!(%range, replica = %identity.replica, "destroying a damaged replica");
     replicas.shared.remove_replica(range);
     let mut batch = Batch::new();
-    if identity.has_state() {
-        state::clear_data(&mut batch, &identity.descriptor.spans);
-    }
     state::destroy(&mut batch, range, identity.replica);
-    RaftLog::erase(range.0, &mut batch);
-    replicas.writer.write(vec![range], batch, Durability::Logged, |_| {});
+    if identity.has_state() {
+        destroy_with_next_flush(replicas, &identity.descriptor, batch);
+    } else {
+        RaftLog::erase(range.0, &mut batch);
+        replicas.writer.write(vec![range], batch, Durability::Logged, |_| {});
+    }
+}
+
+/// Deletes the data of a replica atomically with the next flush, and erases its log afterwards. Until a split is flushed, a restart
+/// replays the log of its left-hand side, whose earlier entries may name intents in the right-hand side (rule 49).
+fn destroy_with_next_flush(replicas: &mut Replicas, descriptor: &RangeDescriptor, mut batch: Batch) {
+    let range = descriptor.id;
+    state::clear_data(&mut batch, &descriptor.spans);
+    let erase_log = move |replicas: &mut Replicas| replicas.flushes.erase_after_flush(range);
+    replicas.writer.write(vec![range], batch, Durability::Unlogged, erase_log);
 }
 
 /// The interval at which sleeping replicas check their membership: ten minutes.
