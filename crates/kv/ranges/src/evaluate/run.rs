@@ -115,8 +115,7 @@ pub async fn prewrite(request: &Evaluation<'_>, prewrite: PrewriteRunRequest) ->
         }
         check_disk_space(request, &rows)?;
         request.enter_undated_reads(rows.keys(), at);
-        let cache = &replica.cache;
-        let is_pushed = !cache.is_below(at) && rows.keys().any(|key| cache.obstacle(&key, at, txn).is_some());
+        let is_pushed = replica.cache.obstructs_run(&rows, at, txn);
         let changes_key = writes(&rows).any(|write| write.changes_key || write.value.is_none());
         let (anchor, value, run_last) = (prewrite.anchor, Some(prewrite.run), Some(last));
         let mut batch = Batch::new();

@@ -22,7 +22,7 @@ use std::sync::atomic::{Ordering, fence};
 use env::sync::Mutex;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
-use keyspace::{Key, Span, Timestamp, TxnId};
+use keyspace::{Block, Key, Span, Timestamp, TxnId};
 
 const SHARDS: usize = 16;
 
@@ -130,6 +130,19 @@ impl TimestampCache {
         self.points.iter().all(|shard| is_below(&shard.lock())) && self.spans.lock().is_below(at)
     }
 
+    /// True if a key of `run` has an [`obstacle`](TimestampCache::obstacle). Only the keys that may have one are looked up.
+    pub fn obstructs_run(&self, run: &Block, at: Timestamp, writer: TxnId) -> bool {
+        fence(Ordering::SeqCst);
+        let in_spans = self.spans.lock().obstacle(at, writer, |segments| segments.latest_in(&run.span())).is_some();
+        let in_shard = self.points.each_ref().map(|shard| {
+            let shard = shard.lock();
+            !shard.pinned.0.is_empty() || shard.evictable.latest().forbids(at, writer)
+        });
+        let is_suspect = |key: &[u8]| in_spans || in_shard[shard_of(self.hasher.hash_one(key))];
+        (in_spans || in_shard.contains(&true))
+            && run.entries().iter().any(|(key, _)| is_suspect(key) && self.obstacle(&key.into(), at, writer).is_some())
+    }
+
     /// Forbids all writes at or below `at`. It ends with a fence.
     pub fn raise_low_water(&self, at: Timestamp) {
         let read = Read { at, reader: None };
@@ -149,8 +162,13 @@ impl TimestampCache {
     }
 
     fn shard(&self, hash: u64) -> &Mutex<Shard> {
-        &self.points[(hash >> 32) as usize % SHARDS] // the table within a shard goes by other bits
+        &self.points[shard_of(hash)]
     }
+}
+
+/// The table within a shard goes by other bits of the hash.
+fn shard_of(hash: u64) -> usize {
+    (hash >> 32) as usize % SHARDS
 }
 
 /// One generation of exact entries.
@@ -202,9 +220,12 @@ impl<E: Entries> Generations<E> {
         self.low_water = self.low_water.merge(read);
     }
 
+    fn latest(&self) -> Read {
+        self.low_water.merge(self.old_max).merge(self.young_max)
+    }
+
     fn collapse(&mut self) {
-        let low_water = self.low_water.merge(self.old_max).merge(self.young_max);
-        *self = Generations { low_water, ..Generations::new(self.entries_max) };
+        *self = Generations { low_water: self.latest(), ..Generations::new(self.entries_max) };
     }
 
     fn is_below(&self, at: Timestamp) -> bool {
@@ -258,6 +279,11 @@ impl Segments {
     fn get(&self, key: &Key) -> Read {
         let before = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&**key))).next_back();
         before.filter(|(_, segment)| *key < segment.end).map_or(Read::default(), |(_, segment)| segment.read)
+    }
+
+    fn latest_in(&self, span: &Span) -> Read {
+        let inside = self.0.range::<Key, _>(&span.start..&span.end).map(|(_, segment)| segment.read);
+        inside.fold(self.get(&span.start), Read::merge)
     }
 
     fn raise(&mut self, span: &Span, read: Read) {
@@ -407,6 +433,23 @@ mod tests {
         assert_eq!(cache.obstacle(&"a".into(), Timestamp(20), writer), Some(Timestamp(20)));
         assert!(cache.obstacle(&"n".into(), Timestamp(10), writer) >= Some(Timestamp(10)));
         assert_eq!(cache.obstacle(&"a".into(), Timestamp(21), writer), None);
+    }
+
+    #[test]
+    fn a_run_is_obstructed_only_by_a_read_of_one_of_its_keys() {
+        let run = Block::of_monotonic_keys(["b", "d", "f"].map(Key::from).iter()).unwrap();
+        let (at, writer, point) = (Timestamp(10), TxnId(1), |key: &str| Span::point(key.into()));
+        let between = |start: &str, end: &str| Span::new(start.into(), end.into());
+        let spans =
+            [point("c"), point("d"), between("a", "c"), between("c", "d"), between("f", "g"), between("g", "h")];
+        for span in &spans {
+            for (read_at, reader) in [(9, None), (10, Some(writer)), (10, None), (11, Some(writer))] {
+                let (cache, read) = (TimestampCache::new(1024), Read { at: Timestamp(read_at), reader });
+                cache.raise(span, read);
+                let expected = read.forbids(at, writer) && run.keys().any(|key| span.contains(&key));
+                assert_eq!(cache.obstructs_run(&run, at, writer), expected, "{span} {read:?}");
+            }
+        }
     }
 
     #[test]
