@@ -7,7 +7,7 @@ use rpc::range::{RangeBody, RangeReply, ReadOp, ReadResult, ScanOp};
 
 use crate::error::unexpected;
 use crate::route::Sent;
-use crate::state::Core;
+use crate::state::{Core, State};
 use crate::{CommandId, Snapshot, Transaction, TxnError, TxnResult};
 
 /// Replaces the threshold while a savepoint exists. A duplicate that only the commit finds cannot be undone by a
@@ -16,6 +16,9 @@ const LOCKS_MAX_IN_SAVEPOINT: usize = 250_000;
 
 /// From this many keys on, the write buffer is first asked about their whole span.
 const SPAN_CHECK_KEYS_MIN: usize = 64;
+
+/// This many inserts exceed one request whatever their size, so their commit gains nothing from a full first request.
+const RUN_KEYS_MIN: usize = 8 << 10;
 
 impl Transaction {
     /// An empty charge for memory that a statement cannot spill.
@@ -54,6 +57,19 @@ impl Transaction {
         if state.buffer.runs() > runs {
             core.client.metrics.buffer_spills.inc();
         }
+        Ok(())
+    }
+
+    /// Like [`Transaction::put_batch`], if [`Transaction::may_insert_unlocked`] has accepted all keys that must be absent. The
+    /// commit then need not look them up again.
+    pub fn put_checked_batch<'w>(
+        &self,
+        snapshot: Snapshot,
+        writes: impl Iterator<Item = (&'w [u8], PackedWrite<'w>)>,
+    ) -> TxnResult<()> {
+        let mut inserts = 0;
+        self.put_batch(snapshot, writes.inspect(|(_, write)| inserts += usize::from(write.must_be_absent)))?;
+        self.core().state.lock().inserts.checked += inserts;
         Ok(())
     }
 
@@ -100,8 +116,20 @@ impl Transaction {
         let are_free = are_absent && (are_all_owned || self.lock_implicitly(keys).await?);
         if are_free && !keys.is_empty() {
             core.fast_paths.count(FastPath::UnlockedInsert);
+            let inserts = &mut core.state.lock().inserts;
+            inserts.checked_at = Some(inserts.checked_at.map_or(at, |earlier| earlier.min(at)));
+            inserts.implicit += if are_all_owned { 0 } else { keys.len() };
+            inserts.prefers_runs |= inserts.implicit >= RUN_KEYS_MIN;
         }
         Ok(are_free)
+    }
+}
+
+impl State {
+    /// If reads have found the keys of all inserts absent, the lowest timestamp of those reads. A key without a version above it is
+    /// still absent.
+    pub fn inserts_checked_at(&self) -> Option<Timestamp> {
+        self.inserts.checked_at.filter(|_| self.inserts.checked == self.buffer.insert_count)
     }
 }
 
@@ -154,5 +182,34 @@ impl Core {
             }
             other => Err(unexpected(&other)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use keyspace::NodeId;
+
+    use super::*;
+    use crate::TxnOptions;
+    use crate::fake::{self, Fake};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_commit_relies_on_the_checks_of_a_load_only_if_they_cover_all_inserts() {
+        let fake = Fake::new(fake::env(), 1, []);
+        let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+        txn.begin_statement().await.unwrap();
+        let prefix = keyspace::index_span(keyspace::FIRST_USER_TABLE, keyspace::IndexId(1)).start;
+        let key = |row: usize| [&prefix[..], &row.to_be_bytes()].concat();
+        let keys: Vec<Vec<u8>> = (0..RUN_KEYS_MIN).map(key).collect();
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        assert!(txn.may_insert_unlocked(&keys).await.unwrap());
+        let insert = PackedWrite { value: Some(&[]), must_be_absent: true, ..PackedWrite::default() };
+        txn.put_checked_batch(txn.snapshot(), keys.iter().map(|key| (*key, insert))).unwrap();
+        let checked_at = || txn.core().state.lock().inserts_checked_at();
+        assert_eq!(checked_at(), Some(txn.timestamp().at));
+        assert!(txn.core().state.lock().inserts.prefers_runs);
+        txn.put_new(key(RUN_KEYS_MIN).into(), Bytes::new()).unwrap();
+        assert_eq!(checked_at(), None);
     }
 }

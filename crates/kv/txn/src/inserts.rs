@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use keyspace::{Key, Span, index_prefix};
+use keyspace::{Key, Span, Timestamp, index_prefix};
 
 use crate::lazy::Lazy;
 
@@ -18,6 +18,11 @@ pub(crate) enum WriteKind {
 pub(crate) struct Inserts {
     /// The count of absent keys that it has locked explicitly.
     pub locked: usize,
+    /// The count of absent keys that it has locked implicitly.
+    pub implicit: usize,
+    /// The count of buffered inserts whose keys a read has found absent, and the lowest timestamp of such a read.
+    pub checked: usize,
+    pub checked_at: Option<Timestamp>,
     /// True if leaders can ask for its implicit locks.
     pub is_registered: bool,
     /// See [`Transaction::prefer_runs`](crate::Transaction::prefer_runs).

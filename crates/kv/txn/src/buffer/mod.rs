@@ -123,6 +123,8 @@ pub(crate) struct Buffer {
     pub emptied: EmptiedSpans,
     /// The number of writes so far, including those that were replaced or rolled back.
     pub write_count: usize,
+    /// How many of those required their keys to be absent.
+    pub insert_count: usize,
 }
 
 /// A page of own writes, in scan order.
@@ -155,6 +157,7 @@ impl Buffer {
             undone: Vec::new(),
             emptied: EmptiedSpans::default(),
             write_count: 0,
+            insert_count: 0,
         }
     }
 
@@ -217,6 +220,7 @@ impl Buffer {
         }
         self.spill_if_full(version_bytes(&key, &write))?;
         self.write_count += 1;
+        self.insert_count += usize::from(write.must_be_absent);
         self.emptied.note_write(&key, write.value.is_none(), command);
         if !self.append(&key, write.packed(), command, author) {
             self.insert(key, Version { command, author, write }, Some(boundaries));
@@ -239,6 +243,7 @@ impl Buffer {
         }
         self.spill_if_full(key.len() + write.bytes() + VERSION_BYTES)?;
         self.write_count += 1;
+        self.insert_count += usize::from(write.must_be_absent);
         self.emptied.note_write(key, write.value.is_none(), command);
         if !self.append(key, write, command, author) && !self.postpone(key, write, command, author) {
             self.insert(key.into(), Version { command, author, write: Write::copy_of(write) }, Some(boundaries));
@@ -294,6 +299,7 @@ impl Buffer {
         self.spill_if_full(bytes)?;
         self.bytes = bytes;
         self.write_count += writes.len();
+        self.insert_count += writes.iter().filter(|(_, write)| write.must_be_absent).count();
         writes.iter().for_each(|(key, write)| self.emptied.note_write(key, write.value.is_none(), command));
         self.journal = writes.iter().map(|(key, _)| (command, key.clone())).collect();
         let versions = |write| SmallVec::from_buf([Version { command, author: command, write }]);

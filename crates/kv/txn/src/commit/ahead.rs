@@ -155,7 +155,7 @@ impl Commit<'_> {
         let buffer = &self.core.state.lock().buffer;
         let bytes_max = self.client().run_bytes_max();
         let (run, rest) = pack(buffer, span, bytes_max, |_, write| match write.value {
-            Some(_) => Packing::Take { is_locked: false },
+            Some(_) => Packing::Take { is_locked: false, must_be_absent: false },
             None => Packing::Skip,
         })?;
         match run {

@@ -33,7 +33,7 @@ pub(super) struct RunShare {
 
 /// What to do with the next write of a run.
 pub(super) enum Packing {
-    Take { is_locked: bool },
+    Take { is_locked: bool, must_be_absent: bool },
     Skip,
     Stop,
 }
@@ -49,8 +49,8 @@ pub(super) fn pack(
     buffer.visit(span, false, CommandId::MAX, |written| {
         let fits = builder.bytes() + written.key.len() + written.write.bytes() + ENTRY_OVERHEAD <= bytes_max;
         match if fits { decide(written.key, written.write) } else { Packing::Stop } {
-            Packing::Take { is_locked } => {
-                builder.push(written.key, |out| PackedWrite { is_locked, ..written.write }.encode(out));
+            Packing::Take { is_locked, must_be_absent } => {
+                builder.push(written.key, |out| PackedWrite { is_locked, must_be_absent, ..written.write }.encode(out));
             }
             Packing::Skip => {}
             Packing::Stop => {
@@ -95,8 +95,8 @@ impl Commit<'_> {
         let state = self.core.state.lock();
         let (mut keys, mut unchanged_since, mut lock_table) = (0, self.snapshot, LockTableId::NONE);
         let bytes_max = 2 * self.core.client.env.knobs().entry_bytes_max;
-        let mut table_of = state.locks.tables();
-        let (rows, rest) = pack(&state.buffer, &span, bytes_max, |key, _| {
+        let (mut table_of, checked_at) = (state.locks.tables(), state.inserts_checked_at());
+        let (rows, rest) = pack(&state.buffer, &span, bytes_max, |key, write| {
             let lock = table_of(key);
             if keys == keys_max || lock.is_some_and(|(table, _)| ![LockTableId::NONE, table].contains(&lock_table)) {
                 return Packing::Stop;
@@ -105,7 +105,11 @@ impl Commit<'_> {
             if let Some((table, seen)) = lock {
                 (lock_table, unchanged_since) = (table, unchanged_since.min(seen));
             }
-            Packing::Take { is_locked: lock.is_some() }
+            // A range can often tell without a lookup that a span has no newer version.
+            if let Some(checked_at) = checked_at.filter(|_| write.must_be_absent) {
+                unchanged_since = unchanged_since.min(checked_at);
+            }
+            Packing::Take { is_locked: lock.is_some(), must_be_absent: write.must_be_absent && checked_at.is_none() }
         })?;
         let Some(rows) = rows.filter(|_| keys >= keys_min) else { return Ok(None) };
         let rest = match rest {

@@ -162,7 +162,7 @@ impl EncodedRows {
             let (key, write) = bytes.insertion(entry);
             (key, PackedWrite { must_be_absent: is_insert && entry.is_unique, ..write })
         });
-        txn.put_batch(writer.snapshot, writes)?;
+        txn.put_checked_batch(writer.snapshot, writes)?;
         txn.spill_in_parallel(false).await?;
         if !writer.is_load && !claims.is_empty() && !ctx.session()?.may_replace_rows(&plan.table) {
             let unique: Vec<usize> = (0..list.len()).filter(|at| list[*at].is_unique).collect();
