@@ -55,6 +55,10 @@ pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compactio
 /// The files at which RocksDB compacts level 0 by default.
 const LEVEL0_FILES: u64 = 4;
 
+/// The levels above the last have a tenth of the data and most of the rewrites, so LZ4 searches their blocks less thoroughly.
+/// RocksDB takes the acceleration as a negative compression level.
+const UPPER_LEVELS_ACCELERATION: i32 = 8;
+
 /// Intents of at least this size go to blob files, which compaction does not copy.
 const BLOB_BYTES_MIN: u64 = 32 << 10;
 
@@ -169,6 +173,9 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
             let key_of_version = SliceTransform::create("cairn.key_of_version", without_suffix, Some(has_suffix));
             cf.set_prefix_extractor(key_of_version);
             cf.set_memtable_prefix_bloom_ratio(0.05 * filtered);
+            cf.set_compression_options(0, -UPPER_LEVELS_ACCELERATION, 0, 0);
+            cf.set_bottommost_compression_type(DBCompressionType::Lz4);
+            cf.set_bottommost_compression_options(0, -1, 0, 0, true);
         }
         Family::Intents | Family::Txns => {
             cf.set_memtable_whole_key_filtering(true);
