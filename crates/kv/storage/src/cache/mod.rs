@@ -40,7 +40,7 @@ use crate::{
 /// While leaves displace others, or cannot be cached, one lookup in this many loads a leaf.
 const MISSES_PER_LEAF: u32 = 16;
 /// While absent keys fall between stored ones, one in this many loads the gap after it, which no Bloom filter speeds up.
-const MISSES_PER_GAP: u32 = 64;
+const MISSES_PER_GAP: u32 = 256;
 
 type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
 

@@ -188,7 +188,7 @@ fn lookups_of_scattered_new_keys_load_no_rows_around_them() {
     write(&cache, &put((1..6400).step_by(2), u64::MAX, 200));
     (0..6400).step_by(10).for_each(|row| assert_eq!(seek(&cache, row, 0), None));
     let rows = (1..6400).step_by(2).filter(|row| cache.has_cached(&key(*row))).count();
-    assert_eq!(rows, 640 / MISSES_PER_GAP as usize, "each gap ends with one row");
+    assert_eq!(rows, 640_u32.div_ceil(MISSES_PER_GAP) as usize, "each gap ends with one row");
 }
 
 #[test]
