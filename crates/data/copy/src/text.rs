@@ -20,14 +20,14 @@ pub(crate) fn split(line: &[u8], delimiter: u8, null: &[u8], out: &mut Fields) -
         }
         let end = at.min(line.len());
         let raw = &line[start..end];
-        let is_null = raw == null || out.note_default(raw);
+        let is_null = raw.iter().eq(null) || out.note_default(raw);
         if !is_null {
             out.extend(&raw[..ordinary]);
+        }
+        if !is_null && ordinary < raw.len() {
             unescape(&raw[ordinary..], out);
             // An escape can stand for any byte.
-            if out.current().len() < raw.len() {
-                utf8_text(out.current())?;
-            }
+            utf8_text(out.current())?;
         }
         out.end(is_null);
         if at >= line.len() {

@@ -65,16 +65,20 @@ pub async fn run(
             cx.state().progress(|shown| *shown = Some(progress.clone()));
             let Some(rows) = execution.next(executor::BATCH_ROWS).await? else { break };
             scope.refresh();
-            let eval = scope.eval();
-            for row in rows.iter() {
-                writer.put(&mut piece, row, &styles.take(1, eval).1)?;
-                progress.rows += 1;
-                if piece.data.len() >= PIECE_BYTES {
-                    progress.bytes += piece.data.len() as u64;
-                    out.send(&piece.data, &piece.ends).await?;
-                    piece.clear();
+            let mut next = 0;
+            while next < rows.len() {
+                let (count, eval) = styles.take(rows.len() - next, scope.eval());
+                for position in next..next + count {
+                    writer.put(&mut piece, rows.row(position), &eval)?;
+                    if piece.data.len() >= PIECE_BYTES {
+                        progress.bytes += piece.data.len() as u64;
+                        out.send(&piece.data, &piece.ends).await?;
+                        piece.clear();
+                    }
                 }
+                next += count;
             }
+            progress.rows += rows.len() as u64;
         }
         writer.end(&mut piece);
         out.send(&piece.data, &piece.ends).await?;
