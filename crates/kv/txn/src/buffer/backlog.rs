@@ -80,10 +80,13 @@ impl Backlog {
 
     #[inline]
     fn push(&mut self, index: &[u8], key: &[u8], write: PackedWrite<'_>) {
-        if !self.indexes.contains(index) {
+        let Writes { data, extents } = Arc::make_mut(&mut self.writes);
+        // A batch writes one index after another.
+        let continues_index =
+            extents.last().is_some_and(|last| data[last.start..][..last.key_len as usize].starts_with(index));
+        if !continues_index && !self.indexes.contains(index) {
             self.indexes.insert(index.into());
         }
-        let Writes { data, extents } = Arc::make_mut(&mut self.writes);
         extents.push(Extent { start: data.len(), key_len: key.len() as u32, write_len: write.bytes() as u32 });
         data.extend_from_slice(key);
         write.encode(data);

@@ -82,9 +82,11 @@ impl Run {
     pub fn push<'v>(&mut self, key: &[u8], versions: impl IntoIterator<Item = PackedVersion<'v>>) {
         self.open.push(key, |out| {
             for PackedVersion { command, author, write } in versions {
-                out.extend_from_slice(&command.0.to_le_bytes());
-                out.extend_from_slice(&author.0.to_le_bytes());
-                out.extend_from_slice(&(write.bytes() as u32).to_le_bytes());
+                let mut header = [0; 20];
+                header[..8].copy_from_slice(&command.0.to_le_bytes());
+                header[8..16].copy_from_slice(&author.0.to_le_bytes());
+                header[16..].copy_from_slice(&(write.bytes() as u32).to_le_bytes());
+                out.extend_from_slice(&header);
                 write.encode(out);
                 (self.first_command, self.last_command) =
                     (self.first_command.min(command), self.last_command.max(command));
