@@ -1,6 +1,6 @@
 //! COPY FROM into relations other than plain tables, and the context of its errors.
 
-use crate::support::{Answer, block_on, connect, run, server, two_sessions};
+use crate::support::{Answer, block_on, connect, last_value, run, server, two_sessions};
 use sql::SqlResult;
 use sql::session::Session;
 
@@ -208,4 +208,31 @@ async fn a_parallel_load_has_the_rows_and_the_first_error_of_a_serial_one() {
     }
     let uses = run(&mut session, "SELECT 1 FROM cairn.fast_paths WHERE name = 'parallel load' AND uses > 30").await;
     assert_eq!(uses.unwrap().rows.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_parallel_load_stores_nothing_and_can_be_repeated() {
+    let (mut loader, mut other) = two_sessions().await;
+    run(&mut loader, "CREATE TABLE t (a int PRIMARY KEY, b text)").await.unwrap();
+    let (cancel, lines) = (format!("SELECT pg_cancel_backend({})", loader.id()), 1..=20_000);
+    let data: String = lines.map(|n| format!("{n}\tx\n")).collect();
+    let uses = "SELECT coalesce(sum(uses), 0) FROM cairn.fast_paths WHERE name = 'parallel load'";
+    // The load waits for this key, while its later batches are being parsed and encoded.
+    run(&mut other, "BEGIN; INSERT INTO t VALUES (6000, 'y')").await.unwrap();
+    for statement in ["COPY t FROM STDIN", "INSERT INTO t SELECT g, 'x' FROM generate_series(1, 20000) g"] {
+        let before = last_value(&mut loader, uses).await;
+        let mut answer = Answer { copy_in: vec![data.clone().into()], ..Answer::default() };
+        let cancel_later = async {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            run(&mut other, &cancel).await.unwrap();
+        };
+        let (loaded, ()) = tokio::join!(loader.simple(statement, &mut answer), cancel_later);
+        assert_eq!(loaded.unwrap_err().state(), sqlstate::QUERY_CANCELED, "{statement}");
+        assert_ne!(last_value(&mut loader, uses).await, before, "{statement}");
+        assert_eq!(last_value(&mut loader, "SELECT count(*) FROM t").await, "0");
+    }
+    // The keys that were loaded are free again.
+    run(&mut other, "INSERT INTO t VALUES (3000, 'y'); ROLLBACK").await.unwrap();
+    copy_in_pieces(&mut loader, &data, usize::MAX).await.unwrap();
+    assert_eq!(last_value(&mut loader, "SELECT count(*) FROM t").await, "20000");
 }
