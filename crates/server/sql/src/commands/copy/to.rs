@@ -68,8 +68,8 @@ pub async fn run(
             let mut next = 0;
             while next < rows.len() {
                 let (count, eval) = styles.take(rows.len() - next, scope.eval());
-                for position in next..next + count {
-                    writer.put(&mut piece, rows.row(position), &eval)?;
+                for row in &rows[next..next + count] {
+                    writer.put(&mut piece, row, &eval)?;
                     if piece.data.len() >= PIECE_BYTES {
                         progress.bytes += piece.data.len() as u64;
                         out.send(&piece.data, &piece.ends).await?;
