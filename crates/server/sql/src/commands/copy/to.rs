@@ -63,13 +63,13 @@ pub async fn run(
         writer.begin(&mut piece)?;
         loop {
             cx.state().progress(|shown| *shown = Some(progress.clone()));
-            let Some(rows) = execution.next(executor::BATCH_ROWS).await? else { break };
+            let Some(rows) = execution.next_batch(executor::BATCH_ROWS).await? else { break };
             scope.refresh();
             let mut next = 0;
             while next < rows.len() {
                 let (count, eval) = styles.take(rows.len() - next, scope.eval());
-                for row in &rows[next..next + count] {
-                    writer.put(&mut piece, row, &eval)?;
+                for position in next..next + count {
+                    writer.put(&mut piece, rows.row(position), &eval)?;
                     if piece.data.len() >= PIECE_BYTES {
                         progress.bytes += piece.data.len() as u64;
                         out.send(&piece.data, &piece.ends).await?;
