@@ -2,6 +2,7 @@
 //!
 //! Every plan runs on a [`Host`]. A statement also has a [`Session`], but the task that a shuffle starts on another node has none.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use catalog::{Catalog, Table, TableDescriptor, TableUse};
@@ -31,11 +32,14 @@ pub trait SettingsMark: Send + Sync {
 }
 
 /// What every plan needs, wherever it runs.
-pub trait Host: Send + Sync {
+pub trait Host: Any + Send + Sync {
     /// Evaluates the built-in functions that need the session and never wait.
     fn environment(&self) -> &dyn Environment;
 
     fn settings(&self) -> &types::Settings;
+
+    /// See [`Context::suspend`].
+    fn suspend(&mut self) {}
 
     /// `None` if the node cannot write temporary files.
     fn spill_space(&self) -> Option<SpillSpace>;
@@ -64,6 +68,9 @@ pub trait Calls {
         function: FunctionId,
         args: &'a [Datum],
     ) -> Option<BoxFuture<'a, SqlResult<Datum>>>;
+
+    /// The result of `function`, which is a form of `nextval`. `None` leaves the call to [`Calls::call_blocking`].
+    fn nextval_now(&self, ctx: &Context, function: FunctionId, sequence: Oid) -> Option<i64>;
 
     /// The rows of a built-in set-returning function that needs the session.
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>>;

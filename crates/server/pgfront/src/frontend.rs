@@ -17,7 +17,12 @@ const SHORT_BYTES_MAX: usize = 10_000;
 pub(crate) const HEADER_BYTES: usize = 5;
 
 /// A body up to this size is copied out of the input, which is cheaper than sharing that buffer.
-const COPIED_BYTES_MAX: usize = 4 << 10;
+pub(crate) const COPIED_BYTES_MAX: usize = 4 << 10;
+
+/// The messages with which drivers follow a Bind of the unnamed portal. They are the same in every encoding.
+pub(crate) const DESCRIBE_UNNAMED: &[u8; 7] = b"D\0\0\0\x06P\0";
+pub(crate) const EXECUTE_UNNAMED: &[u8; 10] = b"E\0\0\0\x09\0\0\0\0\0";
+pub(crate) const SYNC: &[u8; 5] = b"S\0\0\0\x04";
 
 /// Holds the parameters, formats or types of most messages without an allocation.
 pub(crate) type List<T> = SmallVec<[T; 16]>;
@@ -59,8 +64,13 @@ pub(crate) struct Received {
 
 impl Received {
     /// Releases this message, and moves the next one out of `input`. Returns false if that is not complete.
+    #[inline]
     pub fn take_from(&mut self, input: &mut BytesMut, bytes_max: usize) -> Result<bool, ProtocolViolation> {
         self.shared = None;
+        if input.is_empty() { Ok(false) } else { self.take_message(input, bytes_max) }
+    }
+
+    fn take_message(&mut self, input: &mut BytesMut, bytes_max: usize) -> Result<bool, ProtocolViolation> {
         self.copied.clear();
         let Some((kind, body_len)) = complete_header(input, bytes_max)? else { return Ok(false) };
         self.kind = kind;
@@ -153,11 +163,17 @@ pub(crate) struct Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    #[inline]
     pub fn to_list(&self) -> List<Option<&'a [u8]>> {
-        let (mut list, mut body) = (List::new(), Body(self.bytes));
-        (0..self.count).for_each(|_| list.push(body.value().expect("the list was decoded before")));
+        let mut list = List::new();
+        self.append_to(&mut list);
         list
+    }
+
+    /// Spares the copy of a returned list.
+    #[inline]
+    pub fn append_to(&self, list: &mut List<Option<&'a [u8]>>) {
+        let mut body = Body(self.bytes);
+        (0..self.count).for_each(|_| list.push(body.value().expect("the list was decoded before")));
     }
 }
 
@@ -306,6 +322,7 @@ impl<'a> Body<'a> {
         Ok(self.take(count * N)?.as_chunks().0)
     }
 
+    #[inline]
     fn value(&mut self) -> Result<Option<&'a [u8]>, ProtocolViolation> {
         match i32::from_be_bytes(self.array()?) {
             -1 => Ok(None),
@@ -375,6 +392,20 @@ mod tests {
             assert!(take_frame(&mut BytesMut::from(&whole[..cut]), 1000).unwrap().is_none());
         }
         assert_eq!(decode(b'Q', b"select 1\0"), Ok(Message::Query { text: "select 1" }));
+    }
+
+    #[test]
+    fn the_fixed_messages_are_what_their_names_say() {
+        let fixed: [(&[u8], Message<'_>); 3] = [
+            (DESCRIBE_UNNAMED, Message::Describe { portal: true, name: "" }),
+            (EXECUTE_UNNAMED, Message::Execute { portal: "", rows_max: 0 }),
+            (SYNC, Message::Sync),
+        ];
+        for (bytes, expected) in fixed {
+            let mut input = BytesMut::from(bytes);
+            let frame = take_frame(&mut input, 1000).unwrap().unwrap();
+            assert_eq!((decode(frame.kind, &frame.body), input.len()), (Ok(expected), 0));
+        }
     }
 
     #[test]

@@ -4,10 +4,12 @@
 
 mod queue;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use catalog::{TriggerDescriptor, TriggerEvent};
-use env::FastPath;
+use env::{BoxFuture, FastPath};
+use foldhash::fast::FixedState;
+use hashbrown::HashSet;
 use planner::plan::counter::Counter;
 use planner::plan::write::{Assignment, CheckedRow, MergeAction, Operation, ViewCheck};
 use planner::plan::{self, Node};
@@ -133,12 +135,16 @@ impl Modify {
         if self.phase == Phase::Writing {
             let claims = modification.claim_batch(ctx);
             let outcome = modification.write_input(ctx, &mut self.input, &claims, &mut returned).await;
-            if claims.finish(ctx, outcome).await? {
-                self.phase = Phase::Written;
+            match claims.finish(ctx, outcome).await {
+                Ok(true) => self.phase = Phase::Written,
+                Ok(false) => {}
+                Err(error) => return Err(modification.first_error(ctx, error).await),
             }
         }
         if self.phase == Phase::Written && (returned.is_empty() || !modification.has_after_events()) {
-            modification.finish(ctx).await?;
+            if let Err(error) = modification.finish(ctx).await {
+                return Err(modification.first_error(ctx, error).await);
+            }
             self.phase = Phase::Done;
         }
         Ok(returned.non_empty())
@@ -277,6 +283,12 @@ impl Modification {
             && ctx.fast_paths().take(FastPath::BatchedCounter);
         self.stages = self.compiled_stages - Stage::NestedStatements.when(self.batches_counter);
         Ok(())
+    }
+
+    /// See [`Writes::first_error`](super::store::Writes::first_error).
+    #[cold]
+    fn first_error<'a>(&'a self, ctx: &'a Context, later: SqlError) -> BoxFuture<'a, SqlError> {
+        Box::pin(self.writer.writes.first_error(ctx, &self.writer.root.table, later))
     }
 
     /// Drops the rows and events of a run, and the buffers that have grown large.
@@ -551,6 +563,7 @@ impl Modification {
             arbiters: &arbiters,
             subplans: &self.subplans,
             evaluator: self.evaluator,
+            has_returning: !self.node.returning.is_empty(),
             writer: &mut self.writer,
             queue: &mut self.queue,
         };
@@ -564,14 +577,17 @@ impl Modification {
             Box::pin(self.check_merge_targets(ctx, policies, actions, count)).await?;
         }
         self.changes.reserve(count);
-        let (mut reached, mut bytes, rest) = (self.may_repeat_rows.then(BTreeSet::new), 0, self.rows.len() - count);
+        let capacity = if count > 1 { count } else { 0 };
+        let mut reached =
+            self.may_repeat_rows.then(|| HashSet::with_capacity_and_hasher(capacity, FixedState::default()));
+        let (mut bytes, rest) = (0, self.rows.len() - count);
         while bytes < COMPUTED_BYTES
             && self.rows.len() > rest
             && let Some(row) = self.rows.pop_front()
         {
             // Only the first change to a row counts.
             if let (Some(key), Some(reached)) = (&row.key, &mut reached)
-                && (!reached.insert(key.clone())
+                && (count > 1 && !reached.insert(key.clone())
                     || ctx.txn().written_since(self.writer.snapshot, key)? == Some(WrittenBy::ThisCommand))
             {
                 if matches!(self.node.operation, Operation::Merge(_)) {
@@ -644,7 +660,10 @@ impl Modification {
             let new = new.insert(std::mem::take(&mut self.spare_row));
             new.extend_from_slice(&values[..width]);
             for assignment in assignments {
-                new[assignment.column] = self.evaluator.value(ctx, &assignment.value, &values).await?;
+                new[assignment.column] = match self.evaluator {
+                    Evaluator::Synchronous => assignment.value.eval(&values, &ctx.eval())?,
+                    Evaluator::Asynchronous => ctx.value(&assignment.value, &values).await?,
+                };
             }
         }
         let rest = values.split_off(width);

@@ -1,12 +1,12 @@
 //! The state that the statements of one session share.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use catalog::Catalog;
 use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
+use executor::Ctids;
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use keyspace::TxnId;
@@ -20,8 +20,8 @@ use txn::{CatalogTimestamp, Footprint, Waits};
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
 use super::caches::{Caches, CompiledRoutines};
-use super::compiled::CompiledStatements;
-use super::named::{NamedStatement, NamedStatements};
+use super::compiled::{CompiledStatements, Conditions};
+use super::named::{self, NamedStatements};
 use super::portal::{PortalChanges, Portals};
 use super::spare::Spares;
 
@@ -33,9 +33,15 @@ pub struct SessionContext {
     pub portals: Portals,
     pub statements: NamedStatements,
     pub listener: Listener,
+    /// Those of the present transaction.
+    pub ctids: Arc<Ctids>,
+    /// Counts the hidden row ids of the present transaction.
+    pub(super) row_ids: Arc<AtomicU64>,
     pub(super) dispatch: &'static dyn Dispatch,
     /// With the generation of the settings from which they were taken.
     pub(super) plan_settings: Mutex<Option<(u64, Arc<PlanSettings>)>>,
+    /// The functions of the last [`EvalScope`], also with the generation of the settings.
+    converting: Mutex<Option<(u64, Arc<Functions>)>>,
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
     pub(super) table_reads: Mutex<TableReads>,
@@ -48,7 +54,7 @@ pub struct SessionContext {
     transaction: Mutex<TransactionState>,
     caches: Caches,
     pub(super) compiled_routines: CompiledRoutines,
-    pub(super) compiled: Arc<CompiledStatements>,
+    pub(super) compiled: CompiledStatements,
 }
 
 /// Whether functions may read tables. See [`table_reads`](super::table_reads).
@@ -63,7 +69,9 @@ pub(super) enum TableReads {
 
 #[derive(Default)]
 pub struct TransactionState {
-    pub block: Option<Block>,
+    pub block: Option<Box<Block>>,
+    /// An earlier block, for its allocations.
+    pub(super) spare_block: Option<Box<Block>>,
     pub(super) spares: Spares,
     /// The start of the current statement, if it began outside a block and has not opened one yet.
     pub(super) next_block_time: Option<i64>,
@@ -89,6 +97,12 @@ impl TransactionState {
     /// Leaves the changes since the restart point to a retry of the whole transaction.
     pub(super) fn pass_restart_point(&mut self) {
         self.passed_points.extend(self.retries.restart_point.take());
+    }
+
+    /// Disposes of a block that has ended.
+    pub(super) fn recycle(&mut self, mut block: Box<Block>) {
+        block.timer = None;
+        self.spare_block = Some(block).filter(|block| block.may_renew());
     }
 
     pub(super) fn count_commit(&mut self, Footprint { ranges, nodes }: Footprint) {
@@ -145,14 +159,17 @@ impl SessionContext {
             converts_for: Mutex::default(),
             slot_release: Arc::new(Semaphore::new(1)),
             is_slot_drop_in_doubt: Arc::default(),
+            ctids: Arc::default(),
+            row_ids: Arc::default(),
             portals: Portals::default(),
             statements: NamedStatements::default(),
             dispatch,
             plan_settings: Mutex::default(),
+            converting: Mutex::default(),
             transaction: Mutex::default(),
             caches: Caches::default(),
             compiled_routines: CompiledRoutines::default(),
-            compiled: Arc::default(),
+            compiled: CompiledStatements::default(),
         }
     }
 
@@ -162,17 +179,22 @@ impl SessionContext {
 
     /// Applies `action` to the transaction block, if there is one.
     pub fn block<T>(&self, action: impl FnOnce(&mut Block) -> T) -> Option<T> {
-        self.transaction().block.as_mut().map(action)
+        self.transaction().block.as_deref_mut().map(action)
     }
 
     /// True if there is a transaction block that satisfies `test`.
     pub fn block_is(&self, test: impl FnOnce(&Block) -> bool) -> bool {
-        self.transaction().block.as_ref().is_some_and(test)
+        self.transaction().block.as_deref().is_some_and(test)
     }
 
     /// The uncommitted statistics of the transaction block; an empty set outside one.
     pub fn own_statistics(&self) -> Arc<UncommittedStatistics> {
         self.block(|block| block.statistics.clone()).unwrap_or_default()
+    }
+
+    /// The conditions under which a statement is planned now.
+    pub(super) fn conditions(&self, catalog: &Arc<Catalog>) -> Conditions {
+        Conditions::of(&self.state, catalog, self.block(|block| block.statistics.version()).unwrap_or(0))
     }
 
     pub fn has_block(&self) -> bool {
@@ -190,13 +212,28 @@ impl SessionContext {
     }
 
     pub(super) fn eval_scope_at(&self, now: i64) -> EvalScope {
-        let (catalog, began_at) = (self.catalog.current(), self.block(|block| block.began_at));
-        EvalScope::new(Functions::new(self.server.clone(), self.state.clone(), catalog), began_at.unwrap_or(now), now)
+        self.eval_scope_under(self.catalog.current(), now)
+    }
+
+    pub(super) fn eval_scope_under(&self, catalog: Arc<Catalog>, now: i64) -> EvalScope {
+        let (generation, began_at) = (self.state.settings(|it| it.generation()), self.block(|block| block.began_at));
+        let kept = &mut *self.converting.lock();
+        kept.take_if(|(made_at, functions)| *made_at != generation || !Arc::ptr_eq(&functions.catalog, &catalog));
+        let (_, functions) = kept.get_or_insert_with(|| {
+            (generation, Arc::new(Functions::new(self.server.clone(), self.state.clone(), catalog)))
+        });
+        EvalScope::new(functions.clone(), began_at.unwrap_or(now), now)
     }
 
     /// The session's one value of type `T`, which a layer above the runner keeps here.
     pub fn cache<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.caches.get()
+    }
+
+    /// DISCARD PLANS.
+    pub fn forget_plans(&self) {
+        self.statements.forget_plans();
+        self.compiled.clear();
     }
 
     pub fn clear_caches(&self) {
@@ -214,5 +251,5 @@ pub struct RestartPoint {
     /// What has happened to the portals that are older than `portals`.
     pub(super) portal_changes: PortalChanges,
     /// The prepared statements, if a nested statement has changed them.
-    pub(super) statements: Option<BTreeMap<String, NamedStatement>>,
+    pub(super) statements: Option<named::ByName>,
 }
