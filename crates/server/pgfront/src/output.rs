@@ -164,7 +164,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
                     Err(WireError::Violation(violation)) => return Err(violation.into()),
                 };
                 match self.transcoder.decode(frame.kind, &frame.body, &mut Vec::new())? {
-                    Message::CopyData => return Ok(Some(frame.body.clone())),
+                    Message::CopyData => return Ok(Some(self.wire.join_copy_data(frame.body.clone()))),
                     Message::CopyDone => return Ok(None),
                     Message::CopyFail { message } => {
                         return Err(SqlError::new(

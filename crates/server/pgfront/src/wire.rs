@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use env::sync::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -20,6 +20,8 @@ use crate::frontend::{self, Frame, ProtocolViolation, Received};
 const READ_BYTES: usize = 8 << 10;
 /// Input that is buffered while a statement runs. Beyond it TCP holds the client back.
 const READ_AHEAD_BYTES: usize = 256 << 10;
+/// The most data of a COPY that is joined. Larger messages are not copied.
+const JOINED_BYTES_MAX: usize = 64 << 10;
 /// The capacity that an output buffer keeps between responses.
 const KEEP_BYTES: usize = 64 << 10;
 
@@ -159,6 +161,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         poll_fn(|cx| sending.poll(&mut self.0.lock().stream, cx)).await
     }
 
+    /// Extends the body of a CopyData by those that follow it and have arrived. Most clients send a message for each row.
+    pub fn join_copy_data(&self, first: Bytes) -> Bytes {
+        let (input, mut joined) = (&mut self.0.lock().input, Vec::new());
+        while let [b'd', a, b, c, d, rest @ ..] = &input[..]
+            && let Some(len) = (u32::from_be_bytes([*a, *b, *c, *d]) as usize).checked_sub(size_of::<u32>())
+            && let Some(body) = rest.get(..len).filter(|_| joined.len().max(first.len()) + len <= JOINED_BYTES_MAX)
+        {
+            if joined.is_empty() {
+                joined.reserve(JOINED_BYTES_MAX.min(first.len() + rest.len()));
+                joined.extend_from_slice(&first);
+            }
+            joined.extend_from_slice(body);
+            input.advance(1 + size_of::<u32>() + len);
+        }
+        if joined.is_empty() { first } else { joined.into() }
+    }
+
     pub async fn shutdown(&self) {
         let _client_may_be_gone = poll_fn(|cx| Pin::new(&mut self.0.lock().stream).poll_shutdown(cx)).await;
     }
@@ -253,6 +272,20 @@ mod tests {
             assert!(tokio::task::unconstrained(wire.gone()).now_or_never().is_none());
         }
         assert!(accepted >= READ_AHEAD_BYTES);
+    }
+
+    #[tokio::test]
+    async fn only_whole_and_consecutive_copy_data_is_joined() {
+        let (mut client, server) = tokio::io::duplex(1000);
+        let wire = Wire::new(server, 1000);
+        let data = b"d\0\0\0\x05ad\0\0\0\x04d\0\0\0\x06bc";
+        client.write_all(&[&data[..], b"H\0\0\0\x04", data, b"d\0\0\0\x06x"].concat()).await.unwrap();
+        for (kind, body) in [(b'd', "abc"), (b'H', ""), (b'd', "abc")] {
+            let frame = wire.frame().await.unwrap();
+            let joined = if kind == b'd' { wire.join_copy_data(frame.body) } else { frame.body };
+            assert_eq!((frame.kind, &joined[..]), (kind, body.as_bytes()));
+        }
+        assert!(wire.has_input());
     }
 
     #[tokio::test]
