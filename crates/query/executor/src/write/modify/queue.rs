@@ -45,7 +45,6 @@ impl Modification {
     /// Whether the input may be computed ahead of the writes, from a batch of this many rows on.
     pub(super) fn may_read_ahead(&self, ctx: &Context, rows: usize) -> bool {
         self.queued_path(ctx, rows).is_some()
-            && self.node.input_role.is_none()
             && !(self.needs_single_rows() || self.node.input.may_run_statements())
             && !self.subplans.scope.writes.is_shared()
     }
@@ -53,8 +52,13 @@ impl Modification {
     /// Writes `first` and the rest of `input`.
     pub(super) async fn write_all(&mut self, ctx: &Context, first: Batch, input: &mut Input) -> SqlResult<()> {
         let (mut queue, mut next) = (WriteQueue::new(ctx), Ok(Some(first)));
+        let (role, session) = (self.node.input_role, ctx.session()?);
         while let Ok(Some(rows)) = next {
+            // The table's functions must not choose the search path under which `input_role` computes the next rows.
+            let settings = role.map(|_| session.preserve_settings());
             self.enqueue(ctx, &mut queue, rows, None).await?;
+            drop(settings);
+            let _as_role = role.and_then(|role| session.run_as(role));
             next = input.next(ctx).await;
         }
         self.flush(ctx, &mut queue).await?;
