@@ -55,6 +55,9 @@ pub const STALLED: Backlog = Backlog { memtables: 5, level0_files: 36, compactio
 /// The files at which RocksDB compacts level 0 by default.
 const LEVEL0_FILES: u64 = 4;
 
+/// The size of one file. A smaller level is compacted as a whole, and scattered keys then rewrite all of the next level too often.
+const BASE_LEVEL_BYTES_MIN: u64 = 64 << 20;
+
 /// The levels above the last have a tenth of the data and most of the rewrites, so LZ4 searches their blocks less thoroughly.
 /// RocksDB takes the acceleration as a negative compression level.
 const UPPER_LEVELS_ACCELERATION: i32 = 8;
@@ -165,7 +168,7 @@ fn family_options(family: Family, options: &RocksOptions, cache: &Cache) -> Opti
     }
     cf.set_level_compaction_dynamic_level_bytes(true);
     // Each compaction of level 0 rewrites the whole base level, so the two should be about equally large.
-    cf.set_max_bytes_for_level_base(LEVEL0_FILES * options.memtable_bytes as u64);
+    cf.set_max_bytes_for_level_base(BASE_LEVEL_BYTES_MIN.max(LEVEL0_FILES * options.memtable_bytes as u64));
     cf.set_compression_type(DBCompressionType::Lz4);
     let filtered = (FILTERED_BYTES_MAX as f64 / options.memtable_bytes as f64).min(1.0);
     match family {
