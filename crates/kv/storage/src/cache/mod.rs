@@ -44,7 +44,7 @@ use crate::{
 /// where a lookup reads one block.
 const MISSES_PER_LEAF: u32 = 64;
 /// While absent keys fall between stored ones, one in this many loads the gap after it, which no Bloom filter speeds up.
-const MISSES_PER_GAP: u32 = 64;
+const MISSES_PER_GAP: u32 = 256;
 
 type Found = Option<([u8; SUFFIX_LEN], Bytes)>;
 
