@@ -1,4 +1,4 @@
-//! The runs of a correlated subquery share their requests, and more of them do where requests cross the network.
+//! The runs of a correlated subquery share their requests where requests cross the network.
 
 use env::Knobs;
 
@@ -36,5 +36,5 @@ async fn a_cluster_sends_one_request_for_each_step_of_all_runs() {
     assert_eq!(requests, [3, 5]);
     let (local_rows, local_requests) = measure(1).await;
     assert_eq!(local_rows, rows);
-    assert!(local_requests[0] > requests[0], "a single node makes smaller batches");
+    assert!(local_requests[0] > requests[0], "a single node runs one row after another");
 }

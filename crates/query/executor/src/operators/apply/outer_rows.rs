@@ -24,9 +24,6 @@ use crate::{BATCH_ROWS, Batch, BoxOperator, Context, Demand, SettingsMark};
 /// The most plan nodes that the runs of a subquery have open, with those beside them in enclosing batches.
 const NODES_MAX: usize = 32_768;
 
-/// The same where a request is a function call. So many stay in the processor's cache between two rounds of requests.
-const LOCAL_NODES_MAX: usize = 128;
-
 /// The most parameter values that are copied for a batch.
 const PARAMS_MAX: usize = 1 << 16;
 
@@ -155,7 +152,9 @@ impl OuterRows {
     /// The size of a batch starts at the demand, and doubles.
     fn next_width(&mut self, ctx: &Context, subquery: &Subquery) -> usize {
         let left = self.rows.len() - self.position;
-        if self.pause > 0 || left == 1 || !ctx.fast_paths().are_enabled() {
+        // On a single node a read is a function call, which costs less than its share of a request.
+        let is_local = || ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
+        if self.pause > 0 || left == 1 || !ctx.fast_paths().are_enabled() || is_local() {
             self.pause = self.pause.saturating_sub(1);
             return 1;
         }
@@ -204,9 +203,7 @@ impl OuterRows {
 /// It is 1 if the subquery must run row by row, or gains nothing: it reads no table, or so much that a scan runs in parallel.
 fn width_max(ctx: &Context, subquery: &Subquery) -> usize {
     let inner = &subquery.node.inner;
-    let is_local = ctx.txn().is_on_single_node() && !ctx.fast_paths().are_eager();
-    let nodes_max = if is_local { LOCAL_NODES_MAX } else { NODES_MAX };
-    let fitting = (nodes_max / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
+    let fitting = (NODES_MAX / inner.nodes().count()).min(PARAMS_MAX / (ctx.params.len() + 1));
     let width = fitting / subquery.scope.runs.unwrap_or(1);
     if width < 2 || keeps_large_table(inner) {
         return 1;
