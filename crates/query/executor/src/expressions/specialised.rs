@@ -23,6 +23,8 @@ pub struct Specialised<T: 'static> {
     /// The rows so far. `None` once the parts are specialised.
     rows: Option<usize>,
     rows_min: usize,
+    /// The parts have nothing to adapt, whatever the parameters are.
+    is_fixed: bool,
     /// See [`Specialised::watching_settings`].
     watches_settings: bool,
     /// The settings whose values `adapted` may contain.
@@ -40,6 +42,7 @@ impl<T: HasExprs> Specialised<T> {
             adapted: None,
             rows: Some(0),
             rows_min: ROWS_MIN,
+            is_fixed: false,
             watches_settings: false,
             mark: None,
             has_met_change: false,
@@ -77,7 +80,10 @@ impl<T: HasExprs> Specialised<T> {
 
     /// Returns to the planned parts, for a run with other parameters.
     pub fn reset(&mut self) {
-        (self.adapted, self.rows, self.mark, self.has_met_change, self.folded_bytes) = (None, Some(0), None, false, 0);
+        if !self.is_fixed {
+            (self.adapted, self.mark, self.has_met_change, self.folded_bytes) = Default::default();
+            self.rows = Some(0);
+        }
     }
 
     pub fn folded_bytes(&self) -> usize {
@@ -97,6 +103,7 @@ impl<T: HasExprs> Specialised<T> {
         if !may_read_settings
             && !has_node(&|node| invariance(node) == Some(Volatility::Immutable) || may_be_long(node, ctx))
         {
+            self.is_fixed = !self.has_met_change;
             return;
         }
         let mut parts = self.planned.to_vec();

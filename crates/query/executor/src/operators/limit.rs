@@ -2,8 +2,8 @@
 
 use env::BoxFuture;
 use functions::{Expr, SortKey};
-use planner::plan::Node;
 use planner::plan::expression::reads_settings;
+use planner::plan::{Node, deeper};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Row};
 
@@ -53,6 +53,26 @@ impl Limit {
             remaining: None,
             is_done: false,
         })
+    }
+
+    /// The next batch, once there are neither rows to skip nor ties. It needs no future unless the input does.
+    fn next_within_limit<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        let Limit { input, input_demand, demand, remaining, is_done, .. } = self;
+        let to_return = &mut remaining.as_mut().expect("the counts have been evaluated").to_return;
+        debug_assert!(*to_return > 0);
+        input_demand.set(demand.rows().min(*to_return));
+        let cut = move |mut batch: Batch| {
+            batch.truncate(*to_return);
+            if *to_return < usize::MAX {
+                *to_return -= batch.len();
+            }
+            *is_done = *to_return == 0;
+            batch
+        };
+        match deeper(move || input.next(ctx)) {
+            NextBatch::Ready(batch) => NextBatch::Ready(batch.map(|batch| batch.map(cut))),
+            pending => NextBatch::new(async move { Ok(pending.await?.map(cut)) }),
+        }
     }
 }
 
@@ -126,6 +146,15 @@ impl Operator for Limit {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         if self.is_done {
             return NextBatch::end();
+        }
+        if self.remaining.is_none()
+            && fixed_count(ctx, &self.offset, 0) == Some(0)
+            && let Some(to_return @ 1..) = fixed_count(ctx, &self.limit, usize::MAX)
+        {
+            self.remaining = Some(Remaining { to_skip: 0, to_return });
+        }
+        if self.ties.is_none() && matches!(self.remaining, Some(Remaining { to_skip: 0, .. })) {
+            return self.next_within_limit(ctx);
         }
         NextBatch::new(async move {
             let remaining = match &mut self.remaining {

@@ -87,15 +87,20 @@ struct Source {
 impl Source {
     /// The projection is skipped for most rows, so it must have no effect.
     fn of(ctx: &Context, plan: PlanRef) -> Option<Source> {
-        let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
+        let below = if let Node::Project { input, .. } = &plan.node { Some(&**input) } else { None };
+        let is_large_scan = matches!(&below.unwrap_or(&*plan).node, Node::Scan(scan) if ctx.is_large(scan));
+        let source = if below.is_some() { plan.input(0) } else { plan.clone() };
+        let stage = Stage::of(&source);
+        if !is_large_scan && stage.is_none() {
+            return None;
+        }
         let projection = plan.try_map(|plan| match &plan.node {
-            Node::Project { exprs, .. } if exprs.iter().all(is_harmless) => Some(exprs),
+            Node::Project { exprs, .. } => Some(exprs),
             _ => None,
         });
-        let plan = if projection.is_some() { plan.input(0) } else { plan };
-        let stage = Stage::of(&plan);
-        let is_large_scan = matches!(&plan.node, Node::Scan(scan) if ctx.is_large(scan));
-        (is_large_scan || stage.is_some()).then_some(Source { plan, stage, projection })
+        let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
+        let may_skip = projection.as_ref().is_none_or(|exprs| exprs.iter().all(is_harmless));
+        may_skip.then_some(Source { plan: source, stage, projection })
     }
 
     async fn open(

@@ -80,7 +80,7 @@ impl LateralJoin {
             if !current.is_complete && output.len() >= self.demand.rows() {
                 break;
             }
-            ctx.yield_if_due().await?;
+            ctx.step().await?;
             let due = step - output.len();
             let batch = match &mut current.inner {
                 _ if current.untested.len() > 0 => current.untested.next_batch(due),
@@ -100,10 +100,13 @@ impl LateralJoin {
             }
             for index in 0..batch.len() {
                 ctx.step().await?;
-                if self.condition.holds(ctx, &current.outer, batch.row(index)).await? {
+                if self.condition.is_absent() || self.condition.holds(ctx, &current.outer, batch.row(index)).await? {
                     current.has_match = true;
                     bytes +=
                         current.outer.iter().chain(batch.row(index)).map(types::Datum::shallow_bytes).sum::<usize>();
+                    if output.is_empty() {
+                        *output = self.outer.output(current.outer.len() + batch.width());
+                    }
                     output.push_parts(&[&current.outer, batch.row(index)]);
                 }
             }

@@ -79,6 +79,12 @@ impl OuterRows {
         self.position == self.rows.len()
     }
 
+    /// An empty batch with room for one row of `width` columns for the last outer row, and for each that is due after it.
+    pub fn output(&self, width: usize) -> Batch {
+        let rows = self.rows.len() - self.position + 1;
+        Batch::with_capacity(rows.min(self.demand.rows()).min(self.step.rows()), width)
+    }
+
     /// Whether to continue after `produced` output rows: the consumer needs more, or the next row's subquery has already run.
     pub fn is_next_due(&self, produced: usize) -> bool {
         if produced >= self.step.rows() || produced > 0 && self.step.ends_with_batch && self.is_drained() {

@@ -80,6 +80,9 @@ impl SubqueryValue {
         while let Some(row) = self.outer.next(ctx, &mut self.subquery, self.memo.as_mut()).await? {
             ctx.step().await?;
             let value = self.value(ctx, &row).await?;
+            if output.is_empty() {
+                *output = self.outer.output(row.len() + 1);
+            }
             output.push(row.into_iter().chain([value]));
             while !self.outer.is_drained() && self.test_members(ctx, output)? {
                 ctx.yield_if_due().await?;

@@ -16,6 +16,7 @@ pub struct JoinCondition {
 
 impl JoinCondition {
     pub fn new(condition: Option<PlanRef<Expr>>) -> JoinCondition {
+        let condition = condition.filter(|it| !matches!(**it, Expr::Const { value: Datum::Bool(true), .. }));
         JoinCondition { predicate: condition.map(Predicate::new), joined: Row::new() }
     }
 
