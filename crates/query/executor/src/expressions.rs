@@ -67,6 +67,17 @@ impl Evaluator {
         Ok(values)
     }
 
+    /// Like [`Evaluator::row`], but appends to `values`.
+    pub async fn append<E: AsExpr>(self, ctx: &Context, exprs: &[E], row: &[Datum], values: &mut Row) -> SqlResult<()> {
+        for expr in exprs {
+            values.push(match expr.as_expr() {
+                Expr::Column { index, .. } => row[*index].clone(),
+                computed => self.value(ctx, computed, row).await?,
+            });
+        }
+        Ok(())
+    }
+
     /// Evaluates `exprs` over each row of a batch.
     pub async fn batch<E: AsExpr>(self, ctx: &Context, exprs: &[E], input: &Batch) -> SqlResult<Batch> {
         let mut output = Batch::default();

@@ -24,9 +24,9 @@ pub struct KeyIndex {
     types: Vec<SqlType>,
     /// The fingerprint and the number of each key.
     table: HashTable<(Fingerprint, usize)>,
-    /// The encoded keys, one after the other, and the start of each followed by the end of the last.
+    /// The encoded keys, one after the other, and the end of each.
     encoded: Vec<u8>,
-    bounds: Vec<usize>,
+    ends: Vec<usize>,
     /// The key that was looked for last.
     buffer: Vec<u8>,
 }
@@ -60,7 +60,7 @@ impl Fingerprint {
 
 impl KeyIndex {
     pub fn new(types: Vec<SqlType>) -> KeyIndex {
-        KeyIndex { types, table: HashTable::new(), encoded: Vec::new(), bounds: vec![0], buffer: Vec::new() }
+        KeyIndex { types, table: HashTable::new(), encoded: Vec::new(), ends: Vec::new(), buffer: Vec::new() }
     }
 
     #[inline]
@@ -91,7 +91,7 @@ impl KeyIndex {
         };
         let number = self.table.len();
         self.encoded.extend_from_slice(&self.buffer);
-        self.bounds.push(self.encoded.len());
+        self.ends.push(self.encoded.len());
         self.table.insert_unique(fingerprint.hash(), (fingerprint, number), |(fingerprint, _)| fingerprint.hash());
         (number, true)
     }
@@ -101,7 +101,8 @@ impl KeyIndex {
     fn search<'a>(&mut self, key: impl IntoIterator<Item = &'a Datum>) -> Result<usize, Fingerprint> {
         put_key(&mut self.buffer, &self.types, key);
         let wanted = Fingerprint::of(&self.buffer);
-        let encoded = |number: usize| &self.encoded[self.bounds[number]..self.bounds[number + 1]];
+        let start = |number: usize| number.checked_sub(1).map_or(0, |previous| self.ends[previous]);
+        let encoded = |number: usize| &self.encoded[start(number)..self.ends[number]];
         let is_wanted = |(own, number): &(Fingerprint, usize)| {
             *own == wanted && (wanted.is_whole_key() || encoded(*number) == self.buffer)
         };

@@ -51,6 +51,9 @@ pub struct Aggregation {
     /// For the columns of the input.
     key_filters: KeyFilters,
     demand: Demand,
+    evaluator: Evaluator,
+    /// The state with which each call begins, once a run has derived it.
+    initial: Vec<Transition>,
     running: Option<Box<Running>>,
 }
 
@@ -91,6 +94,8 @@ impl Aggregation {
         let (plan, scope) = (plan.clone(), scope.clone());
         Aggregation {
             may_reset: may_reset(&plan),
+            evaluator: Evaluator::for_node(&plan.node),
+            initial: Vec::new(),
             plan,
             scope,
             input: Some(BufferedInput::new(input)),
@@ -120,11 +125,12 @@ impl Aggregation {
         let keys = node_part!(plan, Node::Aggregate { keys, .. } => keys.as_slice());
         let grouping_sets = node_part!(plan, Node::Aggregate { grouping_sets, .. } => grouping_sets);
         let calls = node_part!(plan, Node::Aggregate { aggregates, .. } => aggregates.as_slice());
-        let (evaluator, meter) = (Evaluator::for_node(&plan.node), self.scope.meter(plan));
+        let (evaluator, meter) = (self.evaluator, self.scope.meter(plan));
         let types = keys.iter().map(Expr::ty).chain(grouping_sets.iter().map(|_| SqlType::INT8)).collect();
         let takes_single_rows = keys.iter().any(may_run_statements)
             && calls.iter().any(|call| call.args.iter().chain(&call.filter).any(reads_settings));
         let mut groups = Groups::new(ctx, types, keys.len(), calls, evaluator, partial.is_some());
+        groups.swap_initial(&mut self.initial);
         match &*grouping_sets {
             None if keys.is_empty() => groups.create(&[])?,
             None => {}
@@ -165,6 +171,11 @@ fn key_in_set(key: &[Datum], number: usize, set: &[usize]) -> impl Iterator<Item
 }
 
 impl Running {
+    /// Whether an aggregate without keys has returned its rows. It then holds no memory.
+    fn has_returned_total(&self) -> bool {
+        self.keys.is_empty() && matches!(self.input, Input::Ended) && self.finished.is_empty()
+    }
+
     async fn next(&mut self, ctx: &Context, planned: &mut Option<BufferedInput>) -> SqlResult<Option<Batch>> {
         loop {
             if let Some(batch) = self.groups.output(ctx, &mut self.finished).await? {
@@ -211,6 +222,7 @@ impl Running {
         self.keys.prepare(ctx, rows.len());
         match (self.keys_at, &*sets) {
             (Some(at), _) => self.add(ctx, rows, &rows.columns(at..at + self.groups.key_width())).await?,
+            (None, None) if self.keys.is_empty() => self.add(ctx, rows, &Batch::default()).await?,
             (None, None) => self.add(ctx, rows, &self.evaluator.batch(ctx, &self.keys[..], rows).await?).await?,
             (None, Some(sets)) => {
                 let keys = self.evaluator.batch(ctx, &self.keys[..], rows).await?;
@@ -251,7 +263,9 @@ impl Running {
 
 impl Operator for Aggregation {
     fn reset(&mut self) -> bool {
-        self.running = None;
+        if let Some(mut running) = self.running.take() {
+            running.groups.swap_initial(&mut self.initial);
+        }
         self.key_filters.clear();
         self.input.as_mut().is_some_and(BufferedInput::reset)
     }
@@ -267,6 +281,9 @@ impl Operator for Aggregation {
     }
 
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
+        if self.running.as_deref().is_some_and(Running::has_returned_total) {
+            return NextBatch::end();
+        }
         NextBatch::new(async move {
             if self.running.is_none() {
                 self.running = Some(Box::new(self.start(ctx).await?));

@@ -50,13 +50,12 @@ impl Arguments {
         !call.order_by.is_empty() || self.sorter.is_some()
     }
 
-    /// Keeps the arguments that were admitted last.
-    pub fn keep(&mut self, args: Row, sort_keys: Row) {
+    /// Keeps the arguments that were admitted last. It takes them and their sort keys out of `values`.
+    pub fn keep(&mut self, call: &Aggregate, values: &mut Row) {
         let encoded = self.seen.as_ref().map(|seen| if self.sorter.is_some() { seen.last_key() } else { Datum::Null });
-        self.values += usize::from(args.last().is_some_and(|last| !last.is_null()));
+        self.values += usize::from(values[..call.args.len()].last().is_some_and(|last| !last.is_null()));
         self.kept_bytes += size_of::<Entry>();
-        self.kept
-            .push(args.into_iter().chain(sort_keys).chain(encoded).inspect(|it| self.kept_bytes += datum_bytes(it)));
+        self.kept.push(values.drain(..).chain(encoded).inspect(|it| self.kept_bytes += datum_bytes(it)));
     }
 
     /// Writes the kept rows as a sorted run.

@@ -6,7 +6,8 @@ use env::Reservation;
 use functions::Aggregate;
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
-use types::{Datum, SqlType};
+use types::word::Kind;
+use types::{Datum, Row, SqlType};
 
 use super::Transition;
 use super::overflow::Overflow;
@@ -55,6 +56,12 @@ pub struct Finished {
     states: std::vec::IntoIter<AggregateState>,
 }
 
+impl Finished {
+    pub fn is_empty(&self) -> bool {
+        self.keys.len() == 0
+    }
+}
+
 impl Groups {
     pub fn new(
         ctx: &Context,
@@ -87,6 +94,11 @@ impl Groups {
         }
     }
 
+    /// Exchanges the states with which the calls begin, so that the next run need not derive them again.
+    pub fn swap_initial(&mut self, initial: &mut Vec<Transition>) {
+        std::mem::swap(&mut self.initial, initial);
+    }
+
     pub fn key_width(&self) -> usize {
         self.index.width()
     }
@@ -107,7 +119,7 @@ impl Groups {
     }
 
     fn group_of(&mut self, key: &[Datum]) -> SqlResult<usize> {
-        let (group, is_new) = self.index.insert(key);
+        let (group, is_new) = if key.is_empty() { (0, self.keys.is_empty()) } else { self.index.insert(key) };
         if !is_new {
             return Ok(group);
         }
@@ -167,14 +179,24 @@ impl Groups {
         mut overflow: Option<&mut Overflow>,
     ) -> SqlResult<()> {
         self.calls.prepare(ctx, rows.len());
-        let mut members = Vec::new();
+        let (mut members, mut args) = (Vec::<(usize, usize)>::new(), Row::new());
         for chunk in chunks(rows.len()) {
-            ctx.yield_if_due().await?;
+            if chunk.start == 0 {
+                members.reserve(chunk.len());
+                ctx.step().await?;
+            } else {
+                ctx.yield_if_due().await?;
+            }
             members.clear();
             for row in chunk {
                 match &mut overflow {
                     _ if self.index.width() == 0 => members.push((row, 0)),
-                    None => members.push((row, self.group_of(keys.row(row))?)),
+                    None => match members.last().copied() {
+                        Some((previous, group)) if repeats(keys.row(row), keys.row(previous)) => {
+                            members.push((row, group))
+                        }
+                        _ => members.push((row, self.group_of(keys.row(row))?)),
+                    },
                     Some(overflow) => match self.index.find(keys.row(row)) {
                         Some(group) => members.push((row, group)),
                         None => self.defer(rows.row(row), keys.row(row), overflow)?,
@@ -188,7 +210,7 @@ impl Groups {
             for (row, group) in &members {
                 let states = self.states_of(*group);
                 for (call, state) in self.calls.iter().zip(&mut self.states[states]) {
-                    state.add(ctx, self.evaluator, call, rows.row(*row), &mut self.held).await?;
+                    state.add(ctx, self.evaluator, call, rows.row(*row), &mut args, &mut self.held).await?;
                 }
             }
         }
@@ -261,15 +283,24 @@ impl Groups {
             *finished = Finished::default();
             return Ok(None);
         };
-        let (mut output, mut values) = (Batch::default(), Vec::with_capacity(self.calls.len()));
+        let width = self.shown_keys + self.calls.len();
+        let mut values = Vec::with_capacity(keys.len() * width);
         for group in 0..keys.len() {
             ctx.step().await?;
+            values.extend(keys.take_row(group).take(self.shown_keys));
             for call in self.calls.iter() {
                 let state = finished.states.next().expect("each group has a state for each call");
                 values.push(state.finish(ctx, call).await?);
             }
-            output.push(keys.take_row(group).take(self.shown_keys).chain(values.drain(..)));
         }
-        Ok(Some(output))
+        Ok(Some(Batch::from_values(values, keys.len())))
     }
+}
+
+/// Whether a key is evidently the same as that of the previous row, as it often is after a join or in an index.
+fn repeats(key: &[Datum], previous: &[Datum]) -> bool {
+    key.iter().zip(previous).all(|pair| match pair {
+        (Datum::Text(a), Datum::Text(b)) => a == b,
+        (a, b) => Kind::split(a).is_some_and(|word| Kind::split(b) == Some(word)),
+    })
 }

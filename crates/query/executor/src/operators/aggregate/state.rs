@@ -3,7 +3,7 @@
 use env::Reservation;
 use functions::{Accumulator, Aggregate};
 use sqlstate::SqlResult;
-use types::Datum;
+use types::{Datum, Row};
 
 use super::Transition;
 use super::arguments::Arguments;
@@ -39,12 +39,14 @@ impl AggregateState {
         }
     }
 
+    /// `args` is a buffer.
     pub async fn add(
         &mut self,
         ctx: &Context,
         evaluator: Evaluator,
         call: &Aggregate,
         row: &[Datum],
+        args: &mut Row,
         held: &mut Reservation,
     ) -> SqlResult<()> {
         if let Some(filter) = &call.filter
@@ -52,13 +54,18 @@ impl AggregateState {
         {
             return Ok(());
         }
-        let (args, before) = (evaluator.row(ctx, &call.args, row).await?, self.bytes());
-        if self.arguments.as_mut().is_some_and(|arguments| !arguments.admits(&args)) {
+        args.clear();
+        evaluator.append(ctx, &call.args, row, args).await?;
+        let before = self.bytes();
+        if self.arguments.as_mut().is_some_and(|arguments| !arguments.admits(args)) {
             return Ok(());
         }
         match self.arguments.as_mut().filter(|arguments| arguments.are_postponed(call)) {
-            Some(arguments) => arguments.keep(args, evaluator.row(ctx, &call.order_by, row).await?),
-            None => self.transition.update(ctx, &args).await?,
+            Some(arguments) => {
+                evaluator.append(ctx, &call.order_by, row, args).await?;
+                arguments.keep(call, args);
+            }
+            None => self.transition.update(ctx, args).await?,
         }
         match self.bytes().saturating_sub(before) {
             0 => Ok(()),
