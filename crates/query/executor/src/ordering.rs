@@ -1,6 +1,7 @@
 //! Comparing and sorting rows by their sort keys.
 
 mod merge_sort;
+mod radix_sort;
 mod sort_keys;
 mod sorter;
 
@@ -103,7 +104,7 @@ impl RowOrder {
     /// Sorts by the abbreviations alone, and then each group of ties. The rows of a group thus enter the processor's cache once,
     /// and not in each pass of the merge.
     async fn sort_in_stages(&self, ctx: &Context, rows: &Batch, entries: Vec<Entry>) -> SqlResult<Vec<Entry>> {
-        let mut entries = merge_sort::sorted(ctx, entries, |a: &Entry, b: &Entry| a.0.cmp(&b.0)).await?;
+        let mut entries = radix_sort::sorted(ctx, entries).await?;
         let mut start = 0;
         while let Some(&(abbreviation, _)) = entries.get(start) {
             let count = entries[start..].iter().take_while(|entry| entry.0 == abbreviation).count();
