@@ -6,8 +6,10 @@
 
 mod frame;
 mod functions;
+mod keyed;
 mod partition;
 mod range_offset;
+mod ranking;
 mod sliding;
 
 use ::functions::SortKey;
@@ -18,49 +20,46 @@ use types::Datum;
 
 use self::frame::Frames;
 use self::functions::{Functions, Progress};
+use self::keyed::{Keyed, Options};
 use self::partition::Partition;
+use self::ranking::{Kind, Ranking};
 use crate::deferred_error::is_caused_by_row;
 use crate::expressions::{Evaluator, Specialised};
-use crate::ordering::{RowOrder, Sorter};
 use crate::plan_ref::node_part;
 use crate::spill::Meter;
-use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef};
+use crate::{Batch, BoxOperator, Context, NextBatch, Operator, PlanRef, may_reset};
+
+/// Each call adds to the depth of [`Operator::reset`].
+const RESET_CALLS_MAX: usize = 8;
 
 /// The output is the input row followed by the values of the calls, in the order of the last call's window.
 /// If the input `is_ordered` for all calls, it keeps its order.
 pub fn open(mut input: BoxOperator, plan: &PlanRef, is_ordered: bool, meter: &Meter) -> BoxOperator {
     let calls = node_part!(plan, Node::Window { calls, .. } => calls.as_slice());
+    let (evaluator, may_reset) = (Evaluator::for_node(&plan.node), calls.len() <= RESET_CALLS_MAX && may_reset(plan));
     let mut sorted_by: Vec<SortKey> = Vec::new();
     for (call, width) in calls.each().zip(plan.input(0).width()..) {
         let partition_keys = call.partition_by.iter().cloned().map(ascending);
         let keys: Vec<SortKey> = partition_keys.chain(call.order_by.iter().cloned()).collect();
-        let is_sorted = is_ordered || begins_with(&sorted_by, &keys);
-        if !is_sorted {
+        let must_sort = !is_ordered && !begins_with(&sorted_by, &keys);
+        if must_sort {
             sorted_by.clone_from(&keys);
         }
-        let (evaluator, meter) = (Evaluator::for_node(&plan.node), meter.clone());
-        let keyed = Keyed {
-            input,
-            keys: keys.clone(),
-            evaluator,
-            width,
-            must_sort: !is_sorted,
-            has_keys: false,
-            meter: meter.clone(),
+        let options = Options { must_sort, may_reset, meter: meter.clone() };
+        let keyed = Keyed::new(input, width, keys, call.partition_by.len(), options);
+        input = match Kind::of(&call.function) {
+            Some(kind) => Box::new(Ranking::new(keyed, kind, call)),
+            None => Box::new(Window {
+                partition: Partition::new(&keyed, meter),
+                input: keyed,
+                call: Specialised::new(call.map(std::slice::from_ref)),
+                evaluator,
+                progress: Progress::new(meter),
+                offsets: None,
+                position: 0,
+                failure: None,
+            }),
         };
-        let partition = Partition::new(&keys, call.partition_by.len(), width, &meter);
-        let progress = Progress::new(&meter);
-        input = Box::new(Window {
-            input: keyed,
-            call: Specialised::new(call.map(std::slice::from_ref)),
-            evaluator,
-            width,
-            partition,
-            progress,
-            offsets: None,
-            position: 0,
-            failure: None,
-        });
     }
     input
 }
@@ -74,51 +73,11 @@ fn begins_with(keys: &[SortKey], prefix: &[SortKey]) -> bool {
     prefix.len() <= keys.len() && keys.iter().zip(prefix).all(agree)
 }
 
-/// Returns rows of `width` columns followed by the values of `keys`, in the order of these.
-struct Keyed {
-    input: BoxOperator,
-    keys: Vec<SortKey>,
-    evaluator: Evaluator,
-    width: usize,
-    must_sort: bool,
-    /// `input` has been replaced by its sorted rows.
-    has_keys: bool,
-    meter: Meter,
-}
-
-impl Keyed {
-    async fn read(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
-        match self.input.next(ctx).await? {
-            Some(batch) if !self.has_keys => {
-                let keys = self.evaluator.batch(ctx, &self.keys, &batch).await?;
-                Ok(Some(batch.zip(keys)))
-            }
-            batch => Ok(batch),
-        }
-    }
-}
-
-impl Operator for Keyed {
-    fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
-        NextBatch::new(async move {
-            if std::mem::take(&mut self.must_sort) {
-                let mut sorter = Sorter::new(ctx, RowOrder::at(self.keys.iter().zip(self.width..)), &self.meter);
-                while let Some(batch) = self.read(ctx).await? {
-                    sorter.push(ctx, batch).await?;
-                }
-                (self.input, self.has_keys) = (Box::new(sorter.finish(ctx, self.width + self.keys.len()).await?), true);
-            }
-            self.read(ctx).await
-        })
-    }
-}
-
 struct Window {
     input: Keyed,
     /// One call.
     call: Specialised<WindowCall>,
     evaluator: Evaluator,
-    width: usize,
     partition: Partition,
     progress: Progress,
     /// Of the frame, once they have been evaluated.
@@ -163,13 +122,21 @@ impl Window {
 }
 
 impl Operator for Window {
+    fn reset(&mut self) -> bool {
+        (self.offsets, self.position) = (None, 0);
+        self.call.reset();
+        self.partition.reset();
+        self.progress.reset();
+        self.failure.is_none() && self.input.reset()
+    }
+
     fn next<'a>(&'a mut self, ctx: &'a Context) -> NextBatch<'a> {
         NextBatch::new(async move {
             ctx.yield_if_due().await?;
             let mut output = Batch::default();
             while !output.is_full() {
                 if let Some(value) = self.progress.values.pop() {
-                    output.push_parts(&[&self.partition.row(self.position)?[..self.width], &[value]]);
+                    output.push_parts(&[&self.partition.row(self.position)?[..self.input.width], &[value]]);
                     self.position += 1;
                 } else if !output.is_empty()
                     && (self.progress.values.is_full || self.partition.needs_input() || self.failure.is_some())

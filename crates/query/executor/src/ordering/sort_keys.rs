@@ -1,5 +1,7 @@
 //! Puts the values of sort keys into rows. A key that is not a column is computed, and appended to the row.
 
+use std::ops::Range;
+
 use functions::{Expr, SortKey};
 use sqlstate::SqlResult;
 
@@ -40,7 +42,17 @@ impl SortKeys {
     }
 
     pub fn order_of_first(&self, count: usize) -> RowOrder {
-        RowOrder::at(self.keys[..count].iter().zip(self.positions.iter().copied()))
+        self.order_of(0..count)
+    }
+
+    /// The order by some of the keys.
+    pub fn order_of(&self, keys: Range<usize>) -> RowOrder {
+        RowOrder::at(self.keys[keys.clone()].iter().zip(self.positions[keys].iter().copied()))
+    }
+
+    /// The column of each key.
+    pub fn positions(&self) -> &[usize] {
+        &self.positions
     }
 
     pub async fn extend(&mut self, ctx: &Context, rows: Batch) -> SqlResult<Batch> {

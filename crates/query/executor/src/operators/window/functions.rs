@@ -67,6 +67,13 @@ impl Progress {
         Progress { values: Values::default(), args: Spool::new(meter), state: None, buckets: None }
     }
 
+    /// See [`Operator::reset`](crate::Operator::reset).
+    pub fn reset(&mut self) {
+        self.values = Values::default();
+        self.clear();
+    }
+
+    /// Moves on to the next partition.
     pub fn clear(&mut self) {
         (self.values.computed, self.values.last) = (0, Datum::Null);
         self.args.clear();
@@ -261,9 +268,6 @@ impl Functions<'_> {
     async fn builtin(&self, name: &str, row: usize, buckets: &mut Option<Buckets>) -> SqlResult<Option<Datum>> {
         let (count, peers) = (self.partition.len(), || self.partition.peers(row));
         Ok(Some(match name {
-            "row_number" => Datum::Int8(row as i64 + 1),
-            "rank" => Datum::Int8(peers()?.start as i64 + 1),
-            "dense_rank" => Datum::Int8(self.partition.group(row)? as i64 + 1),
             "percent_rank" | "cume_dist" | "ntile" if !self.partition.is_complete() => return Ok(None),
             "percent_rank" => Datum::Float8(peers()?.start as f64 / (count - 1).max(1) as f64),
             "cume_dist" => Datum::Float8(peers()?.end as f64 / count as f64),

@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
-use functions::SortKey;
 use sqlstate::SqlResult;
 use types::Datum;
 
+use super::keyed::Keyed;
 use crate::ordering::RowOrder;
 use crate::spill::{Meter, Spool, SpooledRow};
 use crate::{Batch, Context, Operator};
@@ -16,7 +16,7 @@ pub struct Partition {
     unread: usize,
     by_partition: RowOrder,
     by_order: RowOrder,
-    first_order_key: usize,
+    first_order_key: Option<usize>,
     /// The input rows, each followed by the number of its peer group.
     rows: Spool,
     /// The first row of each peer group.
@@ -25,19 +25,23 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// The first `partition_keys` of `keys` are those of PARTITION BY. Their values follow `width` columns.
-    pub fn new(keys: &[SortKey], partition_keys: usize, width: usize, meter: &Meter) -> Partition {
-        let first_order_key = width + partition_keys;
+    pub fn new(input: &Keyed, meter: &Meter) -> Partition {
         Partition {
             batch: Batch::default(),
             unread: 0,
-            by_partition: RowOrder::at(keys[..partition_keys].iter().zip(width..)),
-            by_order: RowOrder::at(keys[partition_keys..].iter().zip(first_order_key..)),
-            first_order_key,
+            by_partition: input.by_partition(),
+            by_order: input.by_order(),
+            first_order_key: input.first_order_key(),
             rows: Spool::new(meter),
             group_starts: Spool::new(meter),
             is_complete: false,
         }
+    }
+
+    /// See [`Operator::reset`].
+    pub fn reset(&mut self) {
+        (self.batch, self.unread) = (Batch::default(), 0);
+        self.clear();
     }
 
     /// Moves on to the next partition.
@@ -95,7 +99,7 @@ impl Partition {
 
     /// The value of the first ORDER BY key.
     pub fn order_key(&self, row: usize) -> SqlResult<Datum> {
-        Ok(self.row(row)?[self.first_order_key].clone())
+        Ok(self.row(row)?[self.first_order_key.expect("the window has an ORDER BY")].clone())
     }
 
     pub fn group_count(&self) -> usize {
