@@ -7,11 +7,22 @@ use std::any::Any;
 use std::sync::Arc;
 
 use env::sync::Mutex;
+use planner::plan::Plan;
 
+use crate::operator::may_reset;
 use crate::plan_ref::PlanRef;
 
 /// The first runs keep nothing, because a join that serves one run reads only the rows with that run's keys.
 const UNKEPT_RUNS: usize = 3;
+
+/// Whether the operators of a plan that runs many times may be reset, and need not be dropped after each run.
+pub fn may_reuse(plan: &Plan) -> bool {
+    may_reset(plan) && !hashes_invariant(plan)
+}
+
+fn hashes_invariant(plan: &Plan) -> bool {
+    plan.hashes_invariant || plan.node.input_list().into_iter().any(hashes_invariant)
+}
 
 /// The tables below the outermost operator that repeats its input.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use env::sync::Mutex;
 use planner::plan::{Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use types::Datum;
@@ -50,8 +51,17 @@ struct Binding {
 
 enum Source {
     Cte(SharedCte),
-    WorkingTable(Arc<Spool>),
+    WorkingTable(WorkingRows),
 }
+
+#[derive(Clone)]
+pub(crate) enum WorkingRows {
+    Fixed(Arc<Spool>),
+    Iterated(PreviousIteration),
+}
+
+/// The output of the previous iteration of a recursion, while there is a current one.
+pub(crate) type PreviousIteration = Arc<Mutex<Option<Spool>>>;
 
 pub(crate) type SharedCte = Arc<tokio::sync::Mutex<CteBuffer>>;
 
@@ -122,7 +132,11 @@ impl Scope {
 
     /// A scope in which `Node::WorkingTable { id }` reads `rows`.
     pub fn with_rows(&self, id: usize, rows: Arc<Spool>) -> Scope {
-        self.with(id, Source::WorkingTable(rows))
+        self.with(id, Source::WorkingTable(WorkingRows::Fixed(rows)))
+    }
+
+    pub(crate) fn with_previous_iteration(&self, id: usize, rows: PreviousIteration) -> Scope {
+        self.with(id, Source::WorkingTable(WorkingRows::Iterated(rows)))
     }
 
     pub(crate) fn with_cte(&self, id: usize, cte: SharedCte) -> Scope {
@@ -149,7 +163,7 @@ impl Scope {
         })
     }
 
-    pub(crate) fn working_table(&self, id: usize) -> Arc<Spool> {
+    pub(crate) fn working_table(&self, id: usize) -> WorkingRows {
         let found = self.sources(id).find_map(|source| match source {
             Source::WorkingTable(rows) => Some(rows.clone()),
             Source::Cte(_) => None,

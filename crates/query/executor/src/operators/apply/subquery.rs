@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use env::FastPath;
-use planner::plan::{Apply, Node, Plan};
+use planner::plan::{Apply, Node};
 use sqlstate::SqlResult;
 use types::Datum;
 
 use super::run::{Run, Tree};
 use crate::expressions::Evaluator;
+use crate::kept_tables::may_reuse;
 use crate::plan_ref::node_part;
 use crate::scope::{Opener, SharedCte};
-use crate::{Context, Demand, HeldRows, PlanRef, Scope, collect, may_reset};
+use crate::{Context, Demand, HeldRows, PlanRef, Scope, collect};
 
 /// The trees that a subquery keeps for the next execution of its statement.
 const KEPT_TREES_MAX: usize = 16;
@@ -41,7 +42,7 @@ impl Subquery {
         Subquery {
             inner: node.map(|node| &*node.inner),
             scope: if node.bindings.is_empty() { scope.clone() } else { scope.repeating() },
-            is_reusable: may_reset(&node.inner) && !plan.hashes_invariant && !hashes_invariant(&node.inner),
+            is_reusable: !plan.hashes_invariant && may_reuse(&node.inner),
             node,
             evaluator: Evaluator::for_node(&plan.node),
             idle: Vec::new(),
@@ -129,8 +130,4 @@ impl Subquery {
         self.cached = (!self.is_correlated()).then(|| rows.clone());
         Ok(rows)
     }
-}
-
-fn hashes_invariant(plan: &Plan) -> bool {
-    plan.hashes_invariant || plan.node.input_list().into_iter().any(hashes_invariant)
 }
