@@ -168,7 +168,12 @@ impl Expr {
             Expr::Array { elements, ty } => Operand::Owned(array(elements, *ty, row, ctx)?.within_limits()?),
             Expr::Row { fields, ty } => Operand::Owned(record(fields, *ty, row, ctx)?.within_limits()?),
             Expr::Field { arg, index, ty } => Operand::Owned(field(arg, *index, *ty, row, ctx)?),
-            Expr::Subscript { array, indexes, .. } => Operand::Owned(element(array, indexes, row, ctx)?),
+            Expr::Subscript { array, indexes, .. } => {
+                match (Inputs { row, params: ctx.params }).element(array, indexes) {
+                    Some(value) => Operand::Borrowed(value),
+                    None => Operand::Owned(element(array, indexes, row, ctx)?),
+                }
+            }
             Expr::Slice { array, bounds, .. } => {
                 Operand::Owned(subscript::slice(array.operand(row, ctx)?.get(), &eval_bounds(bounds, row, ctx)?))
             }
@@ -453,7 +458,11 @@ fn element(container: &Expr, indexes: &[Expr], row: &[Datum], ctx: &EvalContext<
 }
 
 fn eval_all(exprs: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<Datum>> {
-    exprs.iter().map(|expr| expr.eval(row, ctx)).collect()
+    let mut values = Vec::with_capacity(exprs.len());
+    for expr in exprs {
+        values.push(expr.eval(row, ctx)?);
+    }
+    Ok(values)
 }
 
 fn eval_bounds(bounds: &SliceBounds, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<Vec<[Option<Datum>; 2]>> {

@@ -203,7 +203,20 @@ impl<'a> Inputs<'a> {
         }
     }
 
-    /// The value of an arithmetic operator, or of a cast between integer types.
+    /// An element of a one-dimensional array that is a [leaf](Inputs::leaf).
+    #[inline(never)]
+    pub fn element(&self, array: &'a Expr, indexes: &'a [Expr]) -> Option<&'a Datum> {
+        self.element_within(array, indexes, DEPTH_MAX)
+    }
+
+    #[inline]
+    fn element_within(&self, array: &'a Expr, indexes: &'a [Expr], depth: u32) -> Option<&'a Datum> {
+        let (Datum::Array(array), [index]) = (self.leaf(array)?, indexes) else { return None };
+        let [(_, lower)] = array.dimensions[..] else { return None };
+        array.elements.get(usize::try_from(self.word(index, depth)?.checked_sub(lower.into())?).ok()?)
+    }
+
+    /// The value of an arithmetic operator, a subscript, or a cast between integer types.
     fn integer(&self, expr: &'a Expr, depth: u32) -> Option<i64> {
         let (word, kind) = match expr {
             Expr::Call { function, args, .. } => {
@@ -216,6 +229,7 @@ impl<'a> Inputs<'a> {
                 let kind = integer_kind(arg.ty()).and(integer_kind(*ty))?;
                 (self.word(arg, depth)?, kind)
             }
+            Expr::Subscript { array, indexes, .. } => return word_of(self.element_within(array, indexes, depth)?),
             _ => return None,
         };
         fits(word, kind).then_some(word)

@@ -80,8 +80,10 @@ impl<R: Runtime> Interpreter<'_, R> {
             fragments.push(index);
         }
         let value = self.compute(assignment.value)?;
-        let indexes =
-            fragments.into_iter().map(|index| self.compute(index)).collect::<SqlResult<SmallVec<[Datum; 2]>>>()?;
+        let mut indexes = SmallVec::<[Datum; 2]>::new();
+        for index in fragments {
+            indexes.push(self.compute(index)?);
+        }
         if !self.set_part(id, &[Part::Element(ty, &indexes)], &value)? {
             let datum = self.frame.get(id).datum.with_element(ty, &indexes, value)?.within_limits()?;
             self.store(id, Value { datum, ty })?;
