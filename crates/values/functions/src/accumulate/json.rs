@@ -9,6 +9,9 @@ use types::{Datum, EvalContext, SqlType, TypeCategory};
 
 use crate::scalar::{duplicate_key, jsonb_of, key_of, write_json};
 
+/// The capacity with which the text of an array begins. It is not charged, and each group has one.
+const FIRST_BYTES: usize = 64;
+
 #[derive(Clone, Debug)]
 pub(super) struct Document {
     content: Content,
@@ -65,7 +68,9 @@ impl Document {
         match &mut self.content {
             _ if self.skips_nulls && args.last().is_some_and(Datum::is_null) => {}
             Content::ArrayText(text) => {
-                if !text.is_empty() {
+                if text.is_empty() {
+                    text.reserve(FIRST_BYTES);
+                } else {
                     let is_structured =
                         matches!(self.types[0].category(), TypeCategory::Array | TypeCategory::Composite)
                             || self.types[0].oid == SqlType::RECORD.oid;
@@ -99,7 +104,7 @@ impl Document {
     pub fn finish(self) -> Datum {
         match self.content {
             _ if !self.has_rows => Datum::Null,
-            Content::ArrayText(text) => Datum::text(format!("[{text}]")),
+            Content::ArrayText(text) => Datum::text(["[", &text, "]"].concat()),
             Content::ObjectText(text) => Datum::text(format!("{{ {text} }}")),
             Content::Array(elements) => Datum::Jsonb(Jsonb::Array(elements.into()).into()),
             Content::Object(pairs) => Datum::Jsonb(Jsonb::object(pairs).into()),

@@ -1,5 +1,6 @@
 //! Functions that build JSON from SQL values: to_json, row_to_json, json_build_object and their relatives.
 
+use std::fmt::Write;
 use std::sync::Arc;
 
 use sqlstate::{SqlError, SqlResult};
@@ -30,6 +31,9 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("jsonb_object", |list: &ArrayValue| object_of(pairs_of_list(list)?)),
     scalar!("jsonb_object_two_arg", |keys: &ArrayValue, values: &ArrayValue| object_of(pairs_of_two(keys, values)?)),
 ]];
+
+/// The capacity with which a JSON text begins. It spares a small row the first five reallocations.
+const FIRST_JSON_BYTES: usize = 256;
 
 /// How a value is written in JSON.
 enum Form {
@@ -74,17 +78,23 @@ fn write_json_lines(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalCont
     match value {
         Datum::Null => out.push_str("null"),
         Datum::Text(text) if ty.oid == SqlType::JSON.oid => out.push_str(text),
+        // Writing to a string cannot fail.
+        Datum::Text(text) => drop(escape_into(out, text)),
+        Datum::Jsonb(document) => drop(write!(out, "{document}")),
+        Datum::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
+        Datum::Int2(_) | Datum::Int4(_) => value.to_text(ty, ctx, out)?,
+        Datum::Int8(_) if ty == SqlType::INT8 => value.to_text(ty, ctx, out)?,
+        Datum::Numeric(number) if number.is_finite() => value.to_text(ty, ctx, out)?,
         Datum::Custom(_) if let Some(json) = cast_to_json(value, ctx) => out.push_str(&json),
-        Datum::Jsonb(document) => out.push_str(&document.to_string()),
         Datum::Array(array) => write_dimension(out, array, 0, &mut array.elements.iter(), ctx, separator)?,
         Datum::Record(fields) => {
             out.push('{');
-            for (at, (name, ty)) in ctx.columns_of(fields, ty)?.iter().cloned().enumerate() {
+            for (at, (name, ty)) in ctx.columns_of(fields, ty)?.iter().enumerate() {
                 out.push_str(if at > 0 { separator } else { "" });
                 // Writing to a string cannot fail.
-                let _ = escape_into(out, &name);
+                let _ = escape_into(out, name);
                 out.push(':');
-                write_json(out, &fields[at], ty, ctx)?;
+                write_json(out, &fields[at], *ty, ctx)?;
             }
             out.push('}');
         }
@@ -120,7 +130,7 @@ fn write_dimension<'a>(
 }
 
 fn text_of(value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<String> {
-    let mut out = String::new();
+    let mut out = String::with_capacity(FIRST_JSON_BYTES);
     write_json(&mut out, value, ty, ctx)?;
     Ok(out)
 }
@@ -214,7 +224,8 @@ fn even(args: &[&Datum], name: &str) -> SqlResult<()> {
 
 fn build_object_text(call: &Call<'_>, args: &[&Datum]) -> SqlResult<String> {
     even(args, "json_build_object")?;
-    let mut out = String::from("{");
+    let mut out = String::with_capacity(FIRST_JSON_BYTES);
+    out.push('{');
     for (number, pair) in args.chunks_exact(2).enumerate() {
         let at = number * 2;
         out.push_str(if number > 0 { ", " } else { "" });

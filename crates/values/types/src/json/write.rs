@@ -8,8 +8,11 @@ use super::Jsonb;
 pub fn escape_into(out: &mut impl Write, text: &str) -> fmt::Result {
     interrupt::advance(text.len());
     out.write_char('"')?;
-    let mut from = 0;
-    for (at, byte) in text.bytes().enumerate() {
+    // Most texts need no escape, which a loop without branches finds out much sooner.
+    let is_plain =
+        text.bytes().fold(true, |is_plain, byte| is_plain & (byte >= b' ') & (byte != b'"') & (byte != b'\\'));
+    let (searched, mut from) = (if is_plain { "" } else { text }, 0);
+    for (at, byte) in searched.bytes().enumerate() {
         let escape = match byte {
             b'"' => "\\\"",
             b'\\' => "\\\\",
