@@ -209,14 +209,17 @@ impl Node {
 impl TsQuery {
     /// All nodes in the order of the binary form: an operator, its right operand, then its left one.
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
-        let mut pending: Vec<&Node> = self.0.iter().collect();
+        let (mut next, mut pending) = (self.0.as_ref(), Vec::<&Node>::new());
         std::iter::from_fn(move || {
-            let node = pending.pop()?;
-            match node {
-                Node::Term(_) => {}
-                Node::Not { operand, .. } => pending.push(operand),
-                Node::Binary { left, right, .. } => pending.extend([&**left, &**right]),
-            }
+            let node = next?;
+            next = match node {
+                Node::Term(_) => pending.pop(),
+                Node::Not { operand, .. } => Some(&**operand),
+                Node::Binary { left, right, .. } => {
+                    pending.push(left);
+                    Some(&**right)
+                }
+            };
             Some(node)
         })
     }
@@ -291,6 +294,7 @@ impl CustomValue for TsQuery {
     }
 
     fn heap_bytes(&self) -> usize {
-        self.nodes().count() * size_of::<Node>() + self.terms().map(|term| term.lexeme.len()).sum::<usize>()
+        let lexeme_bytes = |node: &Node| if let Node::Term(term) = node { term.lexeme.len() } else { 0 };
+        self.nodes().map(|node| size_of::<Node>() + lexeme_bytes(node)).sum()
     }
 }
