@@ -1,6 +1,6 @@
 //! Collations. A collation is part of a [`SqlType`], so it reaches every comparison, sort key and index key.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -51,6 +51,31 @@ static PREDEFINED: LazyLock<Vec<Predefined>> = LazyLock::new(|| {
 struct Collator {
     rules: CollationRules,
     icu: CollatorBorrowed<'static>,
+    /// The primary weight of each ASCII character, if that is one byte in every context.
+    ascii_weights: OnceCell<[Option<u8>; 128]>,
+}
+
+/// It ends the primary weights in a sort key.
+const LEVEL_SEPARATOR: u8 = 1;
+
+impl Collator {
+    /// The abbreviation of a text that begins with eight characters of [`Collator::ascii_weights`].
+    fn ascii_abbreviation(&self, text: &str) -> Option<u64> {
+        let (head, rest) = text.as_bytes().split_first_chunk::<8>()?;
+        // A combining mark could change the weight of the last character.
+        if !self.rules.weighs_ascii_singly() || rest.first().is_some_and(|next| !next.is_ascii()) {
+            return None;
+        }
+        let weights = self.ascii_weights.get_or_init(|| std::array::from_fn(|code| self.only_primary_byte(code as u8)));
+        head.iter().try_fold(0, |word: u64, code| Some(word << 8 | u64::from((*weights.get(usize::from(*code))?)?)))
+    }
+
+    fn only_primary_byte(&self, code: u8) -> Option<u8> {
+        let mut key = Vec::new();
+        let Ok(()) = self.icu.write_sort_key_to(char::from(code).encode_utf8(&mut [0; 4]), &mut key);
+        let primaries = key.split(|byte| *byte == LEVEL_SEPARATOR).next()?;
+        if let [weight] = primaries { Some(*weight) } else { None }
+    }
 }
 
 thread_local! {
@@ -184,7 +209,9 @@ impl Collation {
     pub fn abbreviation(self, text: &str) -> u64 {
         const PREFIX_CHARS: usize = 48;
         const PRIMARY_BYTES_MIN: usize = 32;
-        const LEVEL_SEPARATOR: u8 = 1;
+        if let Some(abbreviation) = self.with_collator(|collator| collator.ascii_abbreviation(text)) {
+            return abbreviation;
+        }
         let key_of = |text: &str| {
             interrupt::advance(16 * text.len());
             let mut key = Vec::with_capacity(3 * text.len() + 8);
@@ -212,7 +239,7 @@ impl Collation {
             let locale = self.locale().unwrap_or_default();
             let rules = CollationRules::of_oid(self.0)
                 .unwrap_or_else(|| CollationRules::icu(locale, true).expect("the predefined locales are valid"));
-            Collator { rules, icu: rules.collator() }
+            Collator { rules, icu: rules.collator(), ascii_weights: OnceCell::new() }
         };
         COLLATORS.with_borrow_mut(|collators| run(collators.entry(self).or_insert_with(create)))
     }
@@ -232,5 +259,22 @@ impl SqlType {
     #[inline]
     pub fn for_equality(self) -> SqlType {
         if self.collation.is_deterministic() { self.with_collation(Collation::DEFAULT) } else { self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_of_ascii_weights_agrees_with_the_sort_keys() {
+        let collation = Collation::by_name("en-x-icu").unwrap();
+        let by_table = |text: &str| collation.with_collator(|collator| collator.ascii_abbreviation(text));
+        assert!(by_table("0a9zAZmm").is_some());
+        let ascii = || (1..128_u8).map(char::from);
+        for text in ascii().flat_map(|a| ascii().map(move |b| format!("{a}{b}{b}{a}x1{a}{b}"))) {
+            let key = collation.sort_key(&text);
+            assert!(by_table(&text).is_none_or(|word| key.starts_with(&word.to_be_bytes())), "{text:?}");
+        }
     }
 }
