@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::word::Kind;
 use types::{CastMethod, Datum, EvalContext, FunctionId, SqlType, operators};
 
-use crate::json_field::JsonField;
+use crate::json_field::{self, JsonField};
 use crate::pattern::TextPattern;
 use crate::{Block, RowIndex, Vector, Words, selected};
 
@@ -127,6 +127,11 @@ impl<'a> Evaluator<'a> {
             Expr::IsNull { arg, negated } => self.words(arg, rows)?.map(|words| words.are_null().negated_if(*negated)),
             Expr::Cast { arg, method: CastMethod::Function, ty, .. } if Kind::serves(*ty) => {
                 self.words(arg, rows)?.and_then(|words| words.cast(*ty))
+            }
+            Expr::Cast { arg, method: CastMethod::InOut, ty, .. }
+                if matches!(ty.base(), SqlType::INT2 | SqlType::INT4 | SqlType::INT8) =>
+            {
+                json_field::integers(arg, self.block, rows).and_then(|words| words.cast(*ty))
             }
             Expr::InList { left, list, equals, negated } if operator_name(*equals) == Some("=") => {
                 let constants: Option<Vec<&Datum>> = list.iter().map(constant).collect();

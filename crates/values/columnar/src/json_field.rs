@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use functions::Expr;
 use sqlstate::SqlResult;
-use types::{Datum, EvalContext, SqlType, json, stored};
+use types::word::Kind;
+use types::{Datum, EvalContext, Jsonb, SqlType, json, stored};
 
 use crate::column::Encoded;
-use crate::{Block, RowIndex};
+use crate::{Block, RowIndex, Words};
 
 /// A chain of `->`, `->>`, `#>` and `#>>` from a column. It fails for no valid document, so it may be evaluated early.
 pub(super) struct JsonField<'b> {
@@ -58,6 +59,24 @@ impl<'b> JsonField<'b> {
             }
         }
     }
+}
+
+/// The values of `(doc ->> 'key')::bigint`, without their text. `None` unless `field` is such a chain, and is NULL or an
+/// integer in each row.
+pub(super) fn integers(field: &Expr, block: &Block, rows: &[RowIndex]) -> Option<Words> {
+    let path = Path::of(field, block).filter(|path| path.is_text && !path.keys.is_empty())?;
+    let mut words = Words::repeat(Kind::Int8, 0, rows.len());
+    for (index, row) in rows.iter().enumerate() {
+        match &stored::json_field(path.documents.get(usize::from(*row)), &path.keys).ok()? {
+            None | Some(Jsonb::Null) => words.nulls.get_or_insert_with(|| vec![false; rows.len()])[index] = true,
+            Some(Jsonb::Number(number)) => {
+                let (integer, _) = number.as_scaled().filter(|(_, scale)| *scale == 0)?;
+                words.values[index] = i64::try_from(integer).ok()?;
+            }
+            Some(_) => return None,
+        }
+    }
+    Some(words)
 }
 
 impl<'b> Path<'b> {

@@ -2,16 +2,20 @@
 
 use std::cmp::Ordering;
 
-use functions::SortKey;
+use functions::{Expr, SortKey};
 use sqlstate::SqlResult;
 use types::word::Kind;
-use types::{Datum, Row, compare, rows};
+use types::{Datum, Row, SqlType, compare, rows, stored};
 
 use super::nearest::contenders;
-use crate::{Evaluator, RowIndex, Vector, Words};
+use crate::column::Encoded;
+use crate::{Block, Evaluator, RowIndex, Vector, Words};
 
 /// The candidates are sorted once there are this many more than twice the limit.
 const SURPLUS_ROWS: usize = 64;
+
+/// So many encoded texts are compared with one cutoff.
+const TEXTS_PER_CUTOFF: usize = 256;
 
 /// The candidates, each with its sort key.
 #[derive(Default)]
@@ -23,8 +27,25 @@ pub(super) struct Best {
 
 impl Best {
     pub fn add(&mut self, keys: &[SortKey], limit: usize, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
-        let nearest = contenders(keys, limit, self.cutoff.as_ref().and_then(|key| key.first()), eval.block, rows);
-        let rows = nearest.as_deref().unwrap_or(rows);
+        let Some(texts) = leading_texts(keys, eval.block) else {
+            let nearest = contenders(keys, limit, self.cutoff.as_ref().and_then(|key| key.first()), eval.block, rows);
+            return self.add_all(keys, limit, eval, nearest.as_deref().unwrap_or(rows));
+        };
+        let beyond = if keys[0].descending { Ordering::Less } else { Ordering::Greater };
+        for chunk in rows.chunks(TEXTS_PER_CUTOFF) {
+            let mut rows = chunk.to_vec();
+            if let Some([Datum::Text(cutoff), ..]) = self.cutoff.as_deref() {
+                let is_beyond = |text: &str| text.as_bytes().cmp(cutoff.as_bytes()) == beyond;
+                rows.retain(|row| {
+                    !stored::as_text(texts.get(usize::from(*row))).is_ok_and(|it| it.is_some_and(is_beyond))
+                });
+            }
+            self.add_all(keys, limit, eval, &rows)?;
+        }
+        Ok(())
+    }
+
+    fn add_all(&mut self, keys: &[SortKey], limit: usize, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
         if rows.is_empty() {
             return Ok(());
         }
@@ -56,6 +77,14 @@ impl Best {
     pub fn put(&self, out: &mut Vec<u8>) {
         self.rows.iter().for_each(|(_, row)| rows::put_tuple(out, row));
     }
+}
+
+/// The column of the first key, if that is encoded text in the order of its bytes. No key may be able to fail.
+fn leading_texts<'b>(keys: &[SortKey], block: &'b Block) -> Option<&'b Encoded> {
+    let Expr::Column { index, ty } = &keys.first()?.expr else { return None };
+    let is_bytewise = matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR) && !ty.collation.is_linguistic();
+    let are_columns = keys.iter().all(|key| matches!(key.expr, Expr::Column { .. }));
+    block.columns[*index].encoded().filter(|_| is_bytewise && are_columns)
 }
 
 /// The `indexes` whose first key is among the `limit` first, or ties with one of them. `None` if that is not cheap to find.
