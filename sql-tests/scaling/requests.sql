@@ -14,10 +14,9 @@ SELECT * FROM child WHERE parent_id IN (1, 3, 5, 7, 9, 11, 13, 15, 17, 19, 21, 2
 SELECT * FROM parent p JOIN child c ON c.parent_id = ANY (p.picks) WHERE p.id < 15;
 SELECT (SELECT sum(n) FROM child WHERE parent_id = p.id), ARRAY(SELECT n FROM child WHERE parent_id = p.id)
 FROM parent p ORDER BY id LIMIT 20;
--- A single node makes smaller batches. node/tests/shared_requests.rs has the limits of these two in a cluster.
--- requests: 15
+-- requests: 3
 SELECT * FROM parent p, LATERAL (SELECT n FROM child WHERE parent_id = p.id ORDER BY id DESC LIMIT 2) c;
--- requests: 30
+-- requests: 5
 SELECT ARRAY(SELECT ARRAY(SELECT n FROM child WHERE parent_id = c.id + c.n)::text FROM child c WHERE parent_id = p.id)
 FROM parent p WHERE id < 20;
 WITH chosen AS MATERIALIZED (SELECT id FROM parent WHERE id < 3)

@@ -41,7 +41,6 @@ mod recorded;
 mod recover;
 mod references;
 mod retention;
-mod scaling;
 mod secure_cluster;
 mod shell;
 mod slowness;

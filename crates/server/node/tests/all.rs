@@ -42,6 +42,7 @@ mod reruns;
 mod resource_groups;
 mod retention;
 mod round_trips;
+mod scaling;
 mod sharding_advice;
 mod shared_requests;
 mod shuffles;

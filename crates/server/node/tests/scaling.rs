@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+use env::Knobs;
+use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::process::temporary_node;
+use crate::sql_client::{connect, start_cluster};
 
 const ROWS: usize = 1000;
 const REQUESTS_MAX: u64 = 12;
@@ -34,10 +35,9 @@ async fn output(session: &Client, text: &str) -> String {
 
 async fn analysed_plans(setup: &str, measured: &str, rows: usize) -> Vec<String> {
     let sized = |script: &str| script.replace("{rows}", &rows.to_string());
-    let (_folder, node) = temporary_node(&[]);
-    let (client, connection) = tokio_postgres::connect(&node.url, NoTls).await.expect("the node accepts a session");
-    tokio::spawn(connection);
-    let session = &client;
+    // A single node reads by function calls, which it does not combine.
+    let cluster = start_cluster(3, Knobs::default()).await;
+    let session = &connect(cluster.node(2)).await;
     for statement in statements(&sized(setup)).chain(["ANALYZE"]) {
         output(session, statement).await;
     }
@@ -50,7 +50,7 @@ async fn analysed_plans(setup: &str, measured: &str, rows: usize) -> Vec<String>
     plans
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn work_does_not_grow_with_the_tables() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sql-tests/scaling");
     let mut paths: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
