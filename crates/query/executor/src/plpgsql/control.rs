@@ -168,7 +168,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         the_loop: &'a Loop,
         rest: Vec<&'a [Statement]>,
     ) -> SqlResult<ControlFlow<Flow>> {
-        self.evaluator.context()?.yield_if_due().await?;
+        // A statement that takes long yields by itself, and the context costs a tenth of a short one.
+        if self.evaluator.has_context() || self.iterations.is_multiple_of(ITERATIONS_PER_CHECK) {
+            self.evaluator.context()?.yield_if_due().await?;
+        }
         Ok(self.resume(rest).await?.in_loop(the_loop))
     }
 

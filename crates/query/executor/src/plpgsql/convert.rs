@@ -39,6 +39,11 @@ impl<'a, R: Runtime> Evaluator<'a, R> {
         Ok(self.context.as_ref().expect("it was just created"))
     }
 
+    /// False if a statement has run since the last use of the context.
+    pub fn has_context(&self) -> bool {
+        self.context.is_some()
+    }
+
     pub fn definitions(&mut self) -> SqlResult<&dyn Definitions> {
         Ok(self.context()?.shared.host.environment().definitions())
     }

@@ -14,10 +14,10 @@ pub(super) struct ExtraCheck {
 }
 
 impl ExtraCheck {
-    fn find(name: &'static str, environment: &dyn Environment) -> Option<ExtraCheck> {
-        let lists = |setting| {
+    fn find<T: AsRef<str>>(name: &'static str, value_of: impl Fn(&str) -> Option<T>) -> Option<ExtraCheck> {
+        let lists = |setting: &str| {
             let is_check = |item: &str| ["all", name].iter().any(|word| item.trim().eq_ignore_ascii_case(word));
-            environment.setting(setting).is_some_and(|list| list.split(',').any(is_check))
+            value_of(setting).is_some_and(|list| list.as_ref().split(',').any(is_check))
         };
         let is_error = lists("plpgsql.extra_errors");
         (is_error || lists("plpgsql.extra_warnings")).then_some(ExtraCheck { name, is_error })
@@ -31,7 +31,9 @@ impl ExtraCheck {
 
 /// The warnings about variables that hide others, in a function that was parsed from `source`.
 pub fn check_shadowing(function: &Function, source: &str, environment: &dyn Environment) -> SqlResult<Vec<Notice>> {
-    let Some(check) = ExtraCheck::find("shadowed_variables", environment) else { return Ok(Vec::new()) };
+    let Some(check) = ExtraCheck::find("shadowed_variables", |name| environment.setting(name)) else {
+        return Ok(Vec::new());
+    };
     let report = |name: &syntax::ast::Name| {
         let message = format!("variable \"{name}\" shadows a previously defined variable");
         check.report(SqlError::new(sqlstate::DUPLICATE_ALIAS, message).at(Some(syntax::position(source, name.at))))
@@ -40,8 +42,8 @@ pub fn check_shadowing(function: &Function, source: &str, environment: &dyn Envi
 }
 
 impl<R: Runtime> Interpreter<'_, R> {
-    pub(super) fn extra_check(&mut self, name: &'static str) -> SqlResult<Option<ExtraCheck>> {
-        Ok(ExtraCheck::find(name, self.evaluator.context()?.shared.host.environment()))
+    pub(super) fn extra_check(&self, name: &'static str) -> Option<ExtraCheck> {
+        ExtraCheck::find(name, |setting| self.runtime.custom_setting(setting))
     }
 
     pub(super) fn report(&self, check: &ExtraCheck, error: SqlError) -> SqlResult<()> {
@@ -61,7 +63,7 @@ impl<R: Runtime> Interpreter<'_, R> {
         if targets.is_empty() || expected.is_none_or(|expected| expected == width) {
             return Ok(());
         }
-        let Some(check) = self.extra_check("strict_multi_assignment")? else { return Ok(()) };
+        let Some(check) = self.extra_check("strict_multi_assignment") else { return Ok(()) };
         let setting = if check.is_error { "extra_errors" } else { "extra_warnings" };
         let error = SqlError::new(
             sqlstate::DATATYPE_MISMATCH,

@@ -111,7 +111,7 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         while rows.len() < count
             && let Some(more) = self.next_rows(query, count - rows.len()).await?
         {
-            rows.extend(more);
+            if rows.is_empty() { rows = more } else { rows.extend(more) }
         }
         Ok(rows)
     }
@@ -133,12 +133,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
     /// An SQL statement or EXECUTE.
     pub(super) async fn sql(&mut self, written: &Query, into: Option<&IntoClause>) -> SqlResult<()> {
-        let mut statements = self.statements_of(written).await?;
-        let last = statements.pop();
-        for statement in statements {
-            let mut query = self.start(statement).await?;
-            self.drain(&mut query).await?;
-        }
+        let last = match written {
+            Query::Static(id) => Some(self.static_statement(*id)?),
+            Query::Dynamic { .. } => Box::pin(self.run_all_but_last(written)).await?,
+        };
         let Some(statement) = last else {
             self.row_count = 0;
             return into.map_or(Ok(()), |_| Err(returns_no_data()));
@@ -165,6 +163,17 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         Ok(())
     }
 
+    /// Returns the last statement of a query, if it has any.
+    async fn run_all_but_last(&mut self, written: &Query) -> SqlResult<Option<ReadyStatement<R>>> {
+        let mut statements = self.statements_of(written).await?;
+        let last = statements.pop();
+        for statement in statements {
+            let mut query = self.start(statement).await?;
+            self.drain(&mut query).await?;
+        }
+        Ok(last)
+    }
+
     async fn select_into(
         &mut self,
         query: &mut RunningQuery<R>,
@@ -172,9 +181,9 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         sets_found: bool,
         is_write: bool,
     ) -> SqlResult<()> {
-        let shape = RowShape::new(query.rows.columns().ok_or_else(returns_no_data)?, query.rows.declarations())?;
+        let columns = query.rows.columns().ok_or_else(returns_no_data)?;
         let is_single = into.strict || is_write;
-        let check = if is_single { None } else { self.extra_check("too_many_rows")? };
+        let check = if is_single { None } else { self.extra_check("too_many_rows") };
         let rows = self.fetch_up_to(query, if is_single || check.is_some() { 2 } else { 1 }).await?;
         self.row_count = rows.len() as u64;
         // A handler of the errors below sees the new value.
@@ -189,7 +198,17 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
             let Some(check) = check else { return Err(error) };
             self.report(&check, error)?;
         }
-        self.assign_row(&into.targets, &shape, rows.into_iter().next()).await
+        match rows.into_iter().next() {
+            // Only a row variable needs a type for the row.
+            Some(row) if !self.is_row_variable(&into.targets) => {
+                self.check_width(&into.targets, columns.len())?;
+                self.assign_columns(&into.targets, &columns, row).await
+            }
+            row => {
+                let shape = RowShape::new(columns, query.rows.declarations())?;
+                self.assign_row(&into.targets, &shape, row).await
+            }
+        }
     }
 
     fn wrong_row_count(&mut self, count: usize, origin: &Origin) -> SqlResult<SqlError> {

@@ -44,6 +44,9 @@ pub trait Runtime: Send + Sync {
 
     fn catalog(&self) -> Arc<Catalog>;
 
+    /// The value of a custom setting, such as `plpgsql.extra_errors`.
+    fn custom_setting(&self, name: &str) -> Option<Arc<str>>;
+
     /// Resolves a type name or `table.column%TYPE`. A domain is not erased.
     fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType>;
 

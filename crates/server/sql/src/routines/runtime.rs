@@ -70,6 +70,10 @@ impl Runtime for StatementRuntime {
         self.cx.catalog()
     }
 
+    fn custom_setting(&self, name: &str) -> Option<Arc<str>> {
+        self.cx.state().settings(|settings| settings.custom(name).cloned())
+    }
+
     fn resolve_type(&self, name: &ast::TypeName) -> SqlResult<SqlType> {
         self.with_environment("", |environment| bind::bind_type(name, environment))
     }
