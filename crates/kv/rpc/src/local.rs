@@ -71,7 +71,7 @@ pub trait LocalRanges: Send + Sync + 'static {
         None
     }
 
-    /// Like [`LocalRanges::scan`] for the leading keys that are in the range. Returns their number, which is not 0.
+    /// Like [`LocalRanges::scan`] for the leading keys that are in the range. Returns their count, which is not 0.
     fn get_many(&self, _: RangeId, _: Epoch, _: LocalGets<'_>, _: ValueVisitor<'_>) -> Option<usize> {
         None
     }

@@ -53,7 +53,7 @@ pub fn scan_at_once(
     Ok((!is_refused && fenced.confirm_at_once(&ticket, at)?).then_some(page))
 }
 
-/// Reads the leading keys that are in the range, and returns their number. `None` if one would have to wait, or if `visit` has
+/// Reads the leading keys that are in the range, and returns their count. `None` if one would have to wait, or if `visit` has
 /// refused a row.
 pub fn gets_at_once(
     request: &Evaluation<'_>,
