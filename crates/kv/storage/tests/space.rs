@@ -30,19 +30,23 @@ fn filled(path: &Path) -> RocksEngine {
     engine
 }
 
+/// RocksDB adds a level above the last one when that has outgrown the size of the base level.
 #[test]
-fn small_memtables_are_not_merged_into_a_large_level() {
+fn with_small_memtables_the_base_level_has_the_size_of_one_file() {
     let folder = tempfile::tempdir().unwrap();
     let mut directory = StoreDirectory::open(folder.path()).unwrap();
     directory.set_identity(Identity { token: 1, member: None }).unwrap();
-    let options = RocksOptions { memtable_bytes: 512 << 10, ..RocksOptions::default() };
+    let options = RocksOptions { memtable_bytes: 8 << 20, ..RocksOptions::default() };
     let engine = RocksEngine::open(directory, &options).unwrap();
     let scatter = |number: u64| number.wrapping_pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
-    let value = |number: u64| (0..12).flat_map(|part| scatter(number * 12 + part)).collect::<Vec<u8>>();
-    write_all(&engine, |batch, number| batch.put(Family::Data, key(number), value(number)));
-    engine.compact(b"t", b"u");
-    let (base_level, last_level) = (engine.property(Family::Data, "rocksdb.base-level").unwrap(), 6);
-    assert!(base_level < last_level, "the rows take twice as much as four memtables");
+    let value = |number: u64| (0..100).flat_map(|part| scatter(number * 100 + part)).collect::<Vec<u8>>();
+    let base_level_after_40_megabytes_from = |first: u64| {
+        write_all(&engine, |batch, number| batch.put(Family::Data, key(first + number), value(first + number)));
+        engine.compact(b"t", b"u");
+        engine.property(Family::Data, "rocksdb.base-level").unwrap()
+    };
+    assert_eq!(base_level_after_40_megabytes_from(0), 6, "more than four memtables, but less than a file");
+    assert_eq!(base_level_after_40_megabytes_from(ENTRIES), 5, "more than a file, but less than RocksDB's default");
 }
 
 #[test]
