@@ -51,9 +51,12 @@ const NEW: usize = 1;
 
 impl Rewrite<'_> {
     pub async fn differences(&self) -> SqlResult<Sorted> {
-        let Matching { rows, mut changes, .. } = match self.match_by_new_key().await? {
-            Some(matching) => matching,
-            None => self.match_by_old_columns().await?,
+        let Matching { rows, mut changes, .. } = if self.replaces_keys() {
+            self.begin(self.scan(OLD, self.before, |entry| Ok(Some(unmatched(entry)))).await?).await?
+        } else if let Some(matching) = self.match_by_new_key().await? {
+            matching
+        } else {
+            self.match_by_old_columns().await?
         };
         for (side, rows) in rows.into_iter().enumerate() {
             let mut rows = rows.finish()?;
@@ -65,10 +68,19 @@ impl Rewrite<'_> {
         changes.finish()
     }
 
+    /// True if the consumer knows the rows only by a key that they no longer have, so that each is deleted and inserted.
+    fn replaces_keys(&self) -> bool {
+        let [old, new] = [self.old, self.new].map(|source| {
+            source.table.primary().map(|index| index.columns.iter().map(|part| part.column).collect::<Vec<_>>())
+        });
+        !self.follows_keys && self.new.table.query().is_none() && old != new
+    }
+
     /// `None` if the new primary key or replica identity does not identify the old rows.
     async fn match_by_new_key(&self) -> SqlResult<Option<Matching>> {
-        // The row ids of an incremental view follow from its rows, and later changes refer to them.
-        if self.new.table.row_id().is_some() && self.new.table.query().is_none() {
+        // A feed has row ids as its keys. Those of an incremental view follow from its rows, and later changes refer to them.
+        let has_row_id = self.new.table.row_id().is_some();
+        if has_row_id && self.follows_keys && self.new.table.query().is_none() {
             return Ok(None);
         }
         let (columns, mut has_keys) = (self.common_columns(), true);
@@ -78,6 +90,9 @@ impl Rewrite<'_> {
             let (old, mut row) = (self.old.decode(&entry.key, &entry.value)?, vec![Datum::Null; width]);
             if self.new.table.query().is_some() {
                 return self.new.encode(&old).map(unmatched).map(Some);
+            }
+            if has_row_id {
+                row[width - 1].clone_from(&old[old.len() - 1]);
             }
             let mut is_exact = true;
             for column in &columns {
