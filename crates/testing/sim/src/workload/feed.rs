@@ -1,4 +1,5 @@
-//! Follows a table with a change feed while clients write to it, truncate it, rewrite it, and alter the feed.
+//! Follows a table with a change feed while clients write to it, truncate it, rewrite it, and alter the feed. They also drop a
+//! second table of the feed or retype a column of its query, and take its privileges away, which pauses it until they resume it.
 //!
 //! In the end the feed's files are replayed. Apart from duplicates, the changes must be in commit order, each must begin
 //! with the row that the last one left, and the result must equal the table. No change may follow a resolved timestamp that
@@ -16,7 +17,7 @@ use serde_json::Value;
 use super::Shift;
 use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::sql_client::{reserve_raw_table_ids, run_once};
+use super::sql_client::{SqlClient, reserve_raw_table_ids, run_once};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
@@ -25,6 +26,20 @@ const ERRORS: PermittedErrors = PermittedErrors::new(
     "feed",
     &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNDEFINED_OBJECT, sqlstate::WRONG_OBJECT_TYPE, sqlstate::OBJECT_IN_USE],
 );
+
+/// The two roles that own the feed in turn may read its tables through `feeders`.
+const SETUP: &str = "DO $$ BEGIN
+    IF to_regclass('counters') IS NULL THEN
+        CREATE TABLE counters (id int PRIMARY KEY, n int);
+        CREATE TABLE counters_old (id int PRIMARY KEY);
+        CREATE ROLE feeders IN ROLE pg_write_server_files;
+        CREATE ROLE feeder0 IN ROLE feeders;
+        CREATE ROLE feeder1 IN ROLE feeders;
+        GRANT SELECT ON counters, counters_old TO feeders;
+    END IF;
+END $$";
+
+const GRANT: &str = "GRANT SELECT ON counters TO feeders";
 
 /// How long the feed may take to catch up after the faults, in seconds.
 const CATCH_UP_SECONDS: u32 = 60;
@@ -42,6 +57,8 @@ struct State {
     /// Each attempt to create the feed has a folder of its own, because one that has failed may have created it too.
     attempts: u64,
     folder: Option<String>,
+    /// The attempts that have not returned yet. They need the tables and the privileges.
+    creating: u32,
     acknowledged: u64,
 }
 
@@ -87,13 +104,15 @@ impl Replay {
 fn next_write(random: &mut Random) -> String {
     let (id, other) = (random.below(12), random.below(12));
     let upsert = format!("INSERT INTO counters VALUES ({id}, 0) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1");
-    match random.below(30) {
+    match random.below(34) {
         0 => format!("TRUNCATE counters; {upsert}"),
         1 => "ALTER TABLE counters ALTER n TYPE int USING n + id % 2".to_owned(),
         2 => "ALTER TABLE counters ADD IF NOT EXISTS note text DEFAULT 'new'".to_owned(),
         3 => "ALTER TABLE counters DROP IF EXISTS note".to_owned(),
         4..8 => format!("DELETE FROM counters WHERE id = {id}"),
         8..14 => format!("UPDATE counters SET n = n + 1 WHERE id >= {other}; {upsert}"),
+        14 => "ALTER TABLE counters ALTER n TYPE bigint".to_owned(),
+        15 => format!("REASSIGN OWNED BY feeder{} TO feeder{}", id % 2, 1 - id % 2),
         _ => upsert,
     }
 }
@@ -108,22 +127,70 @@ impl Feed {
         run_once(&self.world, ERRORS, gateways, node, "cairn", text).await?.ok()
     }
 
+    /// Like [`Feed::execute`], with a query for each statement in one session.
+    async fn execute_in_turn(&self, gateways: &Gateways, node: usize, statements: Vec<String>) -> Option<()> {
+        let ((gateway, server), world) = (gateways.get_sql(node)?, self.world.clone());
+        let work = async move {
+            let (mut client, mut outcome) = (SqlClient::connect(&world, ERRORS, &server).await.ok()?, Ok(()));
+            for statement in statements {
+                if outcome.is_ok() {
+                    outcome = client.run(&statement).await;
+                }
+            }
+            client.session.close().await;
+            outcome.ok()
+        };
+        gateway.run(work).await?
+    }
+
+    fn has_feed(&self) -> bool {
+        let state = self.state.lock();
+        state.folder.is_some() && state.creating == 0
+    }
+
+    /// Grants the privilege again, and resumes the feeds that its loss has paused.
+    async fn resume(&self, gateways: &Gateways, node: usize) -> Option<()> {
+        self.execute(gateways, node, GRANT).await?;
+        let (gateway, server) = gateways.get_sql(node)?;
+        let jobs = server.jobs()?.clone();
+        let (active, _) = gateway.run(async move { jobs.active().await }).await?.ok()?;
+        for job in active {
+            let is_denied = job.error.is_some_and(|error| error.sqlstate == sqlstate::INSUFFICIENT_PRIVILEGE);
+            if is_denied && job.kind == "changefeed" {
+                self.execute(gateways, node, &format!("RESUME JOB {}", job.id)).await?;
+            }
+        }
+        Some(())
+    }
+
     async fn step(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
         let node = random.below(gateways.len() as u64) as usize;
         if !self.state.lock().has_table {
             reserve_raw_table_ids(gateways, node).await?;
-            let create = "CREATE TABLE IF NOT EXISTS counters (id int PRIMARY KEY, n int)";
-            self.execute(gateways, node, create).await?;
+            self.execute(gateways, node, SETUP).await?;
             self.state.lock().has_table = true;
         } else if self.state.lock().folder.is_none() && random.chance(0.3) {
             let folder = {
                 let mut state = self.state.lock();
-                state.attempts += 1;
+                (state.attempts, state.creating) = (state.attempts + 1, state.creating + 1);
                 format!("feed{}", state.attempts)
             };
-            let create = format!("CREATE CHANGEFEED FOR TABLE counters INTO 'file:{folder}' WITH (resolved = '1s')");
-            self.execute(gateways, node, &create).await?;
-            self.state.lock().folder.get_or_insert(folder);
+            let into = format!("INTO 'file:{folder}' WITH (resolved = '1s')");
+            let create = match random.chance(0.5) {
+                true => format!("CREATE CHANGEFEED FOR TABLE counters, counters_old {into}"),
+                false => format!("CREATE CHANGEFEED {into} AS SELECT id, n + 0 AS n FROM counters WHERE n >= 0"),
+            };
+            let created = self.execute_in_turn(gateways, node, vec!["SET ROLE feeder0".to_owned(), create]).await;
+            let mut state = self.state.lock();
+            state.creating -= 1;
+            created?;
+            state.folder.get_or_insert(folder);
+        } else if self.has_feed() && random.chance(0.02) {
+            self.execute(gateways, node, "DROP TABLE IF EXISTS counters_old").await?;
+        } else if self.has_feed() && random.chance(0.02) {
+            self.execute(gateways, node, "REVOKE SELECT ON counters FROM feeders").await?;
+        } else if self.has_feed() && random.chance(0.1) {
+            self.resume(gateways, node).await?;
         } else if self.state.lock().folder.is_some() && random.chance(0.02) {
             // The feed is among the first jobs. The statement fails for the others.
             let (job, seconds) = (1 + random.below(3), 1 + random.below(2));
@@ -157,6 +224,7 @@ impl Feed {
         let store = Store::of_url("file:", server.external_dir(), false).ok()?;
         let mut rows: Vec<String> = Vec::new();
         for _ in 0..CATCH_UP_SECONDS {
+            self.resume(gateways, node).await?;
             let Some(replay) = self.replay(&store, folder).await else { return Some(()) };
             rows = replay.rows.iter().map(|(id, n)| format!("{id}={n}")).collect();
             if replay.resolved >= end.0 {
