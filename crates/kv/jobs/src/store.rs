@@ -179,8 +179,16 @@ impl Jobs {
         if job.is_finished() { Err(wrong_state(&job)) } else { Ok(details) }
     }
 
-    /// Replaces the arguments `old` of a running or paused job, which then starts again from its checkpoint.
-    pub async fn replace_details(&self, id: u64, old: &Bytes, new: &Bytes, description: &str) -> SqlResult<()> {
+    /// Replaces the arguments `old` of a running or paused job, which then starts again from its checkpoint. `change`
+    /// adjusts its record.
+    pub async fn replace_details(
+        &self,
+        id: u64,
+        old: &Bytes,
+        new: &Bytes,
+        change: impl Fn(&mut Job) + Sync,
+    ) -> SqlResult<()> {
+        let change = &change;
         self.retry(|| async move {
             let update = self.lock(id).await?.filter(|update| update.job.state() != JobState::Reverting);
             let Some(mut update) = update else { return Err(wrong_state(&self.get(id).await?)) };
@@ -188,12 +196,34 @@ impl Jobs {
                 return Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("job {id} was altered concurrently")));
             }
             update.txn.put(Index::Details.key(id), Some(new.clone()), true)?;
-            (update.job.description, update.job.error) = (abridged(description), None);
+            change(&mut update.job);
             // The lease ends but keeps its expiry, so the runner has noticed before another one begins.
             update.job.epoch += 1;
             update.commit().await.map(drop)
         })
         .await
+    }
+
+    /// The latest arguments of jobs, with the changes of the caller's transaction. `None` for a job that has finished.
+    pub async fn details_in(txn: &Transaction, ids: &[u64]) -> SqlResult<Vec<Option<Bytes>>> {
+        let keys: Vec<Key> = ids.iter().map(|id| Index::Details.key(*id)).collect();
+        Ok(txn.get_latest(txn.snapshot(), &keys, None).await?)
+    }
+
+    /// Like [`Jobs::replace_details`], in the caller's transaction. `change` gets the latest arguments, and returns the new ones.
+    /// It is not called for a job that has ended.
+    pub async fn replace_details_in(
+        txn: &Transaction,
+        id: u64,
+        change: impl FnOnce(&mut Job, Bytes) -> SqlResult<Bytes>,
+    ) -> SqlResult<()> {
+        let keys = [Index::Active.key(id), Index::Details.key(id)];
+        let mut rows = txn.get_latest(txn.snapshot(), &keys, Some(LOCK)).await?.into_iter().flatten();
+        let (Some(row), Some(details)) = (rows.next(), rows.next()) else { return Ok(()) };
+        let mut job: Job = decode(row)?;
+        txn.put(Index::Details.key(id), Some(change(&mut job, details)?), true)?;
+        job.epoch += 1;
+        write(txn, &job)
     }
 
     /// Waits until a job has finished. It continues to wait while the cluster is unavailable.
@@ -365,6 +395,13 @@ impl JobUpdate {
     /// Ends one run of a recurring job.
     pub fn run_again_at(&mut self, unix_ms: u64) {
         (self.job.next_run_ms, self.job.crashes, self.job.retries) = (Some(unix_ms), 0, None);
+        self.job.revoke_lease();
+    }
+
+    /// Pauses the job until an operator has removed the cause of `error`.
+    pub fn pause(&mut self, error: &SqlError) {
+        self.job.set_state(JobState::Paused);
+        (self.job.error, self.job.crashes) = (Some(error.into()), 0);
         self.job.revoke_lease();
     }
 

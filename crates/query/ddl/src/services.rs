@@ -143,10 +143,16 @@ pub struct DatabaseCopy<'a> {
     pub may_branch: bool,
 }
 
-/// Logical replication: the slots that read this database, and the subscriptions that write to it.
+/// Change streams: the slots and feeds that read this database, and the subscriptions that write to it.
 pub trait Replication: Send + Sync {
     /// The output plugin of each replication slot of a database.
     fn slot_plugins(&self, database: Oid) -> BoxFuture<'_, SqlResult<Vec<String>>>;
+
+    /// The jobs of the change feeds that a role owns, in any database.
+    fn feeds_of(&self, role: Oid) -> BoxFuture<'_, SqlResult<Vec<u64>>>;
+
+    /// Gives the change feeds that `roles` own in this database to another role, in the transaction.
+    fn reassign_feeds<'a>(&'a self, catalog: &'a Catalog, roles: &'a [Oid], to: Oid) -> BoxFuture<'a, SqlResult<()>>;
 
     /// Fails unless a subscription can use this connection string.
     fn check_connection(&self, conninfo: &str) -> SqlResult<()>;

@@ -99,7 +99,7 @@ fn a_webhook_gets_a_refused_batch_again_and_its_secrets_are_not_listed() {
     let value = &serve(&listener, "200 OK").1[0]["value"];
     assert_eq!((&value["before"], &value["after"]), (&json!({"id": 1, "n": 1}), &json!({"id": 1, "n": 2})));
     psql(url, "REVOKE SELECT ON t FROM ann");
-    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
+    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "paused\n");
 }
 
 #[test]
@@ -162,15 +162,15 @@ fn a_swap_of_unique_values_is_published_as_an_update() {
 
 #[test]
 fn a_feed_that_is_behind_sends_nothing_after_a_revocation() {
-    fails_while_behind("REVOKE SELECT ON t FROM ann");
+    pauses_while_behind("REVOKE SELECT ON t FROM ann");
 }
 
 #[test]
 fn a_feed_of_a_dropped_table_still_needs_the_right_to_write_files() {
-    fails_while_behind("DROP TABLE t; REVOKE pg_write_server_files FROM ann");
+    pauses_while_behind("DROP TABLE t; REVOKE pg_write_server_files FROM ann");
 }
 
-fn fails_while_behind(revocation: &str) {
+fn pauses_while_behind(revocation: &str) {
     let operator = Operator::new();
     let url = &operator.node.url;
     psql(
@@ -185,11 +185,11 @@ fn fails_while_behind(revocation: &str) {
     let (connection, _) = listener.accept().unwrap();
     psql(url, revocation);
     drop(connection);
-    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
+    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "paused\n");
 }
 
 #[test]
-fn a_feed_fails_when_its_creator_may_no_longer_write_files() {
+fn a_feed_pauses_when_its_owner_may_no_longer_write_files() {
     let operator = Operator::new();
     let url = &operator.node.url;
     psql(
@@ -198,5 +198,5 @@ fn a_feed_fails_when_its_creator_may_no_longer_write_files() {
     );
     operator.prints("psql -XU ann -c \"CREATE CHANGEFEED FOR TABLE t INTO 'file:t'\"", "job_id");
     psql(url, "REVOKE pg_write_server_files FROM ann");
-    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "failed\n");
+    wait_for(url, "SELECT state FROM cairn.jobs WHERE kind = 'changefeed'", "paused\n");
 }

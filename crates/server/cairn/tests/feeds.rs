@@ -161,7 +161,8 @@ fn kafka_gets_a_token_and_compressed_batches() {
     let create = |password: &str| {
         format!(
             "CREATE CHANGEFEED FOR TABLE t INTO 'kafka://{}' WITH (compression = gzip, sasl_mechanism = oauthbearer,
-                 sasl_token_url = '{tokens}', sasl_scope = 'x y', sasl_user = a, sasl_password = '{password}')",
+                 sasl_token_url = '{tokens}', sasl_scope = 'x y', sasl_user = a, sasl_password = '{password}',
+                 sasl_extensions = 'logicalCluster=lkc-1, pool=p')",
             broker.lock().address
         )
     };
@@ -169,7 +170,11 @@ fn kafka_gets_a_token_and_compressed_batches() {
     operator.fails_with(&format!("psql -Xc \"{}\"", create("wrong")), "gave no token: it answered 401");
     psql(&operator.node.url, &create("b"));
     wait_until(|| !broker.lock().partitions[0].is_empty());
-    assert!(broker.lock().login.contains("auth=Bearer ticket"));
+    assert!(broker.lock().login.contains("auth=Bearer ticket\x01logicalCluster=lkc-1\x01pool=p\x01\x01"));
+    for bad in ["auth=x", "a_b=c", "pool"] {
+        let create = create("b").replace("pool=p", bad);
+        operator.fails_with(&format!("psql -Xc \"{create}\""), "sasl_extensions must be");
+    }
 }
 
 #[test]
@@ -221,7 +226,7 @@ fn the_statements_try_the_destination_and_check_their_options() {
         fails(&format!("ALTER CHANGEFEED {job} {change}"), error);
     }
     let redirect = format!("ALTER CHANGEFEED {job} INTO 'file:out'");
-    operator.fails_with(&format!("psql -XU ann -c \"{redirect}\""), "the creator of change feed");
+    operator.fails_with(&format!("psql -XU ann -c \"{redirect}\""), "the owner of change feed");
     psql(url, &format!("CANCEL JOB {job}"));
     fails(&redirect, "is in state");
 }

@@ -7,6 +7,7 @@ mod branches;
 mod catalog_cache;
 mod catalog_changes;
 mod catalog_upgrade;
+mod change_feeds;
 mod clearing;
 mod cluster;
 mod colocation;

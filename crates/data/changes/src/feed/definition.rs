@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use catalog::builtin::roles::WRITE_SERVER_FILES;
+use bytes::Bytes;
+use catalog::builtin::roles::{READ_ALL_DATA, WRITE_SERVER_FILES};
 use catalog::{Catalog, Privileges, Securable, Table};
+use functions::Expr;
+use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -44,6 +47,9 @@ pub struct FeedTable {
     /// The composite types in the expressions, by the OIDs of their relations.
     #[prost(btree_map = "uint32, message", tag = "5")]
     pub row_types: BTreeMap<u32, Attributes>,
+    /// The names that the columns in the expressions had when those were bound, by id. Cluster version 9 adds it.
+    #[prost(btree_map = "uint32, string", tag = "6")]
+    pub names: BTreeMap<u32, String>,
 }
 
 /// The attributes that a composite type had when the feed was created, in order.
@@ -98,6 +104,9 @@ pub struct Destination {
     /// A file of certificate revocation lists in the external directory.
     #[prost(string, optional, tag = "12")]
     pub crl_file: Option<String>,
+    /// The extensions of OAUTHBEARER, as `key=value,…`. Cluster version 9 adds it.
+    #[prost(string, optional, tag = "13")]
+    pub sasl_extensions: Option<String>,
 }
 
 impl std::fmt::Debug for Destination {
@@ -107,27 +116,39 @@ impl std::fmt::Debug for Destination {
 }
 
 impl Feed {
-    /// Fails if the table is gone, or the creator of the feed may not send its rows.
-    pub(super) fn permitted<'c>(&self, followed: &FeedTable, catalog: &'c Catalog) -> SqlResult<&'c Table> {
-        let table = followed.readable(catalog, Oid(self.owner))?;
-        self.require_file_access(catalog).map(|()| table)
+    pub(super) fn from_stored(details: Bytes) -> SqlResult<Feed> {
+        Feed::decode(details).map_err(corrupt)
     }
 
-    /// The membership does not depend on a database.
-    fn require_file_access(&self, catalog: &Catalog) -> SqlResult<()> {
-        if !catalog.principal(Oid(0), Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
-            let message = "the creator of the change feed lacks the privileges of the pg_write_server_files role";
+    /// Its tables that exist under `catalog`.
+    pub(super) fn tables_in<'c>(&self, catalog: &'c Catalog) -> Vec<&'c Table> {
+        self.tables.iter().filter_map(|followed| catalog.table(Oid(followed.oid))).collect()
+    }
+
+    /// Fails unless the owner may send the rows of the tables that still exist. The privileges of today also apply to earlier
+    /// changes, so a feed that is behind stops at once, and continues once they are granted again.
+    pub fn check_privileges(&self, now: &Catalog) -> SqlResult<()> {
+        let mut remaining = self.tables.iter().filter(|followed| now.table(Oid(followed.oid)).is_some());
+        remaining.try_for_each(|followed| followed.readable(now, Oid(self.owner)).map(drop))?;
+        // The membership does not depend on a database.
+        if !now.principal(Oid(0), Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
+            let message = "the owner of the change feed lacks the privileges of the pg_write_server_files role";
             return Err(SqlError::permission_denied(message));
         }
         Ok(())
     }
 
-    /// Fails if the creator has lost a privilege, which a feed that is behind would notice only when it reaches that time.
-    /// A table that has been dropped has no grants to check, so its last changes are still sent.
-    pub(super) fn check_current_privileges(&self, now: &Catalog) -> SqlResult<()> {
-        let mut remaining = self.tables.iter().filter(|followed| now.table(Oid(followed.oid)).is_some());
-        remaining.try_for_each(|followed| followed.readable(now, Oid(self.owner)).map(drop))?;
-        self.require_file_access(now)
+    /// Fails unless the owner may send a change of a table that has been dropped since. It has no grants any more, so those
+    /// at the time of the change count.
+    pub(super) fn check_dropped(&self, table: &Table, then: &Catalog, now: &Catalog) -> SqlResult<()> {
+        let [then, now] = [then, now].map(|catalog| catalog.principal(table.database, Oid(self.owner)));
+        let may_read =
+            then.has(&Securable::Relation(table.oid), Privileges::SELECT) || now.has_privileges_of(READ_ALL_DATA);
+        if may_read && (!then.is_subject_to_policies(table) || now.has_attribute(|role| role.bypass_rls)) {
+            return Ok(());
+        }
+        let message = format!("permission denied for the last changes of the dropped table \"{}\"", table.name);
+        Err(SqlError::permission_denied(message).with_hint("Give the feed to a superuser with ALTER CHANGEFEED."))
     }
 }
 
@@ -138,12 +159,20 @@ impl FeedTable {
         let table = catalog.table(Oid(self.oid)).ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_TABLE, message()))?;
         let principal = catalog.principal(table.database, role);
         principal.require(&Securable::Relation(table.oid), Privileges::SELECT)?;
-        let is_exempt = principal.has_attribute(|role| role.bypass_rls)
-            || !table.force_row_security && principal.has_privileges_of(table.owner);
-        if table.row_security && !is_exempt {
+        if principal.is_subject_to_policies(table) {
             let message = format!("a change feed would bypass the row-level security of table \"{}\"", table.name);
             return Err(SqlError::permission_denied(message));
         }
         Ok(table)
     }
+
+    /// The expressions of its columns and of its filter.
+    pub(super) fn expressions(&self) -> Vec<Expr> {
+        let encoded = self.columns.iter().map(|column| &column.expr).chain(&self.filter);
+        encoded.filter_map(|bytes| Expr::decode(bytes).ok()).collect()
+    }
+}
+
+pub(super) fn corrupt<E>(_: E) -> SqlError {
+    SqlError::new(sqlstate::DATA_CORRUPTED, "a change feed cannot be decoded")
 }

@@ -81,7 +81,7 @@ impl<'s> Delivery<'s> {
     }
 
     async fn attempt(&mut self) -> SqlResult<()> {
-        self.feed.check_current_privileges(&*self.service.catalogs.latest(None).await?)?;
+        self.feed.check_privileges(&*self.service.catalogs.latest(None).await?)?;
         let (first, batch) = self.outbox.batch();
         let outcome = sink::send(&self.service.env, &mut *self.sink, first, batch).await;
         if outcome.is_ok() && self.pause.take().is_some() {

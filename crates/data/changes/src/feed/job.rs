@@ -7,19 +7,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use catalog::{Catalog, Privileges, Securable};
 use env::{BoxFuture, Mono};
-use jobs::{Job, JobKind, Lease, NewJob, protection_owner};
+use jobs::{Job, JobKind, JobState, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
-use super::definition::Feed;
+use super::definition::{Feed, corrupt};
 use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
 use super::sink::{self, Message};
 use super::upgrade;
 use crate::service::Service;
-use crate::stream::{Change, ChangeStream, Event, TableScan, TableSource, Truncated};
+use crate::stream::{Change, ChangeStream, Event, Round, TableScan, TableSource, Truncated};
 
 pub const JOB_KIND: &str = "changefeed";
 
@@ -43,6 +43,14 @@ pub fn position(job: &Job) -> Option<Timestamp> {
     Checkpoint::decode(job.checkpoint.clone()).ok()?.position.map(Timestamp)
 }
 
+/// Copies the owner of a feed into the record of its job.
+pub(super) fn show_owner(job: &mut Job, feed: &Feed, catalog: &Catalog) {
+    job.role = Some(feed.owner);
+    if let Some(role) = catalog.role_by_oid(Oid(feed.owner)) {
+        job.user.clone_from(&role.name);
+    }
+}
+
 pub struct FeedJobs(pub Arc<Service>);
 
 impl Feed {
@@ -55,13 +63,22 @@ impl Feed {
     /// The definition of an unfinished feed, and its stored form for [`Feed::replace`].
     pub async fn load(service: &Service, id: u64) -> SqlResult<(Feed, Bytes)> {
         let stored = service.jobs.details_of(JOB_KIND, id).await?;
-        Ok((Feed::decode(stored.clone()).map_err(corrupt)?, stored))
+        Ok((Feed::from_stored(stored.clone())?, stored))
     }
 
-    /// Makes the job continue from its checkpoint with this definition.
+    /// Makes the job continue from its checkpoint with this definition, also if an error has paused it.
     pub async fn replace(&self, service: &Service, id: u64, stored: &Bytes) -> SqlResult<()> {
         let (details, description) = (Bytes::from(self.encode_to_vec()), self.describe(service)?);
-        service.jobs.replace_details(id, stored, &details, &description).await
+        let catalog = service.catalogs.latest(None).await?;
+        let change = |job: &mut Job| {
+            if job.error.take().is_some() {
+                job.set_state(JobState::Running);
+                (job.next_run_ms, job.crashes) = (None, 0);
+            }
+            job.description = jobs::abridged(&description);
+            show_owner(job, self, &catalog);
+        };
+        service.jobs.replace_details(id, stored, &details, change).await
     }
 
     /// Fails if the URL and the options do not fit together.
@@ -74,9 +91,11 @@ impl Feed {
     pub async fn create(&self, service: &Service, user: &str) -> SqlResult<u64> {
         let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
         let then = service.catalog_at(Timestamp(self.start)).await?;
-        self.projections(&then)?;
-        // The statement has checked today's schemas. The tables may have been in other ones at the start timestamp.
-        for table in self.tables.iter().filter_map(|followed| then.table(Oid(followed.oid))) {
+        let now = service.catalogs.latest(None).await?;
+        self.projections(&then, &now)?;
+        // The statement has checked today's tables and schemas, which may differ from those at the start timestamp.
+        for followed in &self.tables {
+            let table = followed.readable(&then, Oid(self.owner))?;
             let principal = then.principal(table.database, Oid(self.owner));
             principal.require(&Securable::Schema(table.schema), Privileges::USAGE)?;
         }
@@ -94,7 +113,7 @@ impl Feed {
     /// Protects the history of the feed's tables from `at` on.
     async fn protect(&self, service: &Service, job: u64, at: Timestamp) -> SqlResult<()> {
         let catalog = service.catalog_at(at).await?;
-        let tables: Vec<_> = self.tables.iter().filter_map(|table| catalog.table(types::Oid(table.oid))).collect();
+        let tables = self.tables_in(&catalog);
         let Some(database) = tables.first().map(|table| table.database) else { return Ok(()) };
         // Any table of the database may become a partition.
         let is_fixed = tables.iter().all(|table| table.partition_scheme().is_none());
@@ -104,42 +123,69 @@ impl Feed {
     }
 }
 
+impl FeedJobs {
+    async fn deliver(&self, job: &Job, details: Bytes) -> SqlResult<()> {
+        let (service, lease) = (&self.0, job.lease());
+        let feed = Arc::new(Feed::from_stored(details.clone())?);
+        // The record of an upgraded feed may lack the role.
+        let role = Some(feed.owner);
+        let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
+        let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
+        let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
+        feed.protect(service, job.id, position).await?;
+        let complete = upgrade::completed(&feed, service, job, position).await?;
+        if complete != *feed {
+            return complete.replace(service, job.id, &details).await;
+        }
+        let (now, latest) = (service.now().await?, service.catalogs.latest(None).await?);
+        feed.check_privileges(&latest)?;
+        let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
+        let interval =
+            feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
+        let delivery = Delivery::new(service, lease, sink, &feed, checkpoint.skipped);
+        let mut run = FeedRun {
+            service,
+            feed: feed.clone(),
+            lease,
+            delivery,
+            catalog: None,
+            projections: BTreeMap::new(),
+            position,
+            interval,
+            stored_at: service.env.now(),
+            now_ms: now.unix_ms(),
+            latest,
+        };
+        if checkpoint.position.is_none() && !run.feed.skips_scan {
+            run.scan(checkpoint.scanned).await?;
+        }
+        // The job starts again without the dropped tables, so that it no longer needs their topics.
+        let (catalog, mut rest) = (run.follow().await?, Feed::clone(&feed));
+        rest.tables.retain(|followed| catalog.table(Oid(followed.oid)).is_some());
+        if !rest.tables.is_empty() {
+            return rest.replace(service, job.id, &details).await;
+        }
+        let error = SqlError::new(sqlstate::UNDEFINED_TABLE, "all tables of the change feed have been dropped")
+            .with_detail("Their last changes were delivered.");
+        service.jobs.update(lease, |update| update.revert(Some(&error))).await.map(drop)
+    }
+}
+
 impl JobKind for FeedJobs {
     fn run<'a>(&'a self, job: &'a Job, details: Bytes) -> BoxFuture<'a, SqlResult<()>> {
         Box::pin(async move {
-            let (service, lease) = (&self.0, job.lease());
-            let feed = Arc::new(Feed::decode(details.clone()).map_err(corrupt)?);
-            // The record of an upgraded feed may lack the role.
-            let role = Some(feed.owner);
-            let stored = service.jobs.update(lease, |update| update.job.role = role).await?.checkpoint;
-            let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
-            let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
-            feed.protect(service, job.id, position).await?;
-            let complete = upgrade::with_row_types(&feed, service, job, position).await?;
-            if complete != *feed {
-                return complete.replace(service, job.id, &details).await;
-            }
-            let now = service.now().await?;
-            let sink = sink::open(service, &feed, &format!("{}-{:06}-{:020}", job.id, lease.epoch, now.0))?;
-            let interval =
-                feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
-            let delivery = Delivery::new(service, lease, sink, &feed, checkpoint.skipped);
-            let (projections, stored_at) = (BTreeMap::new(), service.env.now());
-            let mut run = FeedRun {
-                service,
-                feed: feed.clone(),
-                lease,
-                delivery,
-                catalog: None,
-                projections,
-                interval,
-                stored_at,
-                now_ms: now.unix_ms(),
+            // A job that fails releases its history, so it does so only if that is lost already.
+            let mut error = match self.deliver(job, details).await {
+                Err(error) if !jobs::is_transient(&error) && error.state() != sqlstate::SNAPSHOT_TOO_OLD => error,
+                outcome => return outcome,
             };
-            if checkpoint.position.is_none() && !run.feed.skips_scan {
-                run.scan(checkpoint.scanned).await?;
-            }
-            run.follow(position).await
+            let id = job.id;
+            error.0.hint.get_or_insert_with(|| {
+                format!("Remove the cause and run RESUME JOB {id}, or change the feed with ALTER CHANGEFEED {id}.")
+            });
+            self.0.jobs.update(job.lease(), |update| update.pause(&error)).await?;
+            tracing::warn!(job = id, %error, "a change feed has paused");
+            Ok(())
         })
     }
 
@@ -156,11 +202,15 @@ struct FeedRun<'s> {
     /// The version that `projections` belongs to.
     catalog: Option<Arc<Catalog>>,
     projections: BTreeMap<Oid, Vec<Projection>>,
+    /// The changes up to this timestamp have been handed to `delivery`.
+    position: Timestamp,
     /// The time between checkpoints, and that of the last one.
     interval: Duration,
     stored_at: Mono,
     /// The time of the current round, for the envelope.
     now_ms: u64,
+    /// The catalog at that time, under which the owner has the privileges that the feed needs.
+    latest: Arc<Catalog>,
 }
 
 impl FeedRun<'_> {
@@ -168,8 +218,8 @@ impl FeedRun<'_> {
     async fn scan(&mut self, mut scanned: Vec<u8>) -> SqlResult<()> {
         let (txn, at) = (&self.service.txn, Timestamp(self.feed.start));
         let catalog = self.service.catalog_at(at).await?;
-        let sources =
-            self.feed.projections(&catalog)?.into_iter().filter_map(|it| TableSource::new(it.table, &catalog));
+        let projections = self.feed.projections(&catalog, &self.latest)?;
+        let sources = projections.into_iter().filter_map(|it| TableSource::new(it.table, &catalog));
         let sources: BTreeMap<_, TableSource> = sources.map(|source| (source.storage, source)).collect();
         for source in sources.values() {
             let (span, resume) = (source.span(), Key::from([&scanned[..], &[0]].concat()));
@@ -187,31 +237,65 @@ impl FeedRun<'_> {
         self.store(Some(at), Vec::new()).await
     }
 
-    async fn follow(&mut self, position: Timestamp) -> SqlResult<()> {
+    /// Sends the changes until one of the tables is dropped, and returns the catalog at the checkpoint after that.
+    async fn follow(&mut self) -> SqlResult<Arc<Catalog>> {
         let owner = protection_owner(self.lease.job);
-        let mut stream = ChangeStream::new(self.service, &owner, self.feed.clone(), position);
+        let mut stream = ChangeStream::new(self.service, &owner, self.feed.clone(), self.position);
         let mut announced = Timestamp::ZERO;
         loop {
             let mut round = stream.next_round().await?;
-            if !round.is_empty() {
-                self.now_ms = self.service.now().await?.unix_ms();
-            }
-            while let Some(event) = round.next().await? {
-                self.add_event(event).await?;
+            if let Err(error) = self.add_round(&mut round).await {
+                // A query that an operator gives the paused feed then applies only from here on.
+                if !jobs::is_transient(&error) {
+                    self.store(Some(self.position), Vec::new()).await?;
+                }
+                return Err(error);
             }
             self.delivery.flush().await?;
-            if !self.is_checkpoint_due() {
+            let (resolved, catalog) = (round.resolved(), round.catalog());
+            let has_lost_table = self.feed.tables_in(&catalog).len() < self.feed.tables.len();
+            if !self.is_checkpoint_due() && !has_lost_table {
                 continue;
             }
-            let resolved = round.resolved();
             self.store(Some(resolved), Vec::new()).await?;
             self.service.advance_protection(&owner, resolved).await?;
-            if self.feed.resolved_ms.is_some_and(|ms| resolved.unix_ms() - announced.unix_ms() >= ms) {
+            if self.feed.resolved_ms.is_some_and(|ms| has_lost_table || resolved.unix_ms() - announced.unix_ms() >= ms)
+            {
                 announced = resolved;
                 self.delivery.add(|| Ok(vec![Message::resolved(resolved)])).await?;
                 self.delivery.flush().await?;
             }
+            if has_lost_table {
+                return Ok(catalog);
+            }
         }
+    }
+
+    /// Fails if the feed lacks a privilege or its query does not fit, even if no row has changed.
+    async fn add_round(&mut self, round: &mut Round) -> SqlResult<()> {
+        let now = self.service.txn.timestamp().await?;
+        self.now_ms = now.at.unix_ms();
+        self.latest = self.service.catalogs.at(now, None).await?;
+        self.feed.check_privileges(&self.latest)?;
+        while let Some(event) = round.next().await? {
+            self.position = event.at.before();
+            self.add_event(event).await?;
+        }
+        self.position = round.resolved();
+        self.project(&round.catalog())
+    }
+
+    /// Makes `projections` those under `catalog`.
+    fn project(&mut self, catalog: &Arc<Catalog>) -> SqlResult<()> {
+        if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
+            let projections = self.feed.projections(catalog, &self.latest)?;
+            self.projections.clear();
+            for projection in projections {
+                self.projections.entry(projection.table.oid).or_default().push(projection);
+            }
+            self.catalog = Some(catalog.clone());
+        }
+        Ok(())
     }
 
     async fn add_event(&mut self, Event { at, catalog, change }: Event) -> SqlResult<()> {
@@ -236,14 +320,11 @@ impl FeedRun<'_> {
         operation: Operation<'_>,
         at: Timestamp,
     ) -> SqlResult<()> {
-        if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
-            self.projections.clear();
-            for projection in self.feed.projections(catalog)? {
-                self.projections.entry(projection.table.oid).or_default().push(projection);
-            }
-            self.catalog = Some(catalog.clone());
-        }
+        self.project(catalog)?;
         for projection in self.projections.get(&table).into_iter().flatten() {
+            if self.latest.table(projection.named.oid).is_none() {
+                self.feed.check_dropped(&projection.named, catalog, &self.latest)?;
+            }
             self.delivery.add(|| projection.messages(operation, at, self.now_ms)).await?;
         }
         Ok(())
@@ -269,8 +350,4 @@ impl FeedRun<'_> {
         self.stored_at = self.service.env.now();
         Ok(())
     }
-}
-
-fn corrupt(_: prost::DecodeError) -> SqlError {
-    SqlError::new(sqlstate::DATA_CORRUPTED, "a change feed cannot be decoded")
 }

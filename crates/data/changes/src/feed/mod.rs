@@ -9,15 +9,20 @@
 //!
 //! Two duplicates can still follow a resolved timestamp: a request of a stalled node that has lost the job, and one
 //! that the destination stores after it has timed out.
+//!
+//! A feed that cannot follow a change of the schema or of its privileges pauses its job, which keeps its history.
 
 mod definition;
 mod delivery;
 mod job;
 mod outbox;
+mod ownership;
 mod projection;
+mod query;
 mod row_types;
 mod sink;
 mod upgrade;
 
 pub use self::definition::{Destination, Feed, FeedColumn, FeedTable};
 pub use self::job::{FeedJobs, JOB_KIND, position};
+pub use self::ownership::{owned_by, reassign};

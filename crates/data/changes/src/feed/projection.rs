@@ -6,10 +6,11 @@ use catalog::{Catalog, ColumnDescriptor, SearchPath, StoredExpr, Table};
 use functions::Expr;
 use keyspace::Timestamp;
 use serde_json::Value;
-use sqlstate::{SqlError, SqlResult};
-use types::{EvalContext, FunctionId, Row, SqlType};
+use sqlstate::SqlResult;
+use types::{EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::definition::{Feed, FeedTable};
+use super::query::Query;
 use super::sink::{Message, MessageKind, describe_row};
 use crate::stream::{Selection, TextStyle};
 
@@ -48,6 +49,8 @@ struct Image {
 /// How the rows of a table, or of one of its partitions, appear under one version of the catalog.
 pub(super) struct Projection {
     pub table: Table,
+    /// The table that the feed names, which may be an ancestor of `table`.
+    pub named: Table,
     catalog: Arc<Catalog>,
     topic: Arc<str>,
     /// The members of `source` that name the table.
@@ -61,12 +64,14 @@ pub(super) struct Projection {
 struct Object(Vec<(String, Expr)>);
 
 impl Feed {
-    pub(super) fn projections(&self, catalog: &Arc<Catalog>) -> SqlResult<Vec<Projection>> {
+    /// `now` is the latest catalog. A table that `catalog` lacks has no projection.
+    pub(super) fn projections(&self, catalog: &Arc<Catalog>, now: &Catalog) -> SqlResult<Vec<Projection>> {
         let mut projections = Vec::new();
         for followed in &self.tables {
-            let named = self.permitted(followed, catalog)?;
+            let Some(named) = catalog.table(Oid(followed.oid)) else { continue };
+            let query = Query::new(followed, named, catalog, now)?;
             for table in catalog.partition_tree(named).into_iter().filter(|table| table.stores_rows()) {
-                projections.push(Projection::new(catalog, followed, named, table)?);
+                projections.push(Projection::new(catalog, followed, &query, named, table)?);
             }
         }
         Ok(projections)
@@ -75,54 +80,48 @@ impl Feed {
 
 impl Selection for Feed {
     fn tables(&self, catalog: &Catalog) -> SqlResult<Vec<Table>> {
-        Ok(self.projections(&Arc::new(catalog.clone()))?.into_iter().map(|projection| projection.table).collect())
+        let trees = self.tables_in(catalog).into_iter().flat_map(|named| catalog.partition_tree(named));
+        Ok(trees.filter(|table| table.stores_rows()).cloned().collect())
     }
 }
 
 impl Projection {
-    fn new(catalog: &Arc<Catalog>, followed: &FeedTable, named: &Table, table: &Table) -> SqlResult<Projection> {
+    fn new(
+        catalog: &Arc<Catalog>,
+        followed: &FeedTable,
+        query: &Query,
+        named: &Table,
+        table: &Table,
+    ) -> SqlResult<Projection> {
         let columns: Vec<&ColumnDescriptor> = table.row_columns().collect();
         let position = |name: &str| columns.iter().position(|column| column.name == name);
         let plain = |column: &ColumnDescriptor| {
             let index = position(&column.name)?;
             Some((column.name.clone(), Expr::Column { index, ty: columns[index].ty }))
         };
-        let resolve = |encoded: &[u8]| {
-            let stored = Expr::decode(encoded).ok().map(StoredExpr::new);
-            let mut expr = stored.and_then(|stored| stored.over(|id| position(&named.column(id)?.name)).ok());
-            if let Some(expr) = &mut expr {
-                if !followed.follow_row_types(expr, catalog) {
-                    let message =
-                        format!("a composite type that the change feed of \"{}\" uses has changed", named.name);
-                    let error = SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
-                    return Err(error.with_hint("Create the change feed again."));
-                }
-                table.expand_virtual_columns(expr, 0)?;
-                expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
-            }
-            let mut is_retyped =
-                |part: &Expr| matches!(part, Expr::Column { index, ty } if columns[*index].ty.oid != ty.oid);
-            expr.filter(|expr| !expr.any(&mut is_retyped)).ok_or_else(|| {
-                let message =
-                    format!("a column of \"{}\" that the change feed uses was dropped or has another type", named.name);
-                SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-            })
+        let resolve = |stored: &StoredExpr| -> SqlResult<Expr> {
+            let mut expr = stored.over(|id| position(&named.column(id)?.name))?;
+            table.expand_virtual_columns(&mut expr, 0)?;
+            expr.restore_part_types(&catalog.definitions(&SearchPath::empty(table.database)));
+            Ok(expr)
         };
-        let value = match &followed.columns[..] {
-            [] => named.visible_columns().filter(|column| !column.is_virtual).filter_map(plain).collect(),
-            listed => listed.iter().map(|it| Ok((it.name.clone(), resolve(&it.expr)?))).collect::<SqlResult<_>>()?,
+        let value = if followed.columns.is_empty() {
+            named.visible_columns().filter(|column| !column.is_virtual).filter_map(plain).collect()
+        } else {
+            query.columns.iter().map(|(name, expr)| Ok((name.clone(), resolve(expr)?))).collect::<SqlResult<_>>()?
         };
         let key = table.primary().into_iter().flat_map(|index| &index.columns);
         let database = catalog.database_by_oid(table.database).map_or("", |database| &database.name);
         let [database, schema, name] = [database, catalog.schema_name(table.schema), &table.name].map(Value::from);
         Ok(Projection {
             table: table.clone(),
+            named: named.clone(),
             catalog: catalog.clone(),
             topic: followed.topic.as_str().into(),
             origin: format!(r#""connector":"cairn","db":{database},"schema":{schema},"table":{name}"#),
             key: Object::new(key.filter_map(|part| plain(table.column(part.column)?)).collect()),
             value: Object::new(value),
-            filter: followed.filter.as_deref().map(resolve).transpose()?,
+            filter: query.filter.as_ref().map(resolve).transpose()?,
         })
     }
 

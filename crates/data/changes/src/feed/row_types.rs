@@ -3,7 +3,7 @@
 //! An expression selects a field by its position. DDL adjusts only the expressions in the catalog, so a feed records which
 //! attributes those positions meant.
 
-use catalog::{Catalog, Table};
+use catalog::{Catalog, ColumnDescriptor, Table};
 use functions::Expr;
 use types::{Datum, SqlType};
 
@@ -17,14 +17,14 @@ impl FeedTable {
 
     pub(super) fn record_attributes(&mut self, catalog: &Catalog, attributes: impl Fn(&Table) -> Attributes) {
         let record = |relation: &Table| (relation.oid.0, attributes(relation));
-        let encoded = self.columns.iter().map(|column| &column.expr).chain(&self.filter);
-        for expr in encoded.filter_map(|bytes| Expr::decode(bytes).ok()) {
+        for expr in self.expressions() {
             expr.walk(&mut |node| self.row_types.extend(row_types_in(catalog, node.ty()).into_iter().map(record)));
         }
     }
 
-    /// Moves the fields that `expr` selects to their positions under `catalog`. Returns false if such a field was dropped, has
-    /// another type or is unknown, or if a constant or a constructor does not fit its type any more.
+    /// Moves the fields that the stored `expr` selects to their positions under `catalog`, and gives a whole row of the table
+    /// the columns that it has there. Returns false if such a field was dropped, has another type or is unknown, or if a
+    /// constant or a constructor does not fit its type any more.
     pub(super) fn follow_row_types(&self, expr: &mut Expr, catalog: &Catalog) -> bool {
         let has_changed = |it: &Table| self.row_types.get(&it.oid.0).is_some_and(|bound| *bound != attributes_of(it));
         let mut fits = true;
@@ -45,12 +45,23 @@ impl FeedTable {
             Expr::Row { fields, ty } => {
                 let Some(relation) = catalog.relation_of_type(ty.oid) else { return };
                 let Some(bound) = self.row_types.get(&relation.oid.0) else { return };
-                fits &= bound.ids == attributes_of(relation).ids && bound.ids.len() == fields.len();
+                let id_of =
+                    |field: &Expr| if let Expr::Column { index, .. } = field { Some(*index as u32) } else { None };
+                if relation.oid.0 == self.oid && fields.iter().map(id_of).eq(bound.ids.iter().copied().map(Some)) {
+                    *fields = relation.visible_columns().map(stored_column).collect();
+                } else {
+                    fits &= bound.ids == attributes_of(relation).ids && bound.ids.len() == fields.len();
+                }
             }
             _ => {}
         });
         fits
     }
+}
+
+/// A column as a stored expression refers to it.
+pub(super) fn stored_column(column: &ColumnDescriptor) -> Expr {
+    Expr::Column { index: column.id.0 as usize, ty: column.ty }
 }
 
 pub(super) fn attributes_of(relation: &Table) -> Attributes {

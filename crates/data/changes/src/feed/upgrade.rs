@@ -1,21 +1,25 @@
-//! Converts a feed of cluster version 7, which has not recorded its row types, when its job first runs.
+//! Converts an older feed when its job starts. Cluster version 8 adds its row types, and version 9 the names of its columns.
 
 use catalog::{Catalog, DescriptorKind, Table};
 use jobs::Job;
 use keyspace::Timestamp;
+use keyspace::cluster_version::V9;
 use sqlstate::SqlResult;
 
 use super::definition::{Attributes, Feed, FeedTable};
 use super::row_types::attributes_of;
 use crate::service::Service;
 
-/// The feed with the row types that it lacks. The history before `position` may be gone.
-pub(super) async fn with_row_types(feed: &Feed, service: &Service, job: &Job, position: Timestamp) -> SqlResult<Feed> {
+/// The feed with the row types and names that it lacks. The history before `position` may be gone.
+pub(super) async fn completed(feed: &Feed, service: &Service, job: &Job, position: Timestamp) -> SqlResult<Feed> {
     // A feed that starts in the past is still bound when it is created.
     let bound_at = Timestamp(feed.start).max(Timestamp::new(job.created_ms, 0));
     let (catalog, mut feed) = (service.catalog_at(bound_at.max(position)).await?, feed.clone());
     for table in feed.tables.iter_mut().filter(|table| table.row_types.is_empty()) {
         record_row_types(table, &catalog, bound_at);
+    }
+    if service.txn.cluster_version() >= V9 {
+        feed.tables.iter_mut().filter(|table| table.names.is_empty()).for_each(|table| table.record_names(&catalog));
     }
     Ok(feed)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::Catalog;
 use executor::change_notes::{self, Kind as NoteKind};
 use executor::large_values::inline_at;
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -174,6 +175,11 @@ impl Round {
     /// No later round has a transaction at or below this timestamp.
     pub fn resolved(&self) -> Timestamp {
         self.resolved
+    }
+
+    /// The catalog at the resolved timestamp.
+    pub fn catalog(&self) -> Arc<Catalog> {
+        self.schemas[self.schemas.len() - 1].catalog.clone()
     }
 
     pub fn is_empty(&self) -> bool {

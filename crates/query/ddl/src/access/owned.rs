@@ -40,16 +40,17 @@ pub async fn reassign(editor: &mut Editor<'_>, roles: &[RoleName], to: &RoleName
     }
     for (oid, owner) in large_object::mentioning(editor, editor.database(), &roles).await? {
         if roles.contains(&owner) {
-            editor.rely_on((DescriptorKind::Role, new_owner));
             let mut object = large_object::store(editor, editor.database())?.lock(oid).await?;
             object.metadata.set_owner(new_owner);
             object.save()?;
         }
     }
-    Ok(())
+    editor.rely_on((DescriptorKind::Role, new_owner));
+    editor.cx.replication.reassign_feeds(&editor.catalog, &roles, new_owner).await
 }
 
-/// Drops the roles' objects in the current database, and revokes their privileges there and on shared objects.
+/// Drops the roles' objects in the current database, and revokes their privileges there and on shared objects. Like
+/// subscriptions, change feeds stay.
 ///
 /// Privileges and policies change only as far as REVOKE and ALTER POLICY would let the current role change them.
 pub async fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBehavior) -> SqlResult<()> {
@@ -199,9 +200,9 @@ fn leave_default_acl(editor: &mut Editor<'_>, oid: Oid, role: Oid) {
 
 /// Fails with 2BP01 if a role owns an object or is named in an ACL or a policy, in any database.
 pub fn check_unused(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<()> {
-    let in_use = |message| SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message);
     if is_pinned(role.oid) {
-        return Err(in_use(format!("cannot drop role {} because it is required by the database system", role.name)));
+        let message = format!("cannot drop role {} because it is required by the database system", role.name);
+        return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message));
     }
     let (mut lines, mut elsewhere) = (Vec::new(), BTreeMap::<Oid, usize>::new());
     for (_, database, used) in editor.catalog.role_uses().filter(|(oid, ..)| *oid == role.oid) {
@@ -214,11 +215,12 @@ pub fn check_unused(editor: &Editor<'_>, role: &RoleDescriptor) -> SqlResult<()>
         let name = editor.catalog.database_by_oid(database).map_or("", |database| &database.name);
         lines.push(format!("{count} {} in database {name}", if count == 1 { "object" } else { "objects" }));
     }
-    if lines.is_empty() {
-        return Ok(());
-    }
-    Err(in_use(format!("role \"{}\" cannot be dropped because some objects depend on it", role.name))
-        .with_detail(lines.join("\n")))
+    if lines.is_empty() { Ok(()) } else { Err(has_dependents(role, &lines)) }
+}
+
+fn has_dependents(role: &RoleDescriptor, lines: &[String]) -> SqlError {
+    let message = format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
+    SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(lines.join("\n"))
 }
 
 /// Waits for the transactions that rely on the roles which the statement has dropped. The statement runs again if one of
@@ -228,12 +230,18 @@ pub(super) async fn check_no_new_uses(editor: &mut Editor<'_>, drop: &DropObject
     let (cx, cache) = (&editor.cx, editor.cx.used.cache());
     let now = cache.at(cache.client().oracle().fresh().await?, None).await?;
     let then = cache.at(cx.txn.timestamp(), None).await?;
-    for role in drop.names.iter().filter_map(|name| cx.catalog.role(name.name.as_str())) {
+    for name in &drop.names {
+        let Some(role) = cx.catalog.role(name.name.as_str()) else { continue };
         let uses = |catalog: &Catalog| catalog.role_uses().filter(|(oid, ..)| *oid == role.oid).count();
         if uses(&now) > uses(&then) {
             return Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, SCHEMA_CHANGED)
                 .with_detail(format!("A concurrent transaction made an object depend on role \"{}\".", role.name))
                 .retryable(Retry::Statement));
+        }
+        let feeds = cx.replication.feeds_of(role.oid).await?;
+        if !feeds.is_empty() {
+            let lines: Vec<String> = feeds.iter().map(|job| format!("owner of change feed {job}")).collect();
+            return Err(has_dependents(role, &lines).with_hint("Use REASSIGN OWNED in its database, or CANCEL JOB."));
         }
     }
     Box::pin(large_object::check_roles_unused(editor, drop)).await

@@ -1,6 +1,6 @@
 //! Cairn's own statements for backups, restores, change feeds and jobs.
 
-use super::{Expr, Name, ObjectName, Setting, SourceExpr, Target};
+use super::{Expr, Name, ObjectName, RoleName, Setting, SourceExpr, Target};
 
 /// Any string literal in these statements may be a secret.
 #[derive(Clone, Debug)]
@@ -46,13 +46,15 @@ pub struct CreateChangefeed {
     pub options: Vec<Setting>,
 }
 
-/// `ALTER CHANGEFEED job [INTO 'url'] [SET (…)] [RESET (…)]`
+/// `ALTER CHANGEFEED job [OWNER TO role] [INTO 'url'] [SET (…)] [RESET (…)] [AS SELECT … FROM name [WHERE …]]`
 #[derive(Clone, Debug)]
 pub struct AlterChangefeed {
     pub job: i64,
+    pub owner: Option<RoleName>,
     pub url: Option<String>,
     pub set: Vec<Setting>,
     pub reset: Vec<Setting>,
+    pub query: Option<ChangefeedSource>,
 }
 
 #[derive(Clone, Debug)]

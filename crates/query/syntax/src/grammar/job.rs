@@ -48,10 +48,7 @@ impl Parser<'_> {
         self.expect_kw(Kw::Into)?;
         let (url, system_time, options) = (self.string()?, self.system_time()?, self.with_options()?);
         if sources.is_empty() {
-            self.expect_kws(&[Kw::As, Kw::Select])?;
-            let targets = self.targets()?;
-            self.expect_kw(Kw::From)?;
-            sources.push(ChangefeedSource { table: self.object_name()?, targets, filter: self.where_clause()? });
+            sources.push(self.changefeed_query()?);
         }
         Ok(JobStatement::CreateChangefeed(Box::new(CreateChangefeed { sources, url, system_time, options })))
     }
@@ -63,13 +60,22 @@ impl Parser<'_> {
         if self.is(Kw::Add) || self.is(Kw::Drop) {
             return Err(crate::SyntaxError::not_supported("changing the tables of a change feed"));
         }
+        let owner = if self.take_kws(&[Kw::Owner, Kw::To]) { Some(self.role()?) } else { None };
         let url = if self.take_kw(Kw::Into) { Some(self.string()?) } else { None };
         let set = if self.take_kw(Kw::Set) { self.settings()? } else { Vec::new() };
         let reset = if self.take_kw(Kw::Reset) { self.settings()? } else { Vec::new() };
-        if url.is_none() && set.is_empty() && reset.is_empty() {
+        let query = if self.is(Kw::As) { Some(self.changefeed_query()?) } else { None };
+        if owner.is_none() && url.is_none() && set.is_empty() && reset.is_empty() && query.is_none() {
             return Err(self.unexpected());
         }
-        Ok(JobStatement::AlterChangefeed(Box::new(AlterChangefeed { job, url, set, reset })))
+        Ok(JobStatement::AlterChangefeed(Box::new(AlterChangefeed { job, owner, url, set, reset, query })))
+    }
+
+    fn changefeed_query(&mut self) -> SyntaxResult<ChangefeedSource> {
+        self.expect_kws(&[Kw::As, Kw::Select])?;
+        let targets = self.targets()?;
+        self.expect_kw(Kw::From)?;
+        Ok(ChangefeedSource { table: self.object_name()?, targets, filter: self.where_clause()? })
     }
 
     fn restore_scope(&mut self) -> SyntaxResult<RestoreScope> {

@@ -99,6 +99,7 @@ impl JobChecks<'_> {
         let retried = job.retries.as_ref().filter(|retries| retries.is_persistent(self.now_ms));
         let sqlstate = error.map(|error| &error.sqlstate).or(retried.map(|retries| &retries.sqlstate));
         let trouble = match (sqlstate, waited, self.lag(job)) {
+            (Some(sqlstate), _, _) if job.state() == JobState::Paused => format!("is paused with error {sqlstate}"),
             (Some(sqlstate), _, _) => format!("is failing with error {sqlstate}"),
             (_, Some(waited), _) if waited >= GRACE => "is due, but no node runs it".to_owned(),
             (_, _, Some(lag)) if lag >= LAG_MAX => format!("is {} behind", brief(lag)),

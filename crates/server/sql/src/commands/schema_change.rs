@@ -521,6 +521,25 @@ impl services::Replication for Host<'_> {
         })
     }
 
+    fn feeds_of(&self, role: Oid) -> BoxFuture<'_, SqlResult<Vec<u64>>> {
+        Box::pin(async move {
+            let Some(jobs) = self.cx.server().jobs() else { return Ok(Vec::new()) };
+            let feeds = changes::feed::owned_by(jobs, self.ctx.txn(), &[role]).await?;
+            Ok(feeds.into_iter().map(|(job, _)| job).collect())
+        })
+    }
+
+    fn reassign_feeds<'a>(&'a self, catalog: &'a Catalog, roles: &'a [Oid], to: Oid) -> BoxFuture<'a, SqlResult<()>> {
+        Box::pin(async move {
+            let Some(jobs) = self.cx.server().jobs() else { return Ok(()) };
+            let new_owner = catalog.principal(self.cx.state().database.oid, to);
+            for error in changes::feed::reassign(jobs, self.ctx.txn(), roles, &new_owner).await? {
+                self.cx.notice(Notice { severity: "WARNING", error });
+            }
+            Ok(())
+        })
+    }
+
     fn check_connection(&self, conninfo: &str) -> SqlResult<()> {
         subscribe::check_conninfo(conninfo)
     }

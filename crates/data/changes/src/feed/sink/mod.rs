@@ -25,7 +25,8 @@ const TIMED_OUT: &str = "it did not answer in time";
 pub(super) fn open(service: &Service, feed: &Feed, run: &str) -> SqlResult<Box<dyn Sink>> {
     let to = &feed.destination;
     let scheme = to.url.split_once(':').map_or("", |(scheme, _)| scheme);
-    let sasl = [&to.sasl_mechanism, &to.sasl_user, &to.sasl_password, &to.sasl_token_url, &to.sasl_scope];
+    let sasl =
+        [&to.sasl_mechanism, &to.sasl_user, &to.sasl_password, &to.sasl_token_url, &to.sasl_scope, &to.sasl_extensions];
     for (option, is_given, schemes) in [
         ("authorization", to.authorization.is_some(), ["http", "https"]),
         ("ca_file", to.ca_file.is_some(), ["https", "kafkas"]),

@@ -6,9 +6,10 @@ use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
+use keyspace::cluster_version::V9;
 use planner::bind::{self, Definition, Environment};
 use sqlstate::{Notice, SqlError, SqlResult};
-use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, Target};
+use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, RoleName, Target};
 use types::{Oid, Volatility};
 
 use super::feed_options::{self, StatementOptions};
@@ -33,7 +34,10 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     let prefix = options.topic_prefix.clone().unwrap_or_else(|| cx.state().database.name.to_string());
     for written in &statement.sources {
         let table = cx.find_table(&catalog, &written.table)?;
-        let followed = Binding { cx, catalog: &catalog, table: &table, source }.table(written, &prefix)?;
+        let topic = format!("{prefix}.{}.{}", catalog.schema_name(table.schema), table.name);
+        // Kafka allows no other characters.
+        let topic = topic.replace(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '-'), "_");
+        let followed = Binding { cx, catalog: &catalog, table: &table, source }.table(written, topic)?;
         if feed.tables.iter().any(|other| other.topic == followed.topic) {
             let message = format!("topic \"{}\" is used more than once", followed.topic);
             return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
@@ -46,8 +50,10 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
     cx.settle(Box::pin(feed.create(service, &role.name))).await
 }
 
-pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlResult<()> {
-    let (catalog, role, job) = (cx.latest_catalog().await?, cx.state().role(), statement.job);
+/// `source` is the text of the statement.
+pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed, source: &str) -> SqlResult<()> {
+    let now = cx.guard(cx.server().config.txn.timestamp()).await?;
+    let (catalog, role, job) = (snapshot::catalog_at(cx, now).await?, cx.state().role(), statement.job);
     require_privileges(cx, &catalog, "alter", statement.url.as_deref().unwrap_or_default())?;
     transaction::ensure_block(cx.session());
     transaction::require_read_write(cx, "ALTER CHANGEFEED")?;
@@ -56,7 +62,18 @@ pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlRes
     let id = u64::try_from(job).map_err(missing)?;
     let (mut feed, stored) = cx.guard(Feed::load(service, id)).await?;
     if feed.owner != role.oid.0 && !catalog.is_superuser(role.oid) {
-        return Err(SqlError::permission_denied(format!("must be superuser or the creator of change feed {job}")));
+        return Err(SqlError::permission_denied(format!("must be superuser or the owner of change feed {job}")));
+    }
+    if let Some(name) = &statement.owner {
+        feed.owner = new_owner(cx, &catalog, name)?.0;
+        feed.check_privileges(&catalog)?;
+    }
+    if let Some(written) = &statement.query {
+        let table = cx.find_table(&catalog, &written.table)?;
+        let Some(followed) = feed.tables.iter_mut().find(|followed| followed.oid == table.oid.0) else {
+            return Err(SqlError::not_supported("changing the tables of a change feed"));
+        };
+        *followed = Binding { cx, catalog: &catalog, table: &table, source }.table(written, followed.topic.clone())?;
     }
     if let Some(url) = &statement.url {
         // The secrets of one destination are not sent to another.
@@ -65,6 +82,22 @@ pub async fn alter(cx: &StatementContext, statement: &AlterChangefeed) -> SqlRes
     let options = feed_options::of_alter(&mut feed, &statement.set, &statement.reset)?;
     check(cx, &feed, &options).await?;
     cx.guard(feed.replace(service, id, &stored)).await
+}
+
+/// Fails unless the current role could SET ROLE to it.
+fn new_owner(cx: &StatementContext, catalog: &Catalog, name: &RoleName) -> SqlResult<Oid> {
+    let name = match name {
+        RoleName::Named(name) => name.as_str().to_owned(),
+        RoleName::CurrentUser => return Ok(cx.state().role().oid),
+        RoleName::SessionUser => cx.state().session_user().name.to_string(),
+        RoleName::Public => "public".to_owned(),
+    };
+    let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"));
+    let role = catalog.role(&name).ok_or_else(missing)?.oid;
+    if !cx.principal(catalog).may_set_role(role) {
+        return Err(SqlError::permission_denied(format!("must be able to SET ROLE \"{name}\"")));
+    }
+    Ok(role)
 }
 
 fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url: &str) -> SqlResult<()> {
@@ -97,6 +130,12 @@ fn warn_of_missing_children(cx: &StatementContext, catalog: &Catalog, feed: &Fee
 
 /// Fails unless the destination works.
 async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
+    if feed.destination.sasl_extensions.is_some() && cx.server().config.txn.cluster_version() < V9 {
+        let message = format!("option \"sasl_extensions\" requires cluster version {V9}");
+        return Err(
+            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Finish the upgrade of all nodes.")
+        );
+    }
     if options.skips_probe {
         return Ok(());
     }
@@ -115,22 +154,22 @@ struct Binding<'a> {
 }
 
 impl Binding<'_> {
-    fn table(&self, written: &ChangefeedSource, prefix: &str) -> SqlResult<FeedTable> {
+    fn table(&self, written: &ChangefeedSource, topic: String) -> SqlResult<FeedTable> {
         let table = self.table;
         if !table.is_publishable() && !table.is_incremental() {
             let message = format!("cannot create a change feed for relation \"{}\"", table.name);
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message)
                 .with_detail("It is neither a permanent table nor an incremental materialized view."));
         }
-        let topic = format!("{prefix}.{}.{}", self.catalog.schema_name(table.schema), table.name);
-        // Kafka allows no other characters.
-        let topic = topic.replace(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '-'), "_");
         let mut followed = FeedTable { oid: table.oid.0, topic, ..FeedTable::default() };
         followed.readable(self.catalog, self.cx.state().role().oid)?;
         followed.columns = self.columns(&written.targets)?;
         followed.filter =
             written.filter.as_ref().map(|it| self.expr(it, Definition::IndexPredicate(table))).transpose()?;
         followed.record_row_types(self.catalog);
+        if self.cx.server().config.txn.cluster_version() >= V9 {
+            followed.record_names(self.catalog);
+        }
         Ok(followed)
     }
 

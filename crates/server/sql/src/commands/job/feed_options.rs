@@ -24,6 +24,7 @@ const ALTERABLE: &[&str] = &[
     "sasl_password",
     "sasl_token_url",
     "sasl_scope",
+    "sasl_extensions",
 ];
 
 /// The interval of `resolved` without a value.
@@ -74,6 +75,7 @@ fn apply(feed: &mut Feed, set: &[Setting], reset: &[Setting]) -> SqlResult<State
             "sasl_password" => to.sasl_password = secret()?,
             "sasl_token_url" => to.sasl_token_url = secret()?,
             "sasl_scope" => to.sasl_scope = text()?,
+            "sasl_extensions" => to.sasl_extensions = text()?,
             other => unreachable!("the option {other} has passed the check of the names"),
         }
     }

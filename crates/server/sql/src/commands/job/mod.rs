@@ -47,7 +47,7 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
             )]]
         }
         JobStatement::AlterChangefeed(change) => {
-            Box::pin(changefeed::alter(cx, change)).await?;
+            Box::pin(changefeed::alter(cx, change, &command.prepared.source)).await?;
             return Ok(Execution::done(tag));
         }
         JobStatement::Control { action, job } => {

@@ -34,14 +34,19 @@ pub(super) struct TokenEndpoint {
     url: Url,
     credentials: Credentials,
     scope: Option<String>,
+    /// What follows the token in the login message.
+    extensions: String,
 }
 
 impl Login {
     /// `None` if the destination has no SASL option.
     pub fn new(service: &Service, to: &Destination) -> SqlResult<Option<Login>> {
         let mechanism = to.sasl_mechanism.as_deref().unwrap_or("PLAIN").to_ascii_uppercase();
-        if mechanism != "OAUTHBEARER" && (to.sasl_token_url.is_some() || to.sasl_scope.is_some()) {
-            return Err(invalid("sasl_token_url and sasl_scope apply only to the mechanism OAUTHBEARER"));
+        let of_tokens = [&to.sasl_token_url, &to.sasl_scope, &to.sasl_extensions];
+        if mechanism != "OAUTHBEARER" && of_tokens.into_iter().any(Option::is_some) {
+            return Err(invalid(
+                "sasl_token_url, sasl_scope and sasl_extensions apply only to the mechanism OAUTHBEARER",
+            ));
         }
         let user = match (&to.sasl_user, &to.sasl_password) {
             (Some(user), Some(password)) => Credentials { username: user.clone(), password: password.clone() },
@@ -56,7 +61,9 @@ impl Login {
                 let url = to.sasl_token_url.as_deref().ok_or_else(|| invalid("OAUTHBEARER needs sasl_token_url"))?;
                 let url = Url::parse(url).map_err(invalid)?;
                 let client = transport::http_client(service, to, &url)?;
-                Login::Token(Box::new(TokenEndpoint { client, url, credentials: user, scope: to.sasl_scope.clone() }))
+                let pairs = to.sasl_extensions.iter().flat_map(|list| list.split(','));
+                let (scope, extensions) = (to.sasl_scope.clone(), pairs.map(extension).collect::<SqlResult<String>>()?);
+                Login::Token(Box::new(TokenEndpoint { client, url, credentials: user, scope, extensions }))
             }
             _ => return Err(invalid("sasl_mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")),
         }))
@@ -68,10 +75,22 @@ impl Login {
             Login::Password(sasl) => Ok(sasl.clone()),
             Login::Token(endpoint) => {
                 let token = endpoint.fetch().await.map_err(|why| format!("sasl_token_url gave no token: {why}"))?;
-                Ok(Sasl::Message("OAUTHBEARER", format!("n,,\x01auth=Bearer {token}\x01\x01")))
+                Ok(Sasl::Message("OAUTHBEARER", format!("n,,\x01auth=Bearer {token}\x01{}\x01", endpoint.extensions)))
             }
         }
     }
+}
+
+/// One `key=value` of `sasl_extensions` as the login message has it (RFC 7628, section 3.1).
+fn extension(pair: &str) -> SqlResult<String> {
+    let (key, value) = pair.trim().split_once('=').unwrap_or_default();
+    let is_key = !key.is_empty() && key != "auth" && key.bytes().all(|byte| byte.is_ascii_alphabetic());
+    if !is_key || value.is_empty() || !value.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ') {
+        return Err(invalid(
+            "sasl_extensions must be key=value pairs between commas, with keys of letters other than auth",
+        ));
+    }
+    Ok(format!("{key}={value}\x01"))
 }
 
 impl TokenEndpoint {
