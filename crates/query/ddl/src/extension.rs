@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use catalog::{ExtensionDescriptor, ObjectId, RoutineDescriptor, TextSearchKind};
+use keyspace::cluster_version::V9;
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult};
 use types::Oid;
 
@@ -33,6 +34,12 @@ impl ExtensionStep {
         }
         if extension.owner.is_some() && editor.catalog.temporary_schema() == Some(extension.schema) {
             return Err(SqlError::not_supported("an extension in a temporary schema"));
+        }
+        // The previous release lacks its function, and could not run the triggers.
+        if extension.name == "moddatetime" && editor.cx.txn.cluster_version() < V9 {
+            let message = format!("extension \"{}\" requires cluster version {V9}", extension.name);
+            let error = SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
+            return Err(error.with_hint("Finish the upgrade of all nodes."));
         }
         if self.previous.is_none() {
             check_names_free(editor, &extension.name, extension.schema)?;

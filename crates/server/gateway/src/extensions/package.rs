@@ -40,7 +40,7 @@ impl Package {
             comment: Some(extension.comment.to_owned()),
             schema: is_plpgsql.then(|| "pg_catalog".to_owned()),
             requires: Vec::from_iter((extension.name == "earthdistance").then(|| "cube".to_owned())),
-            is_trusted: !matches!(extension.name, "earthdistance" | "pgstattuple"),
+            is_trusted: !matches!(extension.name, "earthdistance" | "moddatetime" | "pgstattuple"),
             is_relocatable: !is_plpgsql,
             ..Control::default()
         };

@@ -34,6 +34,7 @@ pub const ALL: &[Extension] = &[
     extension("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
     extension("intarray", "1.5", "functions, operators, and index support for 1-D arrays of integers"),
     extension("ltree", "1.2", "data type for hierarchical tree-like structures"),
+    extension("moddatetime", "1.0", "functions for tracking last modification time"),
     extension("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
     extension("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     extension("pgcrypto", "1.3", "cryptographic functions"),

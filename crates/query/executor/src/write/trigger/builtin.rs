@@ -1,4 +1,4 @@
-//! The trigger functions that PostgreSQL has built in.
+//! The trigger functions that PostgreSQL has built in, and that of the extension moddatetime.
 
 use catalog::{ColumnDescriptor, TriggerDescriptor, TriggerEvent, TriggerTiming};
 use functions::Expr;
@@ -12,12 +12,14 @@ use crate::Context;
 const SUPPRESS_REDUNDANT_UPDATES: Oid = Oid(1291);
 const TSVECTOR_UPDATE: Oid = Oid(3752);
 const TSVECTOR_UPDATE_COLUMN: Oid = Oid(3753);
+const MODDATETIME: Oid = Oid(9549);
 
 /// Calls a trigger function, built in or not.
 pub(super) async fn call_function(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Option<Row>> {
     match call.function {
         SUPPRESS_REDUNDANT_UPDATES => suppress_redundant_update(call),
         TSVECTOR_UPDATE | TSVECTOR_UPDATE_COLUMN => Box::pin(update_tsvector(ctx, call)).await.map(Some),
+        MODDATETIME => Box::pin(set_modification_time(ctx, call)).await.map(Some),
         _ => ctx.session()?.call_trigger(ctx, call).await,
     }
 }
@@ -75,6 +77,27 @@ async fn update_tsvector(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Row
     };
     let vector = functions::document_vector(Oid(configuration), &parts, &ctx.eval())?;
     row[target] = vector;
+    Ok(row)
+}
+
+/// Sets the column that the argument names to the start of the transaction. The SQLSTATEs are those of PostgreSQL's module.
+async fn set_modification_time(ctx: &Context, call: &TriggerCall<'_>) -> SqlResult<Row> {
+    let fires_in_time = call.timing == TriggerTiming::Before.sql() && call.operation == TriggerEvent::Update.sql();
+    let (Some(new), [name]) = (call.new.filter(|_| fires_in_time), call.arguments) else {
+        let message = "moddatetime: must be fired before an update, for each row, and with a single argument";
+        return Err(SqlError::new(sqlstate::INTERNAL_ERROR, message));
+    };
+    let refusal = |message: String| SqlError::new(sqlstate::TRIGGERED_ACTION_EXCEPTION, message);
+    let table = &call.table.name;
+    let found = call.table.visible_columns().enumerate().find(|(_, column)| column.name == *name);
+    let (position, column) = found.ok_or_else(|| refusal(format!("\"{name}\" is not an attribute of \"{table}\"")))?;
+    let Some(ty) = [SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ].into_iter().find(|ty| ty.oid == column.ty.oid) else {
+        return Err(refusal(format!("attribute \"{name}\" of \"{table}\" must be type TIMESTAMP or TIMESTAMPTZ")));
+    };
+    let mut row = new.to_vec();
+    let now = Expr::Cast { arg: Box::new(text("now")), method: CastMethod::InOut, ty, explicit: true };
+    let now = ctx.value(&now, &row).await?;
+    row[position] = now;
     Ok(row)
 }
 
