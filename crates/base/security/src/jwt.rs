@@ -31,7 +31,7 @@ pub(crate) struct Provider {
     pub key_file: PathBuf,
     issuer: String,
     audience: String,
-    /// The claim that names the role, or lists several.
+    /// The claim that names the role, or lists several. Dots lead into nested objects.
     claim: String,
 }
 
@@ -69,11 +69,15 @@ impl Provider {
         require(expires > (now - LEEWAY_SECONDS) as f64, "has expired")?;
         let begins = claims.get("nbf").map_or(Some(0.0), Value::as_f64).ok_or(MALFORMED)?;
         require(begins <= (now + LEEWAY_SECONDS) as f64, "is not valid yet")?;
+        let (object, name) = locate(&claims, &self.claim);
+        let is_address = name == "email";
         // Many providers let users enter any address.
         let is_verified =
-            claims["email_verified"].as_bool() == Some(true) || includes(&claims["email_verified"], "true");
-        require(self.claim != "email" || is_verified, "has no verified email address")?;
-        require(includes(&claims[self.claim.as_str()], role), "is for another role")
+            object["email_verified"].as_bool() == Some(true) || includes(&object["email_verified"], "true");
+        require(!is_address || is_verified, "has no verified email address")?;
+        // Only ASCII is folded, because other letters would give different addresses one role.
+        let names_in_capitals = is_address && object[name].as_str().is_some_and(|it| it.to_ascii_lowercase() == role);
+        require(includes(&object[name], role) || names_in_capitals, "is for another role")
     }
 }
 
@@ -137,6 +141,15 @@ impl Key {
 
 fn require(holds: bool, otherwise: &'static str) -> Checked<()> {
     if holds { Ok(()) } else { Err(otherwise) }
+}
+
+/// The object that has the claim, and the claim's name there. A name may itself contain dots, as a URL does.
+fn locate<'a>(object: &'a Value, path: &'a str) -> (&'a Value, &'a str) {
+    let mut steps = path.rmatch_indices('.').filter_map(|(dot, _)| Some((object.get(&path[..dot])?, &path[dot + 1..])));
+    match steps.next() {
+        Some((inner, rest)) if object.get(path).is_none() => locate(inner, rest),
+        _ => (object, path),
+    }
 }
 
 /// True if the value is this string, or an array that has it.

@@ -50,6 +50,13 @@ fn each_claim_is_checked() {
         ("claim=roles", json!({"roles": ["bob", "ann"]}), Ok(())),
         ("claim=email", json!({"email": "ann"}), Err("has no verified email address")),
         ("claim=email", json!({"email": "ann", "email_verified": true}), Ok(())),
+        ("claim=email", json!({"email": "ANN", "email_verified": true}), Ok(())),
+        ("claim=user.email", json!({"user": {"email": "ann"}}), Err("has no verified email address")),
+        ("claim=realm.roles", json!({"realm": {"roles": ["ann"]}}), Ok(())),
+        ("claim=realm.roles", json!({"realm": "ann", "roles": ["ann"]}), Err("is for another role")),
+        ("claim=realm.roles", json!({"realm.roles": "bob", "realm": {"roles": "ann"}}), Err("is for another role")),
+        ("claim=https://id.example/roles", json!({"https://id.example/roles": ["ann"]}), Ok(())),
+        ("claim=access.my.app.roles", json!({"access": {"my.app": {"roles": ["ann"]}}}), Ok(())),
     ] {
         assert_eq!(check(claim, &json!({"alg": "EdDSA"}), &changes), expected, "{changes}");
     }
