@@ -118,6 +118,10 @@ pub(crate) fn describe(problem: &CertificateError) -> String {
         NotValidYet | NotValidYetContext { .. } => "is not valid yet".to_owned(),
         NotValidForNameContext { expected, .. } => format!("is not valid for the host {}", expected.to_str()),
         InvalidPurpose | InvalidPurposeContext { .. } => "lacks the extended key usage for this purpose".to_owned(),
+        // rustls has no variant for this error of webpki.
+        Other(error) if error.to_string() == "UnsupportedCertVersion" => {
+            "is not of X.509 version 3; issue it with an extension, such as extendedKeyUsage".to_owned()
+        }
         other => format!("is invalid: {other}"),
     }
 }

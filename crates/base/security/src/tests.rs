@@ -300,3 +300,13 @@ async fn failures_delay_the_next_attempts_of_the_same_client() {
     throttle.record(None, "ann", false);
     assert_eq!(throttle.record("10.0.0.1".parse().ok(), "ann", true), Duration::ZERO);
 }
+
+#[test]
+fn a_certificate_of_version_1_is_refused_with_the_remedy() {
+    // A plain `openssl x509 -req` of OpenSSL 3.0 has issued it.
+    let der = rustls::pki_types::CertificateDer::from(&include_bytes!("../data/version_1.der")[..]);
+    let Err(rustls::Error::InvalidCertificate(problem)) = rustls::server::ParsedCertificate::try_from(&der) else {
+        panic!("the certificate is accepted");
+    };
+    assert!(crate::client::describe(&problem).contains("version 3"));
+}
