@@ -100,6 +100,28 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
 }
 
 #[test]
+fn the_check_names_each_table_that_cannot_be_read() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE USER admin REPLICATION");
+    psql(&source.url, "CREATE DATABASE old OWNER admin TEMPLATE template0 ENCODING SQL_ASCII LOCALE 'C'");
+    let url = source.url_of("old");
+    psql(
+        &url,
+        r"SET ROLE admin; CREATE TABLE guarded (id int PRIMARY KEY);
+         ALTER TABLE guarded ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+         CREATE TABLE latin AS SELECT ARRAY[convert_from('\xe9', 'SQL_ASCII')] AS t;
+         CREATE TABLE sound AS SELECT convert_from('\xc3a9', 'SQL_ASCII') AS t",
+    );
+    let check = format!("cairn migrate --from {} --check 2>&1", url.replace("//root@", "//admin@"));
+    let report = operator.shell(&format!("! {check}")).unwrap();
+    for problem in ["cannot read public.guarded", "BYPASSRLS", "cannot read public.latin", "0xe9"] {
+        assert!(report.contains(problem) && !report.contains("cannot read public.sound"), "{report}");
+    }
+    psql(&url, "ALTER ROLE admin BYPASSRLS; DELETE FROM latin");
+    operator.prints(&check, "the database can be migrated");
+}
+
+#[test]
 fn an_interrupted_cut_over_lets_the_source_write_again() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(&source.url, "CREATE TABLE t (id serial PRIMARY KEY)");

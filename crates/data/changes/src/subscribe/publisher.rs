@@ -137,16 +137,18 @@ impl Publisher {
         let only = if table.is_partitioned { "" } else { "ONLY " };
         let (columns, name, filter) =
             (table.column_list(), table.sql_name(), table.filter.as_deref().unwrap_or("true"));
-        self.connection
-            .start_copy(&format!("COPY (SELECT {columns} FROM {only}{name} WHERE {filter}) TO STDOUT"))
-            .await?;
+        let (copy, purpose) = (
+            format!("COPY (SELECT {columns} FROM {only}{name} WHERE {filter}) TO STDOUT"),
+            format!("copy table {name}"),
+        );
+        self.connection.start_copy(&copy).await.map_err(|error| failed_to(&purpose, error))?;
         let chunks = stream::try_unfold(Some(self), |publisher| async move {
             let Some(publisher) = publisher else { return Ok(None) };
             let chunk = publisher.env.timeout(COPY_TIMEOUT, next_chunk(&mut publisher.connection)).await;
             let (chunk, has_more) = chunk.ok_or_else(|| lost("the publisher sends no more rows"))??;
             Ok(Some((chunk, has_more.then_some(publisher))))
         });
-        Ok(chunks.fuse().boxed())
+        Ok(chunks.map(move |chunk| chunk.map_err(|error| failed_to(&purpose, error))).fuse().boxed())
     }
 
     /// The publisher starts at the slot's own position if that is later.

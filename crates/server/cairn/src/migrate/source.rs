@@ -111,6 +111,11 @@ impl Source {
             ) AS checks (applies, problem) WHERE applies"
         );
         report.obstacles.extend(self.peer.column(&obstacles).await?);
+        let encoding = self.peer.value("SHOW server_encoding").await?;
+        for table in self.tables().await?.iter().filter(|table| table.obstacle.is_none()) {
+            let problem = unreadable::try_to_read(&self.peer, &encoding, &table.sql_name).await?;
+            report.obstacles.extend(problem.map(|problem| format!("cannot read {}: {problem}", table.name)));
+        }
         if target.value("SHOW is_superuser").await? != "on" {
             report.obstacles.push("only a superuser of Cairn can migrate into it".to_owned());
         }

@@ -1,13 +1,36 @@
-//! Finds the values that would stop the copy. Cairn accepts a column of a type such as `pg_ndistinct`, but no value of it.
+//! Finds the tables and values that would stop the copy.
 
 use std::collections::BTreeMap;
 
+use sqlstate::ErrorKind;
 use tokio_postgres::error::SqlState;
 
 use super::peer::Peer;
 use crate::verb::Failure;
 
-/// The reason for each table of the source that has such values, by its name as SQL. `relations` lists the tables as `c`.
+/// Reads a table as the copy will. Returns why that fails, and the remedy. `table` is SQL.
+///
+/// No row is read, unless the source's encoding has bytes without a counterpart in UTF-8.
+pub async fn try_to_read(source: &Peer, encoding: &str, table: &str) -> Result<Option<String>, Failure> {
+    let query = match encoding {
+        "UTF8" | "LATIN1" => format!("SELECT * FROM ONLY {table} LIMIT 0"),
+        _ => format!("SELECT count(convert_to(ROW(t.*)::text, 'UTF8')) FROM ONLY {table} t"),
+    };
+    let Err(error) = source.try_run(&query).await else { return Ok(None) };
+    let Some(refusal) = error.as_db_error() else { return Err(source.failure(&error)) };
+    let remedy = match ErrorKind::of(refusal.code().code()) {
+        ErrorKind::Privilege if refusal.message().contains("row-level security") => "give the user of --from BYPASSRLS",
+        ErrorKind::Privilege => "give the user of --from SELECT on the table, and BYPASSRLS if it has row security",
+        ErrorKind::Data => "correct the values that cannot be converted to UTF-8",
+        _ => return Err(source.failure(&error)),
+    };
+    Ok(Some(format!("{}; {remedy}", refusal.message())))
+}
+
+/// Cairn accepts a column of a type such as `pg_ndistinct`, but no value of it.
+///
+/// Returns the reason for each table of the source that has such values, by its name as SQL. `relations` lists
+/// the tables as `c`.
 pub async fn tables(source: &Peer, target: &Peer, relations: &str) -> Result<BTreeMap<String, String>, Failure> {
     // The built-in types of each column, also within domains, arrays and composite types.
     let query = format!(
