@@ -2,7 +2,7 @@
 
 use crate::date::{self, DateOrder};
 use crate::error::shown;
-use crate::number::{self, DecimalMark};
+use crate::number::{self, DecimalMark, PERCENT, Percent};
 use crate::{Cell, Origin, Shape, json, json_lines};
 
 /// The types whose spellings an import knows. The server reads the values of all others, which count as text here.
@@ -93,6 +93,9 @@ pub struct Column {
     pub(crate) position: usize,
     pub(crate) mark: DecimalMark,
     pub(crate) order: DateOrder,
+    /// The currency or percent sign that its numbers may have. Another would be lost, and so makes a bad row.
+    pub(crate) unit: Option<String>,
+    pub(crate) percent: Percent,
 }
 
 impl Column {
@@ -113,13 +116,7 @@ impl Column {
             _ if text.is_empty() => return Ok(None),
             (Kind::Json, _) => return Ok(Some(cell.text)),
             (Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),
-            // An exported amount has the currency symbol. After that symbol the server would ignore every comma, even a
-            // decimal one.
-            (Kind::Money, origin) => match number::without_symbol(text) {
-                Some(amount) => number::parse(&amount, self.mark),
-                None => self.number(text, origin),
-            },
-            (Kind::Integer | Kind::Numeric, origin) => self.number(text, origin),
+            (Kind::Integer | Kind::Numeric | Kind::Money, origin) => self.number(text, origin),
             (Kind::Date | Kind::Timestamp | Kind::TimestampTz, _) => self.date(text),
         };
         let converted = converted.filter(|value| !value.contains('\0'));
@@ -133,14 +130,21 @@ impl Column {
 
     fn number(&self, text: &str, origin: Origin) -> Option<String> {
         let plain = if origin == Origin::Json { Some(text) } else { number::special(text) };
-        let number = plain.map(str::to_owned).or_else(|| number::parse(text, self.mark))?;
+        let number =
+            plain.map(str::to_owned).or_else(|| number::parse(text, self.mark)).or_else(|| self.amount(text))?;
         Some(if self.kind == Kind::Integer { number::without_zero_fraction(&number).to_owned() } else { number })
+    }
+
+    fn amount(&self, text: &str) -> Option<String> {
+        let (unit, amount) = number::split_unit(text).filter(|(unit, _)| self.unit.as_deref() == Some(*unit))?;
+        let number = number::parse(&amount, self.mark)?;
+        if unit == PERCENT && self.percent == Percent::Fraction { number::hundredth(&number) } else { Some(number) }
     }
 
     fn date(&self, text: &str) -> Option<String> {
         match date::parse(text) {
             Some(mut date) => date.readings[self.order as usize].take(),
-            None => date::has_one_reading(text).then(|| text.to_owned()),
+            None => date::for_server(text),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Dates in the common spellings, optionally with a time.
 
+use std::borrow::Cow;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DateOrder {
     DayFirst,
@@ -39,7 +41,8 @@ pub(crate) struct Date {
 }
 
 pub(crate) fn parse(text: &str) -> Option<Date> {
-    let (date, time) = split_time(text);
+    let text = with_plain_offset(text)?;
+    let (date, time) = split_time(&text);
     let precision = if time.is_empty() { Some(Precision::Day) } else { time_precision(time) };
     let mut parts = date.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty());
     let (Some(a), Some(b), Some(c), None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
@@ -66,8 +69,48 @@ pub(crate) fn precision(text: &str) -> Option<Precision> {
     parse(text)?.precision
 }
 
+/// Splits a text with an offset such as `GMT+1` into what precedes the zone's name, that name, and the rest from the sign on.
+/// The name in `Etc/GMT+1` has one meaning, and does not count.
+pub(crate) fn named_offset(text: &str) -> Option<(&str, &str, &str)> {
+    text.match_indices(['+', '-', '−']).find_map(|(sign, symbol)| {
+        let head = text[..sign].trim_end();
+        let before = head.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+        let name = &head[before.len()..];
+        let is_other_word = ["", "am", "pm"].iter().any(|it| name.eq_ignore_ascii_case(it)) || names_month(name);
+        let is_zone = is_utc(name) || before.contains(':') && !is_other_word;
+        let has_digits = text[sign + symbol.len()..].trim_start().starts_with(|letter: char| letter.is_ascii_digit());
+        (is_zone && has_digits && !before.ends_with('/')).then(|| (before, name, &text[sign..]))
+    })
+}
+
+fn is_utc(name: &str) -> bool {
+    ["GMT", "UTC", "UT"].iter().any(|utc| name.eq_ignore_ascii_case(utc))
+}
+
+/// Rewrites `GMT+1` as `+1`. Programs and people mean east of Greenwich, but the server follows POSIX and reads west.
+/// `None` for an offset after another name, such as `CET+1`, which has no common meaning.
+fn with_plain_offset(text: &str) -> Option<Cow<'_, str>> {
+    let Some((before, name, rest)) = named_offset(text) else { return Some(Cow::Borrowed(text)) };
+    // JavaScript appends the name of the zone in brackets.
+    let offset = rest.split_once(" (").filter(|_| rest.ends_with(')')).map_or(rest, |(offset, _)| offset);
+    is_utc(name).then(|| Cow::Owned(format!("{} {}", before.trim_end(), offset.replace('−', "-"))))
+}
+
+/// The value for the server, for a spelling that [`parse`] does not know.
+pub(crate) fn for_server(text: &str) -> Option<String> {
+    with_plain_offset(text).filter(|text| has_one_reading(text)).map(Cow::into_owned)
+}
+
+/// A length of time as `HH:MM:SS.FFF`. `per_second` is a power of ten.
+pub(crate) fn duration_text(ticks: i64, per_second: i64) -> String {
+    let (seconds, rest) = ((ticks / per_second).unsigned_abs(), (ticks % per_second).unsigned_abs());
+    let fraction = format!(".{rest:0digits$}", digits = per_second.ilog10() as usize);
+    let (sign, fraction) = (if ticks < 0 { "-" } else { "" }, fraction.trim_end_matches('0').trim_end_matches('.'));
+    format!("{sign}{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
 /// True if the text can be left to the server, because its reading depends neither on `DateStyle` nor on today's date.
-pub(crate) fn has_one_reading(text: &str) -> bool {
+fn has_one_reading(text: &str) -> bool {
     let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let has_year = text.split(|letter: char| !letter.is_ascii_digit()).any(|digits| digits.len() >= 4);
     match text.len() - rest.len() {
@@ -84,7 +127,7 @@ pub(crate) fn has_one_reading(text: &str) -> bool {
 
 /// The value for the server, unless its reading depends on the order of its parts or on today's date.
 pub(crate) fn only_reading(text: &str) -> Option<String> {
-    let Some(date) = parse(text) else { return has_one_reading(text).then(|| text.to_owned()) };
+    let Some(date) = parse(text) else { return for_server(text) };
     let may_begin_with_year = date.has_short_year && !names_month(text);
     match date.readings {
         [Some(day_first), Some(month_first)] if day_first != month_first => None,

@@ -36,3 +36,10 @@ pub(crate) fn shown(value: &str) -> String {
         None => format!("{value:?}"),
     }
 }
+
+/// The first few names, for a message that asks for a choice.
+pub(crate) fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>) -> String {
+    const NAMES_MAX: usize = 10;
+    let more = (names.len() > NAMES_MAX).then(|| "…".to_owned());
+    names.take(NAMES_MAX).map(shown).chain(more).collect::<Vec<_>>().join(", ")
+}

@@ -115,8 +115,8 @@ pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) 
     const TITLES_MAX: usize = 20;
     let mut titles = 0;
     while let Some(line) = lines.next()?.map(str::trim).filter(|_| titles <= TITLES_MAX) {
-        if titles == 0 && (matches!(line, "{" | "[") || line.starts_with("[{")) {
-            let advice = "it is one JSON document; write one object on each line, as `jq -c '.[]'` does";
+        if titles == 0 && matches!(line, "{" | "[") {
+            let advice = "it is one JSON document, but no array of objects; extract its rows, as `jq '.rows'` does";
             return Err(Error::Unreadable(advice.to_owned()));
         } else if titles == 0 && line.starts_with('{') || json::members(line).is_some_and(|it| !it.is_empty()) {
             return Ok(true);

@@ -1,4 +1,4 @@
-//! Finds the separator and the header of a delimited file, from its first records.
+//! Finds the separator and the header of a delimited file or a sheet, from its first records.
 //!
 //! Titles above the header are skipped if they fill at most half of the columns. The import stops if they may be rows:
 //! more than ten lines in all, more than four directly above the header, or two there that fill the same fields and are
@@ -12,6 +12,8 @@ use crate::column::{TableColumn, identifier};
 use crate::delimited::RowEnd;
 use crate::error::shown;
 use crate::quoting::{self, SEPARATORS};
+use crate::sheet::Sheet;
+use crate::source::Lines;
 use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number};
 
 const SAMPLE_RECORDS: usize = 200;
@@ -55,30 +57,49 @@ impl Layout {
         let known = options.separator.or(declared).or_else(|| separator_of_header(sample, options.header, table));
         let separator = known.map_or_else(|| likeliest_separator(sample), Ok)?;
         let records = sample(separator)?;
-        let Some(first) = records.first() else { return Err(Error::Unreadable("it has no rows".to_owned())) };
         let keeps_empty_rows = options.keeps_empty_rows || quoting == Quoting::Backslash;
         let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
-        let mut layout =
-            Layout { separator, quoting, row_end, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
-        let header = match (options.header, table) {
+        let layout = Layout { separator, quoting, row_end, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
+        layout.with_header(&records, first_line, options.header, table, known.is_some())
+    }
+
+    /// The strings of a sheet have no customary decimal mark, like those of a file with semicolons.
+    pub fn of_sheet(sheet: &Sheet, options: &Options, table: Option<&[TableColumn]>) -> Result<Layout, Error> {
+        let first_line = if let Header::OnLine(line) = options.header { line } else { 1 };
+        let records = sample_of(sheet.lines()?, first_line, |lines| sheet.next_record(lines))?;
+        let layout = Layout { separator: ';', keeps_empty_rows: options.keeps_empty_rows, ..Layout::default() };
+        layout.with_header(&records, first_line, options.header, table, true)
+    }
+
+    /// `records` is a sample that begins on `first_line`.
+    fn with_header(
+        mut self,
+        records: &[Record],
+        first_line: u64,
+        header: Header,
+        table: Option<&[TableColumn]>,
+        is_separator_known: bool,
+    ) -> Result<Layout, Error> {
+        let Some(first) = records.first() else { return Err(Error::Unreadable("it has no rows".to_owned())) };
+        let header = match (header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
                 let quotes_everything = first.cells.len() > 1 && first.raw.contains('"');
-                return Ok(Layout { names, last_skipped_line: first_line - 1, quotes_everything, ..layout });
+                return Ok(Layout { names, last_skipped_line: first_line - 1, quotes_everything, ..self });
             }
             (Header::OnLine(_), _) => 0,
-            (Header::Find, Some(table)) => header_for_table(&records, table)?,
-            (Header::Find, None) => header_for_new_table(&records)?,
+            (Header::Find, Some(table)) => header_for_table(records, table)?,
+            (Header::Find, None) => header_for_new_table(records)?,
         };
-        if known.is_none() && records[header].cells.len() == 1 {
-            layout.separator = NO_SEPARATOR;
-        } else if known.is_none() && table.is_none() {
-            check_titles(&records, header)?;
+        if !is_separator_known && records[header].cells.len() == 1 {
+            self.separator = NO_SEPARATOR;
+        } else if !is_separator_known && table.is_none() {
+            check_titles(records, header)?;
         }
-        check_no_rows_above(&records, header)?;
-        layout.titles = records[..header].iter().map(|title| title.raw.clone()).collect();
-        layout.read_header(&records[header]);
-        Ok(layout)
+        check_no_rows_above(records, header)?;
+        self.titles = records[..header].iter().map(|title| title.raw.clone()).collect();
+        self.read_header(&records[header]);
+        Ok(self)
     }
 
     fn read_header(&mut self, header: &Record) {
@@ -135,9 +156,16 @@ fn sample(
     row_end: RowEnd,
     first_line: u64,
 ) -> Result<Vec<Record>, Error> {
-    let mut lines = source.lines(encoding)?;
+    sample_of(source.lines(encoding)?, first_line, |lines| delimited::next_record(lines, separator, quoting, row_end))
+}
+
+fn sample_of(
+    mut lines: Lines,
+    first_line: u64,
+    next_record: impl Fn(&mut Lines) -> Result<Option<Record>, Error>,
+) -> Result<Vec<Record>, Error> {
     while lines.number + 1 < first_line && lines.next()?.is_some() {}
-    let records = std::iter::from_fn(|| delimited::next_record(&mut lines, separator, quoting, row_end).transpose());
+    let records = std::iter::from_fn(|| next_record(&mut lines).transpose());
     records.filter(|record| !record.as_ref().is_ok_and(delimited::is_empty)).take(SAMPLE_RECORDS).collect()
 }
 

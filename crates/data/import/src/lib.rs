@@ -1,5 +1,5 @@
-//! Reads CSV, TSV and JSON Lines files as people save them, and turns their values into PostgreSQL's text forms. The feature
-//! `dumps` adds the dumps of MySQL and SQLite, and the feature `parquet` reads and writes Parquet files.
+//! Reads CSV, TSV and JSON files as people save them, and turns their values into PostgreSQL's text forms. The feature `dumps`
+//! adds the dumps of MySQL and SQLite, `xlsx` adds workbooks and ZIP archives, and `parquet` reads and writes Parquet files.
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
 //! [`Plan::rows`] then converts the rows. Where a file can be read in two ways, the error names the flag of `cairn import`
@@ -8,8 +8,10 @@
 //! The writers of `cairn export` are here too, because they must write only what the readers read back unchanged.
 
 // Some of the shared code serves only the optional formats.
-#![cfg_attr(not(all(feature = "dumps", feature = "parquet")), allow(dead_code))]
+#![cfg_attr(not(all(feature = "dumps", feature = "parquet", feature = "xlsx")), allow(dead_code))]
 
+#[cfg(feature = "xlsx")]
+mod archive;
 mod column;
 #[cfg(feature = "parquet")]
 mod columnar;
@@ -21,11 +23,15 @@ mod doubts;
 #[cfg(feature = "dumps")]
 mod dump;
 mod error;
+mod folder;
 mod json;
+mod json_array;
 mod json_lines;
 mod layout;
 #[cfg(not(feature = "parquet"))]
 mod no_parquet;
+#[cfg(not(feature = "xlsx"))]
+mod no_xlsx;
 mod number;
 mod options;
 mod plan;
@@ -35,13 +41,18 @@ mod records;
 #[cfg(test)]
 mod round_trips;
 mod shape;
+mod sheet;
 mod source;
 mod spelling;
 mod targets;
 #[cfg(test)]
 mod tests;
 mod totals;
+#[cfg(feature = "xlsx")]
+mod workbook;
 
+#[cfg(feature = "xlsx")]
+pub use archive::unpack;
 pub use column::{Column, Kind, TableColumn, identifier};
 #[cfg(feature = "parquet")]
 pub use columnar::{ExportColumn, ExportType, ParquetWriter};
@@ -52,7 +63,9 @@ pub use dialect::Dialect;
 pub use dump::{Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
 pub use json_lines::json_line;
-pub use number::DecimalMark;
+#[cfg(not(feature = "xlsx"))]
+pub use no_xlsx::unpack;
+pub use number::{DecimalMark, Percent};
 pub use options::{Header, NO_SEPARATOR, Options, Quoting, Totals};
 pub use plan::{Plan, Row, Rows};
 pub use shape::Shape;
@@ -61,7 +74,7 @@ pub use source::{Contents, Source};
 /// One row of a file, before its values are interpreted.
 #[derive(Clone, Debug, Default)]
 struct Record {
-    /// The line on which it begins, from 1. In a Parquet file, its row index.
+    /// The line on which it begins, from 1. In a sheet or in Parquet files, the number of its row.
     line: u64,
     /// As the file has it, without the final line break.
     raw: String,
@@ -86,11 +99,11 @@ enum Origin {
     Unquoted,
     Quoted,
     JsonString,
-    /// Any other JSON value, as JSON text.
+    /// Any other JSON value, as JSON text. Also a number or a truth value of a sheet.
     Json,
     /// A Parquet value other than a string, in PostgreSQL's text form.
     Typed,
-    /// A JSON object lacks the key.
+    /// A JSON object lacks the key, or one Parquet file of a folder lacks the column.
     Absent,
 }
 

@@ -13,7 +13,7 @@ impl ParquetRecords {
         match *self {}
     }
 
-    pub fn types(&self) -> Vec<(Kind, String)> {
+    pub fn types(&self, _: bool) -> Result<Vec<(Kind, String)>, Error> {
         match *self {}
     }
 

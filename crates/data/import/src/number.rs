@@ -6,6 +6,22 @@ pub enum DecimalMark {
     Comma,
 }
 
+/// The value of `12.5%`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Percent {
+    /// 0.125, as in a spreadsheet.
+    Fraction,
+    /// 12.5.
+    Number,
+}
+
+pub(crate) const PERCENT: &str = "%";
+const CURRENCY_SYMBOLS: [char; 13] = ['$', '€', '£', '¥', '₹', '₩', '₽', '₺', '₪', '₫', '₴', '₱', '฿'];
+const CURRENCY_CODES: [&str; 17] = [
+    "AUD", "BRL", "CAD", "CHF", "CNY", "CZK", "DKK", "EUR", "GBP", "INR", "JPY", "MXN", "NOK", "PLN", "SEK", "USD",
+    "zł",
+];
+
 /// Besides the point or comma that is not the decimal mark.
 const GROUP_SEPARATORS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 
@@ -84,10 +100,36 @@ pub(crate) fn special(text: &str) -> Option<&'static str> {
     spellings.into_iter().find(|(spelling, _)| text.eq_ignore_ascii_case(spelling)).map(|(_, number)| number)
 }
 
-/// An amount of money without the symbol that the server writes before it.
-pub(crate) fn without_symbol(text: &str) -> Option<String> {
-    let has_symbol = text.trim_start_matches(['-', '(']).starts_with('$');
-    has_symbol.then(|| text.replacen('$', "", 1).trim_start().to_owned())
+/// Splits `-$1,250.75`, `3,50 EUR` or `12.5%` into its currency or percent sign and the rest.
+pub(crate) fn split_unit(text: &str) -> Option<(&str, String)> {
+    let is_digit = |letter: char| letter.is_ascii_digit();
+    let unit = text.trim_matches(|it: char| is_digit(it) || "+-−().,".contains(it) || GROUP_SEPARATORS.contains(&it));
+    // Letters tell the dollars apart, as in US$ and R$.
+    let is_symbol = |country: &str| country.len() <= 2 && country.bytes().all(|byte| byte.is_ascii_uppercase());
+    if !(unit == PERCENT
+        || CURRENCY_CODES.contains(&unit)
+        || unit.strip_suffix(CURRENCY_SYMBOLS).is_some_and(is_symbol))
+    {
+        return None;
+    }
+    let (before, after) = text.split_once(unit)?;
+    // In 12€50 the symbol stands for the decimal mark.
+    (before.contains(is_digit) != after.contains(is_digit))
+        .then(|| (unit, [before.trim_end(), after.trim_start()].concat()))
+}
+
+/// True for the currencies whose amounts are customarily written with a decimal point.
+pub(crate) fn has_decimal_point(unit: &str) -> bool {
+    matches!(unit, "$" | "US$" | "£" | "¥" | "₹")
+}
+
+/// A hundredth of a number in PostgreSQL's spelling, with all its digits.
+pub(crate) fn hundredth(number: &str) -> Option<String> {
+    let (sign, unsigned) = split_sign(number);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let padded = format!("{whole:0>3}");
+    let (whole, moved) = padded.split_at(padded.len() - 2);
+    (!number.contains(['e', 'E'])).then(|| format!("{sign}{whole}.{moved}{fraction}"))
 }
 
 /// The digits of a whole number that a spreadsheet has written as `12.0`.

@@ -2,7 +2,7 @@
 
 use encoding_rs::Encoding;
 
-use crate::{DateOrder, DecimalMark, Error};
+use crate::{DateOrder, DecimalMark, Error, Percent};
 
 /// The separator of a file with one column. No value can hold this character.
 pub const NO_SEPARATOR: char = '\0';
@@ -16,6 +16,9 @@ pub struct Options {
     pub header: Header,
     pub decimal_mark: Option<DecimalMark>,
     pub date_order: Option<DateOrder>,
+    pub percent: Option<Percent>,
+    /// The sheet of a workbook.
+    pub sheet: Option<String>,
     /// Values that mean NULL, besides the empty one.
     pub nulls: Vec<String>,
     /// Columns whose values are loaded as they are written.

@@ -8,10 +8,10 @@ use crate::error::shown;
 use crate::layout::Layout;
 use crate::profile::Profile;
 use crate::records::{Format, Records};
-use crate::spelling::{Spelling, assumed_zone, rounded_time};
+use crate::spelling::{Spelling, assumed_zone, named_offset, rounded_time};
 use crate::targets::{Fields, Target};
 use crate::totals::Tail;
-use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Record, Source, Totals};
+use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Percent, Record, Source, Totals, json_array};
 
 /// How a file is read.
 #[derive(Clone, Debug)]
@@ -65,7 +65,9 @@ impl Plan {
         let (columns, notes, totals) = Default::default();
         let mut plan =
             Plan { columns, notes, source: source.clone(), encoding, format, options: options.clone(), totals };
-        if table.is_some() && source.is_empty_json_lines() {
+        let is_empty_array =
+            matches!(plan.format, Format::JsonArray(_)) && json_array::opening(source.lines(encoding)?)? == "[]";
+        if table.is_some() && (is_empty_array || source.is_empty_json_lines()) {
             return Ok(plan);
         }
         let profiles = match &plan.format {
@@ -86,6 +88,7 @@ impl Plan {
             let profile = &profiles[column.position];
             plan.notes.extend(spelling.decide(column, profile, values_decide)?);
             plan.notes.extend(assumed_zone(column, profile));
+            plan.notes.extend(named_offset(column, profile));
             plan.notes.extend(rounded_time(column, profile));
             // The mark decides whether 1.250 is an integer.
             if values_decide && column.kind.is_number() {
@@ -97,7 +100,7 @@ impl Plan {
     }
 
     fn layout(&self) -> Option<&Layout> {
-        if let Format::Delimited(layout) = &self.format { Some(layout) } else { None }
+        if let Format::Delimited(layout) | Format::Sheet(layout, _) = &self.format { Some(layout) } else { None }
     }
 
     /// The first pass. A final row of totals, its footer and a repeated header say nothing about the types.
@@ -113,7 +116,7 @@ impl Plan {
             }
         };
         while let Some(record) = records.next_record()? {
-            if let Some(layout) = self.layout().filter(|_| self.options.quoting.is_none()) {
+            if let (Format::Delimited(layout), None) = (&self.format, self.options.quoting) {
                 doubts.check(&record, layout)?;
             }
             match self.layout().filter(|_| self.options.totals != Some(Totals::Load)) {
@@ -153,6 +156,8 @@ impl Plan {
             position,
             mark: DecimalMark::Point,
             order: DateOrder::DayFirst,
+            unit: None,
+            percent: self.options.percent.unwrap_or(Percent::Fraction),
         }
     }
 

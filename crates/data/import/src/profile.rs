@@ -93,8 +93,10 @@ pub(crate) struct Profile {
     pub maybe_codes: Tally,
     /// The numbers that may be words, such as `Nan`.
     pub maybe_words: Tally,
-    /// The amounts with a symbol that the two marks read differently, such as `$1,250`.
-    pub ambiguous_amounts: Tally,
+    /// The numbers with a currency or a percent sign. They reveal the mark, but make a new column text.
+    pub with_unit: Tally,
+    /// The times with an offset such as `GMT+1`.
+    pub named_offsets: Tally,
 }
 
 impl Profile {
@@ -121,6 +123,7 @@ impl Profile {
         } else {
             is_number = self.note_number(text, cell.origin, line);
         }
+        self.named_offsets.add_if(!is_number && date::named_offset(text).is_some(), line, text);
         self.not_booleans.add_if(!is_boolean, line, text);
         self.not_numbers.add_if(!is_number, line, text);
         self.not_dates.add_if(!is_date, line, text);
@@ -141,9 +144,12 @@ impl Profile {
 
     /// Returns false if the text is not a number.
     fn note_number(&mut self, text: &str, origin: Origin, line: u64) -> bool {
-        if let Some([Some(first), Some(second)]) = number::without_symbol(text).map(|amount| number::readings(&amount))
-        {
-            self.ambiguous_amounts.add_if(first != second, line, text);
+        if let Some(readings) = number::split_unit(text).map(|(_, amount)| number::readings(&amount)) {
+            if readings != [None, None] {
+                self.with_unit.add_if(true, line, text);
+                self.note_marks(&readings, text, origin, line);
+            }
+            return false;
         }
         let is_special = number::special(text).is_some();
         self.maybe_words.add_if(is_special, line, text);
@@ -158,20 +164,35 @@ impl Profile {
         self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
         self.bracketed += u64::from(text.starts_with('('));
         self.with_comma.add_if(text.contains(','), line, text);
+        for (needs_numeric, number) in self.needs_numeric.iter_mut().zip(&readings) {
+            *needs_numeric |= number.as_ref().is_some_and(|number| number.parse::<i64>().is_err());
+        }
+        self.note_marks(&readings, text, origin, line);
+        true
+    }
+
+    fn note_marks(&mut self, readings: &[Option<String>; 2], text: &str, origin: Origin, line: u64) {
         let ambiguous_before = self.marks.ambiguous.count;
         // 1.250.000 may be a code as well as a number.
         match readings[0].is_none() && !text.contains(',') {
             true => self.marks.ambiguous.add_if(true, line, text),
-            false => self.marks.note(&readings, line, text),
+            false => self.marks.note(readings, line, text),
         }
         let grouped =
             if self.marks.ambiguous.count > ambiguous_before { &mut self.maybe_grouped } else { &mut self.grouped };
         for (mark, other_mark) in [',', '.'].into_iter().enumerate() {
-            let Some(number) = &readings[mark] else { continue };
-            self.needs_numeric[mark] |= number.parse::<i64>().is_err();
-            grouped[mark].add_if(origin != Origin::Json && text.contains(other_mark), line, text);
+            let is_grouped = readings[mark].is_some() && origin != Origin::Json && text.contains(other_mark);
+            grouped[mark].add_if(is_grouped, line, text);
         }
-        true
+    }
+
+    /// The currency or percent sign of the first number that has one.
+    pub fn unit(&self) -> Option<&str> {
+        Some(number::split_unit(&self.with_unit.first.as_ref()?.1)?.0)
+    }
+
+    pub fn has_plain_numbers(&self) -> bool {
+        self.not_numbers.count < self.values
     }
 
     /// The type of most values, and the values that are not of that type.

@@ -5,19 +5,27 @@ use encoding_rs::Encoding;
 #[cfg(feature = "parquet")]
 use crate::columnar::ParquetRecords;
 use crate::error::shown;
+use crate::json_array::{self, Elements};
 use crate::json_lines::{self, Keys};
 use crate::layout::Layout;
 #[cfg(not(feature = "parquet"))]
 use crate::no_parquet::ParquetRecords;
+#[cfg(not(feature = "xlsx"))]
+use crate::no_xlsx::read_sheet;
+use crate::sheet::Sheet;
 use crate::source::Lines;
 use crate::targets::Fields;
+#[cfg(feature = "xlsx")]
+use crate::workbook::read_sheet;
 use crate::{Cell, Contents, Error, Header, Kind, Options, Origin, Quoting, Record, Shape, Source, TableColumn};
 use crate::{delimited, identifier};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Format {
     Delimited(Layout),
+    Sheet(Layout, Sheet),
     JsonLines(Keys),
+    JsonArray(Keys),
     Parquet {
         names: Vec<String>,
         /// The kind and the SQL type of each field.
@@ -34,22 +42,31 @@ impl Format {
         options: &Options,
         table: Option<&[TableColumn]>,
     ) -> Result<Format, Error> {
-        if matches!(source.contents(), Ok(Contents::Parquet)) {
+        let contents = source.contents().ok();
+        if contents == Some(Contents::Zip) {
+            let sheet = read_sheet(source, options)?;
+            return Ok(Format::Sheet(Layout::of_sheet(&sheet, options, table)?, sheet));
+        }
+        if contents == Some(Contents::Parquet) {
             let records = ParquetRecords::open(source, &[])?;
             let fields = Fields::new(records.names());
             let target = |position| match table {
                 Some(table) => fields.column_in(table, position).map(|column| column.shape.clone()),
                 None => fields.is_among(&options.text_columns, position).then_some(Shape::Scalar),
             };
-            let (names, types) = (records.names(), records.types());
+            let (names, types) = (records.names(), records.types(table.is_none())?);
             return Ok(Format::Parquet { targets: (0..names.len()).map(target).collect(), names, types });
         }
         let is_header = |line: &str| {
             let name = identifier(line);
             options.header != Header::Find || table.into_iter().flatten().any(|it| identifier(&it.name) == name)
         };
+        let opening = json_array::opening(source.lines(encoding)?)?;
+        let is_array = opening.starts_with("[{") || opening == "[]";
         let is_json = options.separator.is_none()
-            && (source.is_empty_json_lines() || json_lines::is_json_lines(source.lines(encoding)?, is_header)?);
+            && (is_array
+                || source.is_empty_json_lines()
+                || json_lines::is_json_lines(source.lines(encoding)?, is_header)?);
         if !is_json {
             return Layout::find(source, encoding, options, table).map(Format::Delimited);
         }
@@ -60,15 +77,17 @@ impl Format {
             ("--keep-empty-rows", options.keeps_empty_rows),
         ];
         if let Some((flag, _)) = flags.into_iter().find(|(_, is_given)| *is_given) {
-            return Err(Error::Unreadable(format!("{flag} does not apply to JSON Lines")));
+            let format = if is_array { "a JSON array" } else { "JSON Lines" };
+            return Err(Error::Unreadable(format!("{flag} does not apply to {format}")));
         }
-        Ok(Format::JsonLines(Keys::default()))
+        Ok(if is_array { Format::JsonArray(Keys::default()) } else { Format::JsonLines(Keys::default()) })
     }
 
     pub fn headings(&self) -> Vec<String> {
         match self {
-            Format::Delimited(Layout { names, .. }) | Format::Parquet { names, .. } => names.clone(),
-            Format::JsonLines(keys) => keys.in_order(),
+            Format::Delimited(layout) | Format::Sheet(layout, _) => layout.names.clone(),
+            Format::Parquet { names, .. } => names.clone(),
+            Format::JsonLines(keys) | Format::JsonArray(keys) => keys.in_order(),
         }
     }
 }
@@ -79,9 +98,10 @@ pub(crate) struct Records {
 }
 
 enum Reader {
-    Delimited(DelimitedRecords),
+    Delimited(Box<DelimitedRecords>),
     JsonLines { keys: Keys, lines: Lines, first_comment: Option<u64> },
-    Parquet(ParquetRecords),
+    JsonArray { keys: Keys, elements: Elements },
+    Parquet(Box<ParquetRecords>),
 }
 
 impl Records {
@@ -93,12 +113,18 @@ impl Records {
     ) -> Result<Records, Error> {
         let reader = match format {
             Format::Delimited(layout) => {
-                Reader::Delimited(DelimitedRecords::new(source.lines(encoding)?, layout.clone(), options)?)
+                Reader::Delimited(Box::new(DelimitedRecords::new(source.lines(encoding)?, None, layout, options)?))
+            }
+            Format::Sheet(layout, sheet) => {
+                Reader::Delimited(Box::new(DelimitedRecords::new(sheet.lines()?, Some(sheet), layout, options)?))
+            }
+            Format::JsonArray(keys) => {
+                Reader::JsonArray { keys: keys.clone(), elements: Elements::new(source.lines(encoding)?)? }
             }
             Format::JsonLines(keys) => {
                 Reader::JsonLines { keys: keys.clone(), lines: source.lines(encoding)?, first_comment: None }
             }
-            Format::Parquet { targets, .. } => Reader::Parquet(ParquetRecords::open(source, targets)?),
+            Format::Parquet { targets, .. } => Reader::Parquet(Box::new(ParquetRecords::open(source, targets)?)),
         };
         Ok(Records { reader, nulls: options.nulls.clone() })
     }
@@ -107,6 +133,9 @@ impl Records {
         let record = match &mut self.reader {
             Reader::Parquet(records) => records.next_record()?,
             Reader::Delimited(records) => records.next_record()?,
+            Reader::JsonArray { keys, elements } => {
+                elements.next_element()?.map(|(line, text)| keys.record(line, text)).transpose()?
+            }
             Reader::JsonLines { keys, lines, first_comment } => loop {
                 let number = lines.number + 1;
                 match lines.next()?.map(str::trim) {
@@ -131,13 +160,19 @@ impl Records {
                 *format = Format::JsonLines(keys);
                 Vec::from_iter(first_comment.map(|line| format!("skipped comments, the first on line {line}")))
             }
+            Reader::JsonArray { keys, .. } => {
+                *format = Format::JsonArray(keys);
+                Vec::new()
+            }
             Reader::Parquet(_) => Vec::new(),
         }
     }
 }
 
+/// The rows below a header, in a delimited file or in a sheet.
 struct DelimitedRecords {
     lines: Lines,
+    sheet: Option<Sheet>,
     layout: Layout,
     /// For each field: `--text` names it.
     is_literal: Vec<bool>,
@@ -149,13 +184,19 @@ struct DelimitedRecords {
 }
 
 impl DelimitedRecords {
-    fn new(mut lines: Lines, layout: Layout, options: &Options) -> Result<DelimitedRecords, Error> {
+    fn new(
+        mut lines: Lines,
+        sheet: Option<&Sheet>,
+        layout: &Layout,
+        options: &Options,
+    ) -> Result<DelimitedRecords, Error> {
         while lines.number + 1 < layout.last_skipped_line && lines.next()?.is_some() {}
         let (fields, width) = (Fields::new(layout.names.clone()), layout.names.len());
         let is_literal = (0..width).map(|position| fields.is_among(&options.text_columns, position)).collect();
         Ok(DelimitedRecords {
             lines,
-            layout,
+            sheet: sheet.cloned(),
+            layout: layout.clone(),
             is_literal,
             unprotected: vec![None; width],
             empty_rows: 0,
@@ -165,9 +206,10 @@ impl DelimitedRecords {
 
     fn next_record(&mut self) -> Result<Option<Record>, Error> {
         let layout = &self.layout;
-        while let Some(record) =
-            delimited::next_record(&mut self.lines, layout.separator, layout.quoting, layout.row_end)?
-        {
+        while let Some(record) = match &self.sheet {
+            Some(sheet) => sheet.next_record(&mut self.lines)?,
+            None => delimited::next_record(&mut self.lines, layout.separator, layout.quoting, layout.row_end)?,
+        } {
             if record.line <= layout.last_skipped_line || layout.quoting == Quoting::Backslash && record.raw == "\\." {
                 continue;
             }
@@ -207,7 +249,8 @@ impl DelimitedRecords {
         });
         let kept_return =
             self.first_return.map(|line| format!("line {line}: its final carriage return was read as part of a value"));
-        titles.into_iter().chain(empty).chain(kept_return).chain(unprotected).collect()
+        let of_cells = self.sheet.into_iter().flat_map(|sheet| sheet.notes);
+        titles.into_iter().chain(empty).chain(kept_return).chain(unprotected).chain(of_cells).collect()
     }
 }
 

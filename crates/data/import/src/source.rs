@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use tempfile::TempDir;
 
-use crate::{Dialect, Error};
+use crate::{Dialect, Error, folder};
 
 /// Bounds the memory that a file without line breaks, or with an unclosed quote, can take.
 pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
@@ -17,12 +18,12 @@ pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
 
 const PARQUET_MAGIC: &[u8] = b"PAR1";
+const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
 /// The first bytes of other formats, and what to do with them.
-const OTHER_FORMATS: [(&[u8], &str); 6] = [
+const OTHER_FORMATS: [(&[u8], &str); 5] = [
     (b"PGDMP", "an archive of pg_dump; load it with pg_restore"),
-    (b"PK\x03\x04", "a ZIP archive or a spreadsheet; unpack it, or save it as CSV"),
-    (b"\xd0\xcf\x11\xe0", "a spreadsheet; save it as CSV"),
+    (b"\xd0\xcf\x11\xe0", "an old or encrypted workbook; save it as .xlsx without a password, or as CSV"),
     (b"SQLite format 3\0", "a SQLite database; dump it with `sqlite3 FILE .dump`"),
     (b"\xfd7zXZ", "compressed with xz; decompress it"),
     (b"BZh91AY", "compressed with bzip2; decompress it"),
@@ -31,23 +32,49 @@ const OTHER_FORMATS: [(&[u8], &str); 6] = [
 /// What a file holds, by its first bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contents {
-    /// CSV, TSV or JSON Lines.
+    /// CSV, TSV or JSON.
     Text,
+    /// One file, or a folder of them.
     Parquet,
+    /// A ZIP archive. After [`unpack`](crate::unpack), it is a workbook.
+    Zip,
     Dump(Dialect),
 }
 
-/// A file that can be read repeatedly.
+/// A file or folder that can be read repeatedly.
 #[derive(Clone, Debug)]
 pub struct Source {
     path: PathBuf,
     /// How far the latest pass has read.
     position: Arc<AtomicU64>,
+    length: OnceLock<u64>,
+    /// The folder of a temporary copy, which is removed with the last clone.
+    _temporary: Option<Arc<TempDir>>,
 }
 
 impl Source {
     pub fn new(path: PathBuf) -> Source {
-        Source { path, position: Arc::default() }
+        Source { path, position: Arc::default(), length: OnceLock::new(), _temporary: None }
+    }
+
+    /// A source in a temporary folder. `fill` writes into that folder, and returns the path to read.
+    pub(crate) fn temporary(fill: impl FnOnce(&Path) -> Result<PathBuf, Error>) -> Result<Source, Error> {
+        let folder = TempDir::new()?;
+        let source = Source::new(fill(folder.path())?);
+        Ok(Source { _temporary: Some(Arc::new(folder)), ..source })
+    }
+
+    /// A temporary copy of input that cannot be read twice.
+    pub fn copy_of(mut input: impl Read) -> Result<Source, Error> {
+        Source::temporary(|folder| {
+            let path = folder.join("copy");
+            std::io::copy(&mut input, &mut File::create(&path)?)?;
+            Ok(path)
+        })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// In bytes of the stored file, for a progress bar.
@@ -56,7 +83,8 @@ impl Source {
     }
 
     pub fn length(&self) -> u64 {
-        self.path.metadata().map_or(0, |metadata| metadata.len())
+        let length = |file: &PathBuf| file.metadata().map_or(0, |metadata| metadata.len());
+        *self.length.get_or_init(|| folder::files(&self.path).unwrap_or_default().iter().map(length).sum())
     }
 
     /// For a file that is not read in order.
@@ -65,7 +93,13 @@ impl Source {
     }
 
     pub fn contents(&self) -> Result<Contents, Error> {
+        if self.path.is_dir() {
+            return Ok(Contents::Parquet);
+        }
         let start = self.start(4096)?;
+        if start.starts_with(ZIP_MAGIC) {
+            return Ok(Contents::Zip);
+        }
         if start.starts_with(PARQUET_MAGIC) && start.iter().any(|byte| *byte == 0 || *byte == 0x15) {
             return Ok(Contents::Parquet);
         }
@@ -73,11 +107,15 @@ impl Source {
         Ok(dialect.map_or(Contents::Text, Contents::Dump))
     }
 
-    /// True for a Parquet file within gzip or zstd. It must be [decompressed](Source::bytes), as it is read from its end.
-    pub fn is_wrapped_parquet(&self) -> Result<bool, Error> {
-        let mut stored = Vec::new();
+    /// Decompresses a Parquet file or a ZIP archive that is within gzip or zstd, because those are read from their end.
+    pub fn seekable(self) -> Result<Source, Error> {
+        if self.path.is_dir() {
+            return Ok(self);
+        }
+        let (mut stored, start) = (Vec::new(), self.start(4)?);
         self.open()?.take(4).read_to_end(&mut stored)?;
-        Ok(stored != PARQUET_MAGIC && self.start(4)? == PARQUET_MAGIC)
+        let is_wrapped = stored != start && (start == PARQUET_MAGIC || start == ZIP_MAGIC);
+        if is_wrapped { Source::copy_of(self.bytes()?) } else { Ok(self) }
     }
 
     pub(crate) fn has_utf8_mark(&self) -> Result<bool, Error> {
@@ -108,7 +146,7 @@ impl Source {
     }
 
     /// The decompressed content.
-    pub fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
+    pub(crate) fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
         self.position.store(0, Ordering::Relaxed);
         let mut file = BufReader::new(Counted { file: self.open()?, position: self.position.clone() });
         let plain: Box<dyn Read + Send> = match file.fill_buf()? {
@@ -121,7 +159,7 @@ impl Source {
 
     /// The encoding that the first bytes indicate, by default UTF-8.
     pub(crate) fn apparent_encoding(&self) -> Result<&'static Encoding, Error> {
-        let start = self.start(16)?;
+        let start = if self.path.is_dir() { Vec::new() } else { self.start(16)? };
         if let Some((_, what)) = OTHER_FORMATS.iter().find(|(magic, _)| start.starts_with(magic)) {
             return Err(Error::Unreadable(format!("it is {what}")));
         }
@@ -224,14 +262,32 @@ impl Lines {
                 ([_, ..], _) => break self.searched + 1,
                 ([], DecoderState::Ended) if self.start == self.text.len() => return Ok(None),
                 ([], DecoderState::Ended) => break self.searched,
-                ([], DecoderState::Malformed) => {
-                    return Err(Error::Encoding { line: self.number + 1, encoding: self.decoder.encoding().name() });
-                }
+                ([], DecoderState::Malformed) => return Err(self.malformed()),
             }
         };
         let line = self.start..end;
         (self.start, self.searched, self.number) = (end, end, self.number + 1);
         Ok(Some(&self.text[line]))
+    }
+
+    /// The next character, for a format whose lines may have any length.
+    pub fn next_char(&mut self) -> Result<Option<char>, Error> {
+        loop {
+            match (self.text[self.start..].chars().next(), self.state) {
+                (Some(letter), _) => {
+                    self.start += letter.len_utf8();
+                    (self.searched, self.number) = (self.start, self.number + u64::from(letter == '\n'));
+                    return Ok(Some(letter));
+                }
+                (None, DecoderState::Reading) => self.fill()?,
+                (None, DecoderState::Ended) => return Ok(None),
+                (None, DecoderState::Malformed) => return Err(self.malformed()),
+            }
+        }
+    }
+
+    fn malformed(&self) -> Error {
+        Error::Encoding { line: self.number + 1, encoding: self.decoder.encoding().name() }
     }
 
     fn fill(&mut self) -> Result<(), Error> {

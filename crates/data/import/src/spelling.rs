@@ -6,6 +6,7 @@
 //! thousands multiplies the value, so it needs more evidence, and always gets a note.
 
 use crate::error::shown;
+use crate::number::{self, PERCENT};
 use crate::profile::{Profile, Tally};
 use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, Options, Origin, date};
 
@@ -39,6 +40,9 @@ impl<'a> Spelling<'a> {
     /// Sets the mark or the order of a column. Returns notes where another reading is possible.
     pub fn decide(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Vec<String>, Error> {
         let note = if column.kind.is_number() {
+            if !is_new {
+                self.decide_unit(column, profile)?;
+            }
             self.decide_mark(column, profile, is_new)?
         } else if column.kind.is_date() {
             self.decide_order(column, profile)?
@@ -47,23 +51,44 @@ impl<'a> Spelling<'a> {
         };
         let note = note.or_else(|| was_read(&profile.maybe_codes, column, "--text").filter(|_| is_new));
         let word = was_read(&profile.maybe_words, column, "--null and --text");
-        Ok(note.into_iter().chain(word.filter(|_| is_new && column.kind.is_number())).collect())
+        let unit = match column.unit.as_deref() {
+            Some(PERCENT) if self.options.percent.is_none() => was_read(&profile.with_unit, column, "--percent"),
+            Some(PERCENT) | None => None,
+            // The server writes `money` in this way.
+            Some(_) if column.kind == Kind::Money && column.mark == DecimalMark::Point => None,
+            Some(_) => was_read(&profile.with_unit, column, "--decimal-mark").filter(|_| note.is_none()),
+        };
+        Ok(note.into_iter().chain(unit).chain(word.filter(|_| is_new && column.kind.is_number())).collect())
+    }
+
+    /// A percentage is a fraction, unless the column has integers or its other values lack the sign.
+    fn decide_unit(&self, column: &mut Column, profile: &Profile) -> Result<(), Error> {
+        let unit = if column.kind == Kind::Money { Some("$") } else { profile.unit() };
+        let is_unclear = column.kind == Kind::Integer || profile.has_plain_numbers();
+        if unit == Some(PERCENT) && self.options.percent.is_none() && is_unclear {
+            return Err(refusal(&profile.with_unit, column, "--percent fraction or --percent number"));
+        }
+        column.unit = unit.map(str::to_owned);
+        Ok(())
     }
 
     fn decide_mark(&self, column: &mut Column, profile: &Profile, is_new: bool) -> Result<Option<String>, Error> {
         let (flag, ambiguous) = (self.options.decimal_mark, &profile.marks.ambiguous);
-        let Some(mark) = flag.or_else(|| self.mark(profile, column.kind == Kind::Integer)) else {
+        let has_no_commas = profile.marks.only[DecimalMark::Comma as usize] == 0;
+        let of_currency = profile.unit().filter(|unit| number::has_decimal_point(unit) && has_no_commas);
+        let found = || self.mark(profile, column.kind == Kind::Integer).or(of_currency.map(|_| DecimalMark::Point));
+        let Some(mark) = flag.or_else(found) else {
             return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
         };
         column.mark = mark;
-        let is_customary = self.has_decimal_points() && mark == DecimalMark::Point && column.kind != Kind::Integer;
+        let may_have_fraction = column.kind != Kind::Integer && profile.unit().is_none();
+        let is_customary = self.has_decimal_points() && mark == DecimalMark::Point && may_have_fraction;
         let is_guess = flag.is_none() && !profile.marks.is_strong() && !is_customary;
         let may_be_list = flag.is_none() && is_new && (self.separator != Some(';') || self.marks.len() > 1);
         let examples = [
             Some(&profile.maybe_grouped[mark as usize]),
-            Some(&profile.grouped[mark as usize]),
+            (column.kind != Kind::Money || of_currency.is_none()).then_some(&profile.grouped[mark as usize]),
             is_guess.then_some(ambiguous),
-            (flag.is_none() && column.kind == Kind::Money).then_some(&profile.ambiguous_amounts),
             may_be_list.then_some(&profile.with_comma),
         ];
         Ok(examples.into_iter().flatten().find_map(|values| was_read(values, column, "--decimal-mark and --text")))
@@ -137,6 +162,11 @@ pub(crate) fn assumed_zone(column: &Column, profile: &Profile) -> Option<String>
         column.name,
         shown(text)
     ))
+}
+
+/// A note for an offset such as `GMT+1`, whose sign the server would read in the other way.
+pub(crate) fn named_offset(column: &Column, profile: &Profile) -> Option<String> {
+    was_read(&profile.named_offsets, column, "--text").filter(|_| column.kind == Kind::TimestampTz)
 }
 
 /// A note if a column of timestamps cannot keep all digits of its values.

@@ -2,7 +2,9 @@
 
 use std::io::Write;
 
-use crate::{DateOrder, DecimalMark, Header, Kind, Options, Plan, Quoting, Shape, Source, TableColumn, Totals};
+use crate::{
+    DateOrder, DecimalMark, Header, Kind, Options, Percent, Plan, Quoting, Shape, Source, TableColumn, Totals,
+};
 
 const CLEAN: &str = "no,guest,paid,arrived\n7,Åse Brønn,1250.75,2025-02-17\n8,\"Roy, Amélie\",-3.50,2025-03-04\n";
 const READ: &str = "no bigint|guest text|paid numeric|arrived date\n\
@@ -31,7 +33,11 @@ fn notes(text: &str, table: Option<&[TableColumn]>) -> String {
 
 /// The columns and the rows, or the first problem.
 pub fn read_with(bytes: &[u8], options: &Options, table: Option<&[TableColumn]>) -> String {
-    let read = |source: &Source| -> Result<String, Box<dyn std::error::Error>> {
+    with_source(bytes, |source| read_source(source, options, table))
+}
+
+pub fn read_source(source: &Source, options: &Options, table: Option<&[TableColumn]>) -> String {
+    let read = || -> Result<String, Box<dyn std::error::Error>> {
         let plan = Plan::of(source, options, table)?;
         let columns: Vec<_> = plan.columns.iter().map(|it| format!("{} {}", it.name, it.sql_type)).collect();
         let (mut lines, mut rows) = (vec![columns.join("|")], plan.rows()?);
@@ -40,7 +46,7 @@ pub fn read_with(bytes: &[u8], options: &Options, table: Option<&[TableColumn]>)
         }
         Ok(lines.join("\n"))
     };
-    with_source(bytes, read).unwrap_or_else(|error| error.to_string())
+    read().unwrap_or_else(|error| error.to_string())
 }
 
 pub fn read(bytes: impl AsRef<[u8]>) -> String {
@@ -60,6 +66,8 @@ fn spellings_of_one_file_give_the_same_rows() {
         "no, guest, paid, arrived\n7, Åse Brønn , \"1,250.75\", 2/17/2025\n8, \"Roy, Amélie\" , (3.50), 3/4/2025\n",
         "{\"no\":7,\"guest\":\"Åse Brønn\",\"paid\":1250.75,\"arrived\":\"2025-02-17\"}\n\n\
          {\"guest\":\"Roy, Amélie\",\"no\":8,\"paid\":-3.50,\"arrived\":\"2025-03-04\"}",
+        "[\n  {\"no\": 7, \"guest\": \"Åse Brønn\",\n   \"paid\": 1250.75, \"arrived\": \"2025-02-17\"},\n  \
+         {\"guest\":\"Roy, Amélie\",\"no\":8,\"paid\":-3.50,\"arrived\":\"2025-03-04\"}\n]\n",
     ] {
         assert_eq!(read(text), READ, "{text}");
     }
@@ -171,7 +179,8 @@ fn money_is_read_with_the_decimal_mark_of_the_file() {
     let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
     assert_eq!(read("id;paid\n1;1,50\n"), "id bigint|paid money\n1|1.50");
     assert_eq!(read("id,paid\n1,\"-$1,250.75\"\n"), "id bigint|paid money\n1|-1250.75");
-    assert!(read("id;paid\n1;$1,50\n").contains("is not a number"));
+    assert!(notes("id;paid\n1;$1,50\n", Some(&table)).contains("\"$1,50\" was read as 1.50"));
+    assert!(read("id;paid\n1;1,50 €\n").contains("is not a number"));
     assert!(notes("id;paid\n1;$1,250\n", Some(&table)).contains("\"$1,250\" was read as 1250"));
 }
 
@@ -394,4 +403,63 @@ fn narrow_rows_above_a_wider_line_are_not_taken_for_titles() {
         }
     }
     assert!(notes(&format!("Guests\n2025\n\n{CLEAN}"), None).contains("line 4 as titles: \"Guests / 2025\""));
+}
+
+#[test]
+fn a_json_array_is_read_to_its_end() {
+    assert_eq!(read(r#"[{"a":"],\"\\"},{"a":"{"}]"#), "a text\n],\"\\\n{");
+    assert_eq!(read_with(b" [ ]\n", &Options::default(), Some(&[column("a", Kind::Text)])), "");
+    assert_eq!(read("[id],[name]\n1,a\n"), "id bigint|name text\n1|a");
+    for (text, problem) in [
+        (r#"[{"a":1},{"a":2}"#, "line 2: the JSON array is not closed"),
+        ("[{\"a\":1}]\n[{\"a\":2}]", "line 2: text follows the end"),
+        (r#"[{"a":1},{"a":2},3]"#, "line 3: it is not a JSON object"),
+        (r#"[{"a":1} {"a":2},{"a":3}]"#, "line 1: it is not a complete JSON object"),
+    ] {
+        assert!(read(text).starts_with(problem), "{text}: {}", read(text));
+    }
+}
+
+#[test]
+fn amounts_and_percentages_are_numbers_with_a_note() {
+    let table = [column("v", Kind::Numeric)];
+    let file = |values: &[&str]| format!("v\n\"{}\"\n", values.join("\"\n\""));
+    let read = |values: &[&str], percent| {
+        read_with(file(values).as_bytes(), &Options { percent, ..Options::default() }, Some(&table))
+    };
+    for (text, number) in [
+        ("$1,250.75", "1250.75"),
+        ("($ 1,250)", "-1250"),
+        ("-1.250,75\u{a0}€", "-1250.75"),
+        ("CHF 1'250.75", "1250.75"),
+        ("12.5%", "0.125"),
+        ("-0,5 %", "-0.005"),
+        ("1200%", "12.00"),
+    ] {
+        assert_eq!(read(&[text], None), format!("v numeric\n{number}"));
+        assert!(notes(&file(&[text]), Some(&table)).contains(&format!("was read as {number} ")), "{text}");
+    }
+    assert_eq!(read(&["12.5%", "3"], Some(Percent::Number)), "v numeric\n12.5\n3");
+    assert!(read(&["12.5%", "3"], None).contains("--percent"));
+    assert!(read(&["1,250 €"], None).contains("--decimal-mark"));
+    for values in [&["$1", "€2"][..], &["12€50"], &["$5M"], &["$5", "5%"]] {
+        assert!(read(values, None).contains("is not a number"), "{values:?}");
+    }
+}
+
+#[test]
+fn an_offset_after_gmt_is_east_of_greenwich() {
+    let table = [column("at", Kind::TimestampTz)];
+    let read = |text: &str| read_with(format!("at\n{text}\n").as_bytes(), &Options::default(), Some(&table));
+    for (text, value) in [
+        ("2025/02/17 1:05:00 PM GMT+1", "2025-02-17 1:05:00 PM +1"),
+        ("2025-02-17 13:05utc −03:30", "2025-02-17 13:05 -03:30"),
+        ("Mon Feb 17 2025 13:05:00 GMT+0100 (Central European Time)", "Mon Feb 17 2025 13:05:00 +0100"),
+        ("2025-02-17 13:05 Etc/GMT+1", "2025-02-17 13:05 Etc/GMT+1"),
+        ("17-Feb-2025 1:05 PM-05", "2025-02-17 1:05 PM-05"),
+    ] {
+        assert_eq!(read(text), format!("at timestamptz\n{value}"));
+    }
+    assert!(read("2025-02-17 13:05 CET+1").contains("is not a date"));
+    assert!(notes("at\n2025-02-17 13:05 GMT+1\n", None).contains("was read as 2025-02-17 13:05 +1"));
 }

@@ -154,3 +154,14 @@ fn an_import_that_fails_at_its_commit_can_be_repeated() {
     operator.fails_with(r"printf 'n\n1\n1\n' | cairn import - --table t --skip-bad-rows bad.csv", "duplicate key");
     operator.prints(r"printf 'n\n1\n2\n' | cairn import - --table t --skip-bad-rows bad.csv", "imported 2 rows");
 }
+
+#[test]
+fn a_role_under_row_security_loads_the_rows_that_its_policy_allows() {
+    let operator = Operator::new();
+    let setup = r#"cairn sql -c "CREATE USER ann; CREATE TABLE doc (owner text, body text); GRANT ALL ON doc TO ann;
+            ALTER TABLE doc ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON doc USING (owner = current_user)"
+        printf 'owner,body\nann,a\nbob,b\nann,c\n' > doc.csv"#;
+    operator.prints(setup, "CREATE POLICY");
+    operator.fails_with("PGUSER=ann cairn import doc.csv", "line 3: new row violates row-level security policy");
+    operator.prints("PGUSER=ann cairn import doc.csv --skip-bad-rows bad.csv", "imported 2 rows");
+}

@@ -3,7 +3,9 @@
 //! Records are assembled from the columns here, because the `parquet` crate's own row reader panics on intervals and
 //! truncates `INT96` timestamps.
 
+mod arrow_types;
 mod cursor;
+mod dataset;
 mod footer;
 mod padding;
 mod reader;
@@ -16,7 +18,7 @@ mod writer;
 
 use parquet::data_type::{ByteArray, FixedLenByteArray, Int96};
 
-pub(crate) use self::reader::ParquetRecords;
+pub(crate) use self::dataset::ParquetRecords;
 pub use self::text::ExportType;
 pub use self::writer::{ExportColumn, ParquetWriter};
 

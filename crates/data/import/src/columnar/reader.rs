@@ -2,22 +2,23 @@
 
 use std::fs::File;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use serde_json::Value;
 
+use super::arrow_types;
 use super::cursor::Cursor;
 use super::footer;
 use super::padding::Padding;
 use super::scalar::Scalar;
 use super::schema::{self, Node, Shape};
-use crate::{Cell, Error, Kind, Origin, Record, Source};
+use crate::{Cell, Error, Kind, Origin, Record};
 
 const BATCH_RECORDS: usize = 256;
 
-pub(crate) struct ParquetRecords {
-    source: Source,
+pub struct ParquetFile {
     file: SerializedFileReader<File>,
     fields: Vec<(String, Node)>,
     cursors: Vec<Cursor>,
@@ -27,24 +28,34 @@ pub(crate) struct ParquetRecords {
     /// The records of the current row group that the cursors have not loaded.
     unloaded: usize,
     loaded: usize,
-    /// The number of the record that was returned last.
-    number: u64,
 }
 
-impl ParquetRecords {
-    /// `targets` has the shapes of the columns that take the fields, as far as they are known.
-    pub fn open(source: &Source, targets: &[Option<crate::Shape>]) -> Result<ParquetRecords, Error> {
-        let file = source.open()?;
+impl ParquetFile {
+    pub fn open(path: &Path) -> Result<ParquetFile, Error> {
+        let file = File::open(path)?;
         if guarded(|| footer::schema_depth(&file))? > schema::GROUP_DEPTH_MAX {
             return Err(Error::Unreadable("the schema of the Parquet file is nested too deeply".to_owned()));
         }
         let file = guarded(|| SerializedFileReader::new(file))?;
         let mut fields = schema::fields(file.metadata().file_metadata().schema()).map_err(Error::Unreadable)?;
-        for ((_, node), target) in fields.iter_mut().zip(targets) {
-            target.iter().for_each(|target| node.adapt_to(target));
+        let arrow_types = arrow_types::of(file.metadata().file_metadata())
+            .ok_or_else(|| Error::Unreadable("the Arrow schema of the Parquet file is damaged".to_owned()))?;
+        for (name, node) in &mut fields {
+            if let Some(types) = arrow_types.get(name.as_str()).filter(|types| types.len() == node.columns.len()) {
+                node.refine(types);
+            }
         }
-        let (source, cursors, paddings) = (source.clone(), Vec::new(), Vec::new());
-        Ok(ParquetRecords { source, file, fields, cursors, paddings, next_group: 0, unloaded: 0, loaded: 0, number: 0 })
+        let (cursors, paddings) = (Vec::new(), Vec::new());
+        Ok(ParquetFile { file, fields, cursors, paddings, next_group: 0, unloaded: 0, loaded: 0 })
+    }
+
+    /// Prepares a field for the shape of the column that takes it.
+    pub fn adapt(&mut self, field: usize, target: &crate::Shape) {
+        self.fields[field].1.adapt_to(target);
+    }
+
+    pub fn row_count(&self) -> u64 {
+        self.file.metadata().file_metadata().num_rows() as u64
     }
 
     pub fn names(&self) -> Vec<String> {
@@ -56,6 +67,7 @@ impl ParquetRecords {
         self.fields.iter().map(|(_, node)| node.column_type()).collect()
     }
 
+    /// Only its cells and its problem are set.
     pub fn next_record(&mut self) -> Result<Option<Record>, Error> {
         guarded(|| if self.loaded > 0 || self.load()? { self.assemble().map(Some) } else { Ok(None) })
     }
@@ -76,13 +88,12 @@ impl ParquetRecords {
         }
         self.loaded = self.unloaded.min(BATCH_RECORDS);
         self.unloaded -= self.loaded;
-        self.source.set_progress(self.number, self.file.metadata().file_metadata().num_rows() as u64);
         self.cursors.iter_mut().try_for_each(|cursor| cursor.fill(self.loaded)).map(|()| true)
     }
 
     fn assemble(&mut self) -> Result<Record, ParquetError> {
-        (self.number, self.loaded) = (self.number + 1, self.loaded - 1);
-        let mut record = Record { line: self.number, ..Record::default() };
+        self.loaded -= 1;
+        let mut record = Record::default();
         for (name, node) in &self.fields {
             let mut assembler =
                 Assembler { cursors: &mut self.cursors, paddings: &mut self.paddings, has_invalid_value: false };
@@ -91,7 +102,6 @@ impl ParquetRecords {
                 record.problem = Some(format!("the value of {name} is invalid or out of range"));
             }
         }
-        record.raw = record.cells.iter().map(|cell| cell.text.as_str()).collect::<Vec<_>>().join(",");
         Ok(record)
     }
 }

@@ -6,11 +6,11 @@ use parquet::basic::{ConvertedType, LogicalType, TimeUnit, Type as Physical};
 use parquet::schema::types::Type;
 
 use super::Values;
-use crate::{Kind, hex};
+use crate::{Kind, date, hex};
 
-const MILLIS: i64 = 1_000;
-const MICROS: i64 = 1_000_000;
-const NANOS: i64 = 1_000_000_000;
+pub const MILLIS: i64 = 1_000;
+pub const MICROS: i64 = 1_000_000;
+pub const NANOS: i64 = 1_000_000_000;
 
 pub const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
@@ -32,6 +32,7 @@ pub enum Scalar {
     Date,
     Time { per_second: i64 },
     Timestamp { per_second: i64, is_utc: bool },
+    Duration { per_second: i64 },
     Interval,
     Text,
     Json,
@@ -97,7 +98,7 @@ impl Scalar {
             Scalar::Double => "double precision",
             Scalar::Decimal { precision, scale } => return format!("numeric({precision},{scale})"),
             Scalar::Time { .. } => "time",
-            Scalar::Interval => "interval",
+            Scalar::Duration { .. } | Scalar::Interval => "interval",
             Scalar::Uuid => "uuid",
             _ => self.kind().sql_type(),
         };
@@ -114,7 +115,9 @@ impl Scalar {
             Scalar::Timestamp { is_utc: true, .. } => Kind::TimestampTz,
             Scalar::Json => Kind::Json,
             Scalar::Binary => Kind::Binary,
-            Scalar::Time { .. } | Scalar::Interval | Scalar::Text | Scalar::Uuid => Kind::Text,
+            Scalar::Time { .. } | Scalar::Duration { .. } | Scalar::Interval | Scalar::Text | Scalar::Uuid => {
+                Kind::Text
+            }
         }
     }
 
@@ -148,6 +151,7 @@ impl Scalar {
             Scalar::Timestamp { per_second, is_utc } => {
                 moment_text(duration(per_second), |time| format!(" {time}{}", if is_utc { "+00" } else { "" }))?
             }
+            Scalar::Duration { per_second } => date::duration_text(value, per_second),
             _ => value.to_string(),
         })
     }

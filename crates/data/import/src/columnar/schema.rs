@@ -116,6 +116,19 @@ fn wrapped_element<'a>(list: &Type, repeated: &'a Type) -> Option<&'a Type> {
 }
 
 impl Node {
+    /// Gives plain integers the types that Parquet cannot express. `types` has an entry for each of the node's columns.
+    pub fn refine(&mut self, types: &[Option<Scalar>]) {
+        let first = self.columns.start;
+        match &mut self.shape {
+            Shape::Scalar(scalar @ Scalar::Integer { is_signed: true, .. }) => *scalar = types[0].unwrap_or(*scalar),
+            Shape::Scalar(_) => {}
+            Shape::List { element, .. } => element.refine(types),
+            Shape::Struct(fields) => {
+                fields.iter_mut().for_each(|(_, node)| node.refine(&types[node.columns.start - first..]));
+            }
+        }
+    }
+
     /// Reads bytes as text unless they go to a `bytea`. Impala and old versions of Hive do not mark their strings.
     pub fn adapt_to(&mut self, target: &crate::Shape) {
         use crate::Shape as Target;

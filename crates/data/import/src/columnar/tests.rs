@@ -7,7 +7,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
 use super::{ExportColumn, ExportType, ParquetWriter};
-use crate::tests::{column, read, read_with};
+use crate::tests::{column, read, read_source, read_with};
 
 fn written(ty: ExportType, is_array: bool, values: &[Option<&str>]) -> Result<Vec<u8>, crate::Error> {
     let mut file = Vec::new();
@@ -112,4 +112,38 @@ fn a_schema_may_be_wide_but_not_deep() {
     let wide = Vec::from_iter((0..250).map(|number| format!("optional group g{number} {{ required int32 n; }}")));
     let column: (&[i32], &[i16], &[i16]) = (&[7], &[1], &[0]);
     assert_eq!(nested(&wide.join(" "), &vec![column; wide.len()]).matches("{\"n\":7}").count(), wide.len());
+}
+
+#[test]
+fn a_duration_has_the_unit_of_the_arrow_schema() {
+    // PyArrow has written this file, with durations in seconds, in nanoseconds, and in a list and a struct.
+    let columns = "s interval|ns interval|laps interval[]|leg jsonb|n bigint";
+    let row = r#"26:00:00|-00:00:01.5|{00:01:00}|{"no":1,"took":"00:00:00.000002"}|7"#;
+    assert_eq!(read(include_bytes!("../../data/durations.parquet")), format!("{columns}\n{row}"));
+}
+
+#[test]
+fn a_folder_is_one_table_with_the_columns_of_its_partitions() {
+    let folder = tempfile::tempdir().unwrap();
+    let add = |name: &str, bytes: &[u8]| {
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, bytes).unwrap();
+    };
+    let file = |ty, value| written(ty, false, &[Some(value)]).unwrap();
+    let read = |table: Option<&[crate::TableColumn]>| {
+        read_source(&crate::Source::new(folder.path().to_owned()), &crate::Options::default(), table)
+    };
+    add("_SUCCESS", b"");
+    assert_eq!(read(None), "the folder has no Parquet files");
+    add("year=2024/city=S%C3%A3o%2FP/a.parquet", &file(ExportType::Int4, "1"));
+    add("year=2025/city=__HIVE_DEFAULT_PARTITION__/v=9/b.parquet", &file(ExportType::Int4, "2"));
+    assert_eq!(read(None), "v integer|year bigint|city text\n1|2024|São/P\n2|2025|NULL");
+    add("z.parquet", &file(ExportType::Float8, "0.5"));
+    assert!(read(None).contains("is double precision in z.parquet, but integer"));
+    assert_eq!(read(Some(&[column("v", crate::Kind::Numeric)])), "v numeric\n1\n2\n0.5");
+    add("notes.txt", b"no data at all");
+    assert!(read(None).starts_with("notes.txt: "));
+    add("_delta_log/0.json", b"");
+    assert!(read(None).contains("Delta Lake"));
 }

@@ -44,7 +44,7 @@ pub async fn load(
     let (mut rows, mut current) = (dump.rows().map_err(|error| loader.unreadable(error))?, None::<Arc<RowShape>>);
     while let Some((shape, row)) = rows.next_row().map_err(|error| loader.unreadable(error))? {
         if current.as_ref().is_none_or(|current| !Arc::ptr_eq(current, &shape)) {
-            loader.switch_to(table::destination(&shape.table, shape.columns())).await?;
+            loader.switch_to(&shape.table, shape.columns()).await?;
             current = Some(shape);
         }
         loader.add(row).await?;

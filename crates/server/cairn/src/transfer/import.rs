@@ -1,11 +1,11 @@
 //! `cairn import`: one transaction that creates the tables if necessary and loads the file.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use import::{Contents, DateOrder, DecimalMark, Dialect, Header, Options, Plan, Quoting, Source, Totals, identifier};
-use tempfile::NamedTempFile;
+use import::{
+    Contents, DateOrder, DecimalMark, Dialect, Header, Options, Percent, Plan, Quoting, Source, Totals, identifier,
+};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
@@ -16,13 +16,13 @@ use super::{counted, quoted_name, sequences, unreadable};
 use crate::connect::{self, Target};
 use crate::verb::Failure;
 
-/// Load a CSV, TSV, JSON Lines or Parquet file, or a dump of MySQL or SQLite
+/// Load a CSV, TSV, JSON, Excel or Parquet file, or a dump of MySQL or SQLite
 ///
-/// Tables that do not exist are created. The file may be compressed with gzip or zstd. Its encoding, separator, header
+/// Tables that do not exist are created. The file may be compressed with gzip, zstd or ZIP. Its encoding, separator, header
 /// and the spelling of its numbers and dates are found from the content. Either all rows are loaded, or none.
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// The file to read, or - for the standard input
+    /// The file to read, a folder of Parquet files, or - for the standard input
     file: PathBuf,
     /// [SCHEMA.]TABLE [default: the file's name]
     #[arg(long, value_name = "NAME")]
@@ -30,6 +30,12 @@ pub struct Arguments {
     /// Write the rows that cannot be loaded to this new CSV file, with the reason, and load the others
     #[arg(long, value_name = "FILE")]
     skip_bad_rows: Option<PathBuf>,
+    /// The sheet of a workbook that has several
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+    /// The file of a ZIP archive that has several
+    #[arg(long, value_name = "PATH")]
+    member: Option<String>,
     /// The file's encoding, such as windows-1251 or shift_jis
     #[arg(long, value_name = "NAME")]
     encoding: Option<String>,
@@ -51,6 +57,9 @@ pub struct Arguments {
     /// Decides whether 03/04/2025 is in April or in March
     #[arg(long, value_name = "ORDER", value_parser = ["day-first", "month-first"])]
     date_order: Option<String>,
+    /// Decides whether 12.5% is 0.125 or 12.5
+    #[arg(long, value_name = "VALUE", value_parser = ["fraction", "number"])]
+    percent: Option<String>,
     /// A value that means NULL, such as n/a; may be repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     null: Vec<String>,
@@ -86,12 +95,15 @@ impl Arguments {
     fn options(&self) -> Options {
         let mark = |mark: &str| if mark == "point" { DecimalMark::Point } else { DecimalMark::Comma };
         let order = |order: &str| if order == "day-first" { DateOrder::DayFirst } else { DateOrder::MonthFirst };
+        let percent = |value: &str| if value == "fraction" { Percent::Fraction } else { Percent::Number };
         Options {
             encoding: self.encoding.clone(),
             separator: self.separator,
             header: if self.no_header { Header::Absent } else { self.header.map_or(Header::Find, Header::OnLine) },
             decimal_mark: self.decimal_mark.as_deref().map(mark),
             date_order: self.date_order.as_deref().map(order),
+            percent: self.percent.as_deref().map(percent),
+            sheet: self.sheet.clone(),
             nulls: self.null.clone(),
             text_columns: self.text.clone(),
             skipped_columns: self.skip_column.clone(),
@@ -107,7 +119,8 @@ impl Arguments {
     }
 
     fn table(&self) -> String {
-        let stem = || identifier(&self.file.file_prefix().unwrap_or_default().to_string_lossy());
+        let file = self.member.as_ref().map_or(self.file.as_path(), Path::new);
+        let stem = || identifier(&file.file_prefix().unwrap_or_default().to_string_lossy());
         self.table.clone().unwrap_or_else(stem)
     }
 
@@ -118,13 +131,16 @@ impl Arguments {
     /// Fails for a flag that means nothing for such a file.
     fn check_flags(&self, contents: Contents) -> Result<(), Failure> {
         let (is_dump, is_text) = (matches!(contents, Contents::Dump(_)), contents == Contents::Text);
+        let has_header = is_text || contents == Contents::Zip;
         let flags = [
             ("--separator", self.separator.is_some(), is_text),
-            ("--header", self.header.is_some(), is_text),
-            ("--no-header", self.no_header, is_text),
+            ("--header", self.header.is_some(), has_header),
+            ("--no-header", self.no_header, has_header),
             ("--quoting", self.quoting.is_some(), is_text),
-            ("--totals", self.totals.is_some(), is_text),
-            ("--keep-empty-rows", self.keep_empty_rows, is_text),
+            ("--totals", self.totals.is_some(), has_header),
+            ("--keep-empty-rows", self.keep_empty_rows, has_header),
+            ("--sheet", self.sheet.is_some(), contents == Contents::Zip),
+            ("--percent", self.percent.is_some(), !is_dump),
             ("--skip-column", !self.skip_column.is_empty(), !is_dump),
             ("--encoding", self.encoding.is_some(), is_text || is_dump),
             ("--table", self.table.is_some(), !is_dump),
@@ -133,8 +149,13 @@ impl Arguments {
             ("--text", !self.text.is_empty(), !is_dump),
         ];
         let Some((flag, ..)) = flags.iter().find(|(_, is_given, applies)| *is_given && !applies) else { return Ok(()) };
-        Err(self
-            .unreadable(format_args!("{flag} does not apply to a {}", if is_dump { "dump" } else { "Parquet file" })))
+        let format = match contents {
+            Contents::Text => "text file",
+            Contents::Parquet => "Parquet file",
+            Contents::Zip => "workbook",
+            Contents::Dump(_) => "dump",
+        };
+        Err(self.unreadable(format_args!("{flag} does not apply to a {format}")))
     }
 
     fn contents(&self, source: &Source) -> Result<Contents, import::Error> {
@@ -146,24 +167,19 @@ impl Arguments {
         }
     }
 
-    /// A temporary copy of input that cannot be read twice, or not from its end.
-    fn spool(&self) -> Result<Option<NamedTempFile>, import::Error> {
-        let source = Source::new(self.file.clone());
-        let mut input: Box<dyn Read> = match () {
-            () if self.file == Path::new("-") => Box::new(std::io::stdin()),
-            () if !self.file.metadata()?.is_file() => Box::new(File::open(&self.file)?),
-            () if source.is_wrapped_parquet()? => Box::new(source.bytes()?),
-            () => return Ok(None),
+    /// The data, in a form that can be read repeatedly.
+    fn source(&self) -> Result<Source, import::Error> {
+        let source = match () {
+            () if self.file == Path::new("-") => Source::copy_of(std::io::stdin())?,
+            () if self.file.is_file() || self.file.is_dir() => Source::new(self.file.clone()),
+            () => Source::copy_of(File::open(&self.file)?)?,
         };
-        let mut copy = NamedTempFile::new()?;
-        std::io::copy(&mut input, &mut copy)?;
-        Ok(Some(copy))
+        import::unpack(source.seekable()?, self.member.as_deref())
     }
 }
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
-    let copy = arguments.spool().map_err(|error| arguments.unreadable(error))?;
-    let source = Source::new(copy.as_ref().map_or(arguments.file.as_path(), NamedTempFile::path).to_owned());
+    let source = arguments.source().map_err(|error| arguments.unreadable(error))?;
     let contents = arguments.contents(&source).map_err(|error| arguments.unreadable(error))?;
     arguments.check_flags(contents)?;
     connect::with_user_path(&arguments.target, async |client| match contents {
@@ -171,7 +187,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Contents::Dump(_) => Err(arguments.unreadable(import::Error::MissingFeature("dumps"))),
         #[cfg(feature = "dumps")]
         Contents::Dump(dialect) => import_dump(client, &arguments, &source, dialect).await,
-        Contents::Text | Contents::Parquet => import_table(client, &arguments, &source).await,
+        Contents::Text | Contents::Parquet | Contents::Zip => import_table(client, &arguments, &source).await,
     })
 }
 
@@ -192,7 +208,7 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
     if let Some(create) = &create {
         execute(client, create).await?;
     }
-    loader.switch_to(table::destination(&table, plan.columns.iter().map(|column| column.name.as_str()))).await?;
+    loader.switch_to(&table, plan.columns.iter().map(|column| column.name.as_str())).await?;
     let mut rows = plan.rows().map_err(|error| arguments.unreadable(error))?;
     while let Some(row) = rows.next_row().map_err(|error| arguments.unreadable(error))? {
         loader.add(row).await?;

@@ -1,4 +1,4 @@
-//! Sends rows to the server with COPY, and finds the rows that it refuses.
+//! Sends rows to the server with COPY or INSERT, and finds the rows that it refuses.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Error};
 
 use super::bad_rows::BadRows;
-use super::unreadable;
+use super::{table, unreadable};
 use crate::connect;
 use crate::verb::Failure;
 
@@ -33,6 +33,8 @@ pub struct Loader<'a> {
     bar: ProgressBar,
     /// The table and the columns of the batch, as SQL.
     destination: String,
+    /// Policies of that table apply to the user, for whom COPY is therefore refused.
+    has_row_security: bool,
     batch: Vec<Row>,
     batch_bytes: usize,
     /// Rows that reference a missing row of their own table. That row may come later in the file.
@@ -57,6 +59,7 @@ impl<'a> Loader<'a> {
             bad_rows,
             bar,
             destination,
+            has_row_security: false,
             batch,
             batch_bytes: 0,
             postponed: Vec::new(),
@@ -68,9 +71,13 @@ impl<'a> Loader<'a> {
         unreadable(self.file, error)
     }
 
-    /// Sets the table and the columns for the rows that follow.
-    pub async fn switch_to(&mut self, destination: String) -> Result<(), Failure> {
-        self.flush().await.map(|()| self.destination = destination)
+    /// Sets the table and the columns for the rows that follow. `name` is SQL.
+    pub async fn switch_to<'c>(&mut self, name: &str, columns: impl Iterator<Item = &'c str>) -> Result<(), Failure> {
+        self.flush().await?;
+        let is_active = self.client.query_one("SELECT pg_catalog.row_security_active($1::text)", &[&name]).await;
+        self.has_row_security = is_active.map_err(|error| connect::describe(&error))?.get(0);
+        self.destination = table::destination(name, columns);
+        Ok(())
     }
 
     pub async fn add(&mut self, row: Result<Row, BadRow>) -> Result<(), Failure> {
@@ -146,7 +153,8 @@ impl<'a> Loader<'a> {
     async fn copy_or_roll_back(&self, rows: &[Row]) -> Result<u64, Error> {
         self.client.batch_execute("SAVEPOINT batch").await?;
         let needs_defaults = rows.iter().any(|row| !row.defaults.is_empty());
-        let copied = if needs_defaults { self.insert(rows).await } else { self.copy(rows).await };
+        let copied =
+            if needs_defaults || self.has_row_security { self.insert(rows).await } else { self.copy(rows).await };
         let end = if copied.is_ok() { "RELEASE batch" } else { "ROLLBACK TO batch; RELEASE batch" };
         let ended = self.client.batch_execute(end).await;
         copied.and_then(|count| ended.map(|()| count))
@@ -189,9 +197,10 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// The error, if the server has refused a row.
+/// The error, if the server has refused a row. The violation of a policy has the code of a missing privilege.
 fn about_a_row(error: &Error) -> Option<&DbError> {
-    error.as_db_error().filter(|error| ErrorKind::of(error.code().code()).refuses_row())
+    let is_of_policy = |error: &DbError| error.message().starts_with("new row violates row-level security policy");
+    error.as_db_error().filter(|error| ErrorKind::of(error.code().code()).refuses_row() || is_of_policy(error))
 }
 
 /// True for the violation of a foreign key from a table to itself. Only the detail names the referenced table.

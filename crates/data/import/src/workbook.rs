@@ -1,0 +1,216 @@
+//! Decodes one sheet of an Excel workbook. Its cells are streamed, but the workbook's strings and styles are in memory.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufReader, BufWriter, Read, Write};
+use std::ops::Range;
+use std::path::Path;
+
+use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
+use zip::ZipArchive;
+
+use crate::error::{listed, shown};
+use crate::sheet::{Sheet, SheetCell};
+use crate::{Error, Options, Percent, Source, date};
+
+type Workbook = Xlsx<BufReader<File>>;
+
+/// The limit for the XML of the shared strings, and for that of the styles.
+const SHARED_BYTES_MAX: u64 = 256 << 20;
+
+/// Excel's limits.
+const ROWS_MAX: u32 = 1 << 20;
+const COLUMNS_MAX: u32 = 1 << 14;
+/// The days from the start of 1900 to the end of 9999.
+const DAYS_MAX: f64 = 2_958_466.0;
+/// A spreadsheet keeps 15 digits of a number.
+const EXACT_INTEGER_MAX: f64 = 1e15;
+
+pub(crate) fn read_sheet(source: &Source, options: &Options) -> Result<Sheet, Error> {
+    check_shared_parts(source)?;
+    let mut workbook: Workbook = Xlsx::new(BufReader::new(source.open()?)).map_err(damaged)?;
+    let name = choose_sheet(&mut workbook, options.sheet.as_deref())?;
+    let mut decoder = Decoder { percent: options.percent, columns: None, has_blanks: false, notes: BTreeMap::new() };
+    let rows = Source::temporary(|folder| {
+        let path = folder.join("rows");
+        decoder.write_rows(&mut workbook, &name, &path).map(|()| path)
+    })?;
+    if decoder.has_blanks {
+        check_formulas(&mut workbook, &name)?;
+    }
+    let (columns, notes) = (decoder.columns.unwrap_or_default(), decoder.notes.into_values().collect());
+    Ok(Sheet { workbook: source.clone(), rows, columns, notes })
+}
+
+fn damaged(error: impl Into<XlsxError>) -> Error {
+    Error::Unreadable(format!("it is damaged, or is no .xlsx workbook ({})", error.into()))
+}
+
+/// The parts are decompressed and counted, because an archive may declare any size.
+fn check_shared_parts(source: &Source) -> Result<(), Error> {
+    let mut archive = ZipArchive::new(BufReader::new(source.open()?)).map_err(damaged)?;
+    for index in 0..archive.len() {
+        let part = archive.by_index(index).map_err(damaged)?;
+        let name = part.name().map_err(damaged)?.to_lowercase();
+        if (name.ends_with("sharedstrings.xml") || name.ends_with("styles.xml"))
+            && std::io::copy(&mut part.take(SHARED_BYTES_MAX), &mut std::io::sink())? == SHARED_BYTES_MAX
+        {
+            return Err(Error::Unreadable("its strings or styles exceed 256 MiB; save the sheet as CSV".to_owned()));
+        }
+    }
+    Ok(())
+}
+
+/// The sheet that is `wanted`, or else the only visible one that has values.
+fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String, Error> {
+    let mut sheets = workbook.sheets_metadata().to_vec();
+    sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
+    if let Some(wanted) = wanted {
+        let names = listed(sheets.iter().map(|sheet| sheet.name.as_str()));
+        let found = sheets.into_iter().find(|sheet| sheet.name.to_lowercase() == wanted.to_lowercase());
+        let missing = || Error::Unreadable(format!("it has no sheet {}, but {names}", shown(wanted)));
+        return found.map(|sheet| sheet.name).ok_or_else(missing);
+    }
+    let mut filled = Vec::new();
+    for sheet in sheets.iter().filter(|sheet| sheet.visible == SheetVisible::Visible) {
+        let mut cells = workbook.worksheet_cells_reader(&sheet.name).map_err(damaged)?;
+        while let Some(cell) = cells.next_cell().map_err(damaged)? {
+            if *cell.get_value() != DataRef::Empty {
+                filled.push(sheet.name.as_str());
+                break;
+            }
+        }
+    }
+    let problem = match filled[..] {
+        [only] => return Ok(only.to_owned()),
+        [] => "no visible sheet has rows".to_owned(),
+        _ => format!("it has the sheets {}; choose one with --sheet", listed(filled.into_iter())),
+    };
+    Err(Error::Unreadable(problem))
+}
+
+/// Fails for a formula without a result, which would be read as NULL. Libraries write formulas without computing them.
+fn check_formulas(workbook: &mut Workbook, sheet: &str) -> Result<(), Error> {
+    let mut cells = workbook.worksheet_cells_reader(sheet).map_err(damaged)?;
+    while let Some(cell) = cells.next_cell_with_formula().map_err(damaged)? {
+        if cell.formula.is_some() && cell.value == DataRef::Empty {
+            let advice = "has a formula without a result; open the workbook in a spreadsheet, and save it";
+            return Err(Error::Unreadable(format!("cell {} {advice}", cell_name(cell.pos))));
+        }
+    }
+    Ok(())
+}
+
+/// As in `AB12`.
+fn cell_name((row, column): (u32, u32)) -> String {
+    let places = std::iter::successors(Some(column), |rest| (rest / 26).checked_sub(1));
+    let letters: Vec<char> = places.map(|rest| char::from(b'A' + (rest % 26) as u8)).collect();
+    format!("{}{}", String::from_iter(letters.into_iter().rev()), u64::from(row) + 1)
+}
+
+struct Decoder {
+    percent: Option<Percent>,
+    /// Those that have values.
+    columns: Option<Range<usize>>,
+    /// Some cell is stored without a value.
+    has_blanks: bool,
+    /// The first note of each kind in each column.
+    notes: BTreeMap<(u32, &'static str), String>,
+}
+
+impl Decoder {
+    fn write_rows(&mut self, workbook: &mut Workbook, sheet: &str, path: &Path) -> Result<(), Error> {
+        let mut cells = workbook.worksheet_cells_reader(sheet).map_err(damaged)?;
+        let (mut file, mut row, mut written) = (BufWriter::new(File::create(path)?), Vec::<SheetCell>::new(), 0);
+        let mut end_row = |row: Vec<SheetCell>| {
+            serde_json::to_writer(&mut file, &row).map_err(std::io::Error::other)?;
+            file.write_all(b"\n")
+        };
+        while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(damaged)? {
+            let format = cells.styles().get(style).and_then(|style| style.number_format.as_ref());
+            let position = cell.get_position();
+            let (text, is_typed) =
+                self.text(cell.get_value(), format.map_or("", |it| it.format_code.as_str()), position);
+            if text.is_empty() {
+                continue;
+            }
+            let column = position.1 as usize;
+            let is_repeated = position.0 == written && row.last().is_some_and(|last| last.0 >= column);
+            if !(written..ROWS_MAX).contains(&position.0) || position.1 >= COLUMNS_MAX || is_repeated {
+                return Err(Error::Unreadable(format!("cell {} is out of order or range", cell_name(position))));
+            }
+            while written < position.0 {
+                end_row(std::mem::take(&mut row))?;
+                written += 1;
+            }
+            let known = self.columns.take().unwrap_or(column..column + 1);
+            self.columns = Some(known.start.min(column)..known.end.max(column + 1));
+            row.push((column, text, is_typed));
+        }
+        end_row(row)?;
+        Ok(file.flush()?)
+    }
+
+    /// The text of a value, and whether it is a number or a truth value.
+    fn text(&mut self, value: &DataRef<'_>, format: &str, position: (u32, u32)) -> (String, bool) {
+        match value {
+            DataRef::Empty => {
+                self.has_blanks = true;
+                (String::new(), false)
+            }
+            DataRef::Int(number) => self.number(*number as f64, format, position),
+            DataRef::Float(number) => self.number(*number, format, position),
+            DataRef::Bool(value) => (value.to_string(), true),
+            DataRef::DateTime(moment) => match moment_text(moment) {
+                Some(text) => (text, false),
+                None => self.number(moment.as_f64(), "", position),
+            },
+            DataRef::SharedString(text) => ((*text).to_owned(), false),
+            DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), false),
+            DataRef::Error(error) => (error.to_string(), false),
+        }
+    }
+
+    /// The stored value counts, not the digits that its format shows. Only the zeros before a code are kept.
+    fn number(&mut self, number: f64, format: &str, position: (u32, u32)) -> (String, bool) {
+        // Text within quotes or after a backslash is literal.
+        let is_percentage = format.split('"').step_by(2).any(|part| part.replace("\\%", "").contains('%'));
+        let number = if is_percentage && self.percent == Some(Percent::Number) { number * 100.0 } else { number };
+        let is_integer = number.fract() == 0.0;
+        // The further digits are the noise of binary arithmetic.
+        let rounded: f64 = if is_integer { number } else { format!("{number:.14e}").parse().unwrap_or(number) };
+        let text = rounded.to_string();
+        let doubt = match () {
+            () if is_percentage && self.percent.is_none() => Some("as it is a percentage (see --percent)"),
+            () if number.abs() >= EXACT_INTEGER_MAX => Some("but a spreadsheet keeps only 15 digits"),
+            () => None,
+        };
+        if let Some(doubt) = doubt {
+            let note = || format!("cell {} was read as {text}, {doubt}", cell_name(position));
+            self.notes.entry((position.1, doubt)).or_insert_with(note);
+        }
+        let is_padded = is_integer && number >= 0.0 && format.len() > text.len() && format.bytes().all(|it| it == b'0');
+        if is_padded { (format!("{text:0>width$}", width = format.len()), false) } else { (text, number.is_finite()) }
+    }
+}
+
+/// `None` for a number that has the format of a date, but is outside the calendar.
+fn moment_text(moment: &ExcelDateTime) -> Option<String> {
+    let days = moment.as_f64();
+    if moment.is_duration() && days.abs() < DAYS_MAX || (0.0..1.0).contains(&days) {
+        return Some(date::duration_text((days * 86_400_000.0).round() as i64, 1_000));
+    }
+    if !(1.0..DAYS_MAX).contains(&days) {
+        return None;
+    }
+    let (year, month, day, hour, minute, second, milli) = moment.to_ymd_hms_milli();
+    let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
+    let date = format!("{year:04}-{month:02}-{day:02}");
+    Some(match seconds * 1_000 + i64::from(milli) {
+        0 => date,
+        millis => format!("{date} {}", date::duration_text(millis, 1_000)),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+//! Workbooks that are written here as XML, and what is read from each.
+
+use crate::archive::tests::zipped;
+use crate::tests::{read, read_with, with_source};
+use crate::{Options, Percent, Plan, Totals};
+
+const RELATION: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+
+/// The styles 1 to 4 are a date, a percentage, a postal code and a duration.
+const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/></numFmts><cellXfs>
+    <xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="46"/></cellXfs></styleSheet>"#;
+
+/// A workbook with the sheets One and Two.
+fn workbook(one: &str, two: &str) -> Vec<u8> {
+    let relation =
+        |id, kind, target| format!(r#"<Relationship Id="{id}" Type="{RELATION}/{kind}" Target="{target}"/>"#);
+    let package = format!("<Relationships>{}</Relationships>", relation("w", "officeDocument", "xl/workbook.xml"));
+    let parts = relation("a", "worksheet", "worksheets/a.xml") + &relation("b", "worksheet", "worksheets/b.xml");
+    let sheets = r#"<sheet name="One" sheetId="1" r:id="a"/><sheet name="Two" sheetId="2" r:id="b"/>"#;
+    let sheet = |rows: &str| format!("<worksheet><sheetData>{rows}</sheetData></worksheet>");
+    zipped(&[
+        ("[Content_Types].xml", "<Types/>"),
+        ("_rels/.rels", &package),
+        ("xl/_rels/workbook.xml.rels", &format!("<Relationships>{parts}</Relationships>")),
+        ("xl/workbook.xml", &format!(r#"<workbook xmlns:r="{RELATION}"><sheets>{sheets}</sheets></workbook>"#)),
+        ("xl/styles.xml", STYLES),
+        ("xl/worksheets/a.xml", &sheet(one)),
+        ("xl/worksheets/b.xml", &sheet(two)),
+    ])
+}
+
+/// A cell is a string, `STYLE:NUMBER`, or XML.
+fn row(number: u32, cells: &[&str]) -> String {
+    let cell = |cell: &&str| match cell.split_once(':') {
+        _ if cell.starts_with('<') => (*cell).to_owned(),
+        Some((style, value)) => format!(r#"<c s="{style}"><v>{value}</v></c>"#),
+        None => format!(r#"<c t="inlineStr"><is><t>{cell}</t></is></c>"#),
+    };
+    format!(r#"<row r="{number}">{}</row>"#, cells.iter().map(cell).collect::<String>())
+}
+
+#[test]
+fn cells_keep_their_values_below_a_title_and_above_totals() {
+    let rows = [
+        row(1, &["<c/>", "Orders of 2025"]),
+        row(3, &["<c/>", "Paid", "Day", "Rate", "Zip", "Took"]),
+        row(4, &["<c/>", "0:1.125", "1:45705", "2:0.125", "3:1067", "4:1.5"]),
+        row(6, &["<c/>", "0:0.30000000000000004", "1:45705.75"]),
+        row(7, &["<c/>", "Total", "0:2"]),
+    ];
+    let file = workbook(&rows.concat(), "");
+    assert!(read(&file).starts_with("line 7: it looks like a row of totals"));
+    let options = Options { totals: Some(Totals::Skip), ..Options::default() };
+    let expected = "paid numeric|day timestamp|rate numeric|zip text|took text\n\
+        1.125|2025-02-17|0.125|01067|36:00:00\n0.3|2025-02-17 18:00:00|NULL|NULL|NULL";
+    assert_eq!(read_with(&file, &options, None), expected);
+    let notes = with_source(&file, |source| Plan::of(source, &options, None).unwrap().notes.join("\n"));
+    assert!(notes.contains("cell D4 was read as 0.125") && notes.contains("empty rows skipped: 1"), "{notes}");
+    let options = Options { percent: Some(Percent::Number), ..options };
+    assert_eq!(read_with(&file, &options, None), expected.replace("0.125", "12.5"));
+}
+
+#[test]
+fn a_workbook_that_leaves_a_doubt_is_refused() {
+    let sheet = |cell: &str| row(1, &["n"]) + &row(2, &[cell]);
+    let file = workbook(&sheet("0:1"), &sheet("0:2"));
+    assert_eq!(read(&file), "it has the sheets \"One\", \"Two\"; choose one with --sheet");
+    assert_eq!(read_with(&file, &Options { sheet: Some("two".into()), ..Options::default() }, None), "n bigint\n2");
+    assert!(read(&file[..file.len() / 2]).contains("damaged"));
+    for (cell, problem) in [
+        ("<c><f>1+1</f><v/></c>", "cell A2 has a formula without a result"),
+        ("1.250", "can be read in two ways"),
+        (r#"<c r="A1"><v>1</v></c>"#, "cell A1 is out of order"),
+    ] {
+        assert!(read(workbook(&sheet(cell), "")).contains(problem), "{cell}");
+    }
+}
