@@ -67,6 +67,8 @@ pub(crate) fn move_storage(descriptors: &mut [Descriptor], relocations: &[Reloca
         if let Descriptor::Database(database) = descriptor {
             let database = Arc::make_mut(database);
             database.large_objects = new(database.large_object_storage());
+            // A restored branch must not be dropped because its original has expired.
+            database.expires_at = None;
         }
         let Descriptor::Relation(table) = descriptor else { continue };
         let storage = match &mut Arc::make_mut(table).kind {

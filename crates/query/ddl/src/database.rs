@@ -11,9 +11,9 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
 use types::{Oid, SqlType};
 
-use crate::editor::roles;
+use crate::editor::{comments, roles, storage};
 use crate::removal::remove;
-use crate::{DatabaseCopy, Editor, settings};
+use crate::{DatabaseCopy, Editor, branch, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
@@ -26,6 +26,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
         match option {
             "owner" => database.owner = roles::named(editor, &value)?.oid,
             "template" => template = Some(value),
+            "expires" => database.expires_at = Some(branch::expiry_time(editor, &value)?),
             "encoding" => check_encoding(&value)?,
             "tablespace" => check_tablespace(&value)?,
             "locale" => locale = Some(value),
@@ -64,9 +65,13 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
         // Both of PostgreSQL's strategies name a way to copy.
         let has_strategy = create.options.iter().any(|(option, value)| option == "strategy" && value.is_some());
         let (may_branch, system_time) = (!has_strategy && !is_standard(&template.name), create.system_time.as_ref());
+        if may_branch {
+            branch::inherit_settings(editor, &template, &mut database);
+        }
         let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch };
-        return Box::pin(copy(editor, wanted, database)).await;
+        return Box::pin(copy(editor, wanted, database)).await.map(drop);
     }
+    branch::check_expiry(&database)?;
     if create.system_time.is_some() {
         return Err(SqlError::not_supported("AS OF SYSTEM TIME for a template of an earlier release"));
     }
@@ -79,9 +84,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     Ok(())
 }
 
-/// As in PostgreSQL, the template's settings, its own ACL and comment, and its subscriptions are not copied.
-async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<()> {
-    let mut members = editor.cx.cluster.copy_database(editor.cx.catalog, wanted).await?;
+/// As in PostgreSQL, the template's own ACL and comment, and its subscriptions are not copied. Returns the new OID.
+async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<Oid> {
+    let mut members = editor.cx.cluster.copy_database(&editor.catalog, wanted).await?;
     let mut left_out = BTreeSet::new();
     for member in &members {
         if let Descriptor::Database(copy) = member {
@@ -112,9 +117,31 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
     if !texts.is_empty() {
         members.push(Descriptor::Comment(Arc::new(CommentDescriptor { object: new.oid, texts })));
     }
+    branch::check_expiry(&new)?;
+    let oid = new.oid;
     editor.save(Descriptor::Database(Arc::new(new)));
     editor.save_copies(&members);
     notice_of_plain_oids(editor, &members);
+    Ok(oid)
+}
+
+/// Replaces a branch by a new one of the same parent. The properties of the database itself are kept.
+async fn reset(editor: &mut Editor<'_>, name: &Name) -> SqlResult<()> {
+    let old = named(editor, name.as_str())?;
+    let parent = branch::parent_of(editor, &old).await?;
+    let Some(parent) = editor.catalog.database_by_oid(parent).cloned() else {
+        let message = format!("the parent of branch \"{}\" has been dropped or reset", old.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+    };
+    editor.current_role().require_create_db("reset database")?;
+    editor.current_role().require_copy(&parent, false)?;
+    check_removable(editor, &old, "reset")?;
+    let comment = editor.catalog.comment(old.oid, 0).map(str::to_owned);
+    drop_database(editor, old.oid);
+    storage::drop_rows(editor, old.large_object_storage());
+    let wanted = DatabaseCopy { template: &parent, system_time: None, name: &old.name, may_branch: true };
+    let oid = copy(editor, wanted, DatabaseDescriptor::clone(&old)).await?;
+    comments::put(editor, (oid, 0), comment.as_deref());
     Ok(())
 }
 
@@ -139,15 +166,19 @@ fn notice_of_plain_oids(editor: &Editor<'_>, members: &[Descriptor]) {
     editor.notices().notice_error(notice);
 }
 
-pub fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
+pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
     let given = match change {
         DatabaseChange::Set(variable) => return set_variable(editor, name, None, variable),
+        DatabaseChange::ResetFromParent => return Box::pin(reset(editor, name)).await,
         DatabaseChange::Options(given) => given,
     };
     let mut database = DatabaseDescriptor::clone(&*named(editor, &name.text)?);
     for (option, value) in options(given)? {
         if option == "tablespace" {
             value.as_deref().map_or(Ok(()), check_tablespace)?;
+        } else if option == "expires" {
+            branch::parent_of(editor, &database).await?;
+            database.expires_at = value.map(|text| branch::expiry_time(editor, &text)).transpose()?;
         } else if !set_access_option(&mut database, option, value.as_deref())? {
             return Err(unrecognized(option));
         }
@@ -290,19 +321,20 @@ pub fn drop_databases(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<
             }
             return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
         };
-        if database.oid == editor.database() {
-            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, "cannot drop the currently open database"));
-        }
-        if database.is_template {
-            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot drop a template database"));
-        }
-        check_no_subscriptions(editor, &database)?;
+        check_removable(editor, &database, "drop")?;
         drop_database(editor, database.oid);
     }
     Ok(())
 }
 
-fn check_no_subscriptions(editor: &Editor<'_>, database: &DatabaseDescriptor) -> SqlResult<()> {
+/// `verb` names the statement in errors.
+fn check_removable(editor: &Editor<'_>, database: &DatabaseDescriptor, verb: &str) -> SqlResult<()> {
+    if database.oid == editor.database() {
+        return Err(SqlError::new(sqlstate::OBJECT_IN_USE, format!("cannot {verb} the currently open database")));
+    }
+    if database.is_template {
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("cannot {verb} a template database")));
+    }
     let detail = match editor.catalog.subscriptions(database.oid).len() {
         0 => return Ok(()),
         1 => "There is 1 subscription.".to_owned(),

@@ -21,6 +21,7 @@
 
 mod access;
 mod address;
+mod branch;
 mod collation;
 mod command;
 mod context;
@@ -237,7 +238,7 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrit
         }
         Ddl::AlterTable(alter) => return table::alter::alter(editor, alter, at_rewrite).await,
         Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
-        Ddl::AlterDatabase { name, change } => database::alter(editor, name, change),
+        Ddl::AlterDatabase { name, change } => database::alter(editor, name, change).await,
         Ddl::AlterRole(alter) => role::alter(editor, alter),
         Ddl::Rename(change) => object::rename::rename(editor, change),
         Ddl::SetSchema { object, if_exists, schema } => {

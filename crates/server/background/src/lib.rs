@@ -3,6 +3,7 @@
 //! A job drives a [`JobSession`](sql::session::JobSession) from outside, as a client would. The crate `jobs` stores and leases
 //! the jobs. Each kind here also has a task that creates the jobs which the catalog calls for. `node` calls [`start`].
 
+mod branch_expiry;
 pub mod health;
 mod index_upgrade;
 mod own_task;
@@ -67,6 +68,7 @@ pub fn start(server: &Arc<Server>, config: JobsConfig, stopping: watch::Receiver
     env.spawn("jobs", runner.run(stopping.clone()));
     spawn("replication slots", Box::pin(changes::publish::maintain(service.changes.clone())));
     spawn("incremental views", Box::pin(async move { views.maintain().await }));
+    spawn("branch expiry", Box::pin(branch_expiry::maintain(server.clone())));
     spawn("vector indexes", Box::pin(async move { vectors.maintain().await }));
     spawn("stale protections", Box::pin(release_stale_protections(env.clone(), service.clone())));
     spawn("index upgrades", Box::pin(async move { upgrades.maintain().await }));

@@ -31,6 +31,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
             shared_tables: branch.shared_tables as i64,
             stored_bytes: branch.stored_bytes as i64,
             shared_bytes: branch.shared_bytes as i64,
+            expires_at: branch.database.expires_at.map(Datum::TimestampTz),
         }
     });
     Ok(rows.collect())

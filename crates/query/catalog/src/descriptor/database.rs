@@ -42,6 +42,8 @@ pub struct DatabaseDescriptor {
     pub large_objects: Option<TableId>,
     /// A large object has had a comment, so `pg_description` must look for such comments.
     pub has_large_object_comments: bool,
+    /// When the branch is dropped, in microseconds since 2000.
+    pub expires_at: Option<i64>,
 }
 
 impl DatabaseDescriptor {
@@ -63,6 +65,7 @@ impl DatabaseDescriptor {
             builtin_acls: Vec::new(),
             large_objects: None,
             has_large_object_comments: false,
+            expires_at: None,
         }
     }
 

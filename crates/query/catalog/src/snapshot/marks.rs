@@ -19,16 +19,19 @@ pub enum Mark {
     LegacyPrivileges,
     /// See [`upgrade::changed_objects`](crate::upgrade::changed_objects).
     UncertainConversion,
+    /// The database has an expiry time.
+    Expiring,
 }
 
 impl Mark {
-    pub(super) const ALL: [Mark; 6] = [
+    pub(super) const ALL: [Mark; 7] = [
         Mark::Rewritten,
         Mark::PlacementRules,
         Mark::Jobs,
         Mark::UntypedKeys,
         Mark::LegacyPrivileges,
         Mark::UncertainConversion,
+        Mark::Expiring,
     ];
 
     pub(super) fn applies_to(self, descriptor: &Descriptor) -> bool {
@@ -47,6 +50,7 @@ impl Mark {
             }),
             Mark::LegacyPrivileges => descriptor.protection().is_some_and(|protection| protection.is_legacy()),
             Mark::UncertainConversion => descriptor.has_uncertain_conversion(),
+            Mark::Expiring => matches!(descriptor, Descriptor::Database(database) if database.expires_at.is_some()),
         }
     }
 }

@@ -415,16 +415,8 @@ impl Check<'_, '_> {
         if let Some(owner) = option("owner").and_then(|name| catalog.role(&name)) {
             editor.current_role().require_member(owner.oid)?;
         }
-        // The past of a template may have rows and privileges that its owner has since removed.
-        let is_past = create.system_time.is_some();
-        match catalog.database(option("template").as_deref().unwrap_or("template1")) {
-            Some(template)
-                if (is_past || !template.is_template) && !editor.principal().has_privileges_of(template.owner) =>
-            {
-                Err(SqlError::permission_denied(format!("permission denied to copy database \"{}\"", template.name)))
-            }
-            _ => Ok(()),
-        }
+        let template = catalog.database(option("template").as_deref().unwrap_or("template1"));
+        template.map_or(Ok(()), |template| editor.current_role().require_copy(template, create.system_time.is_some()))
     }
 
     fn routine_options(self, options: &[RoutineOption]) -> SqlResult<()> {

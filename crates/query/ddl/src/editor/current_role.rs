@@ -1,6 +1,6 @@
 //! The checks of the current role's privileges and attributes that many statements share.
 
-use catalog::{Catalog, Principal, Privileges, Securable};
+use catalog::{Catalog, DatabaseDescriptor, Principal, Privileges, Securable};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -53,6 +53,17 @@ impl<'e> CurrentRole<'e> {
         match self.principal().is_superuser() {
             true => Ok(()),
             false => Err(SqlError::permission_denied(format!("must be superuser to {to}"))),
+        }
+    }
+
+    /// Fails unless the current role may copy `template`. Its past may have rows and privileges that its owner has since
+    /// removed.
+    pub fn require_copy(self, template: &DatabaseDescriptor, is_past: bool) -> SqlResult<()> {
+        match template.is_template && !is_past || self.principal().has_privileges_of(template.owner) {
+            true => Ok(()),
+            false => {
+                Err(SqlError::permission_denied(format!("permission denied to copy database \"{}\"", template.name)))
+            }
         }
     }
 

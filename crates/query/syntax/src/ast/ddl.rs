@@ -109,6 +109,7 @@ pub type SettingValueOrDefault = Option<super::SettingValue>;
 pub enum DatabaseChange {
     Options(Vec<(String, SettingValueOrDefault)>),
     Set(super::SetVariable),
+    ResetFromParent,
 }
 
 #[derive(Clone, Debug)]

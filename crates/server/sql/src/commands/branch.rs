@@ -6,11 +6,12 @@ use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::{DatabaseCopy, RowTtl};
 use sqlstate::{Notice, SqlError, SqlResult};
-use syntax::ast::Call;
+use syntax::ast::{Call, DatabaseChange, Ddl, Name};
 use txn::{Transaction, TxnOptions};
 use types::{Datum, SqlType};
 
 use super::online_index::in_transaction;
+use super::schema_change::{self, Change};
 use super::{branch_privileges, prepare};
 use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
 
@@ -77,6 +78,7 @@ pub async fn detach(cx: &StatementContext, call: &Call, command: Command<'_>) ->
     job.failure().map_or(Ok(Execution::done("CALL")), Err)
 }
 
+/// Also removes its expiry time.
 async fn database_to_detach(
     cx: &StatementContext,
     call: &Call,
@@ -94,6 +96,11 @@ async fn database_to_detach(
     };
     if !cx.principal(&snapshot.catalog).has_privileges_of(database.owner) {
         return Err(SqlError::permission_denied(format!("must be owner of database {name}")));
+    }
+    if database.expires_at.is_some() {
+        let change = DatabaseChange::Options(vec![("expires".to_owned(), None)]);
+        let keep = Ddl::AlterDatabase { name: Name::new(name, 0), change };
+        Box::pin(schema_change::run(cx, Change::Statement(&keep), None, None)).await?;
     }
     Ok(database.clone())
 }

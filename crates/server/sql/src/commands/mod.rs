@@ -39,7 +39,7 @@ use executor::write::TriggerCall;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use statement_cache::{Prepared, planned_part};
-use syntax::ast::{Ddl, JobStatement, ObjectKind, Statement, Utility};
+use syntax::ast::{DatabaseChange, Ddl, JobStatement, ObjectKind, Statement, Utility};
 use types::{Datum, Row, SqlType};
 
 pub use self::event_triggers::fire_login_triggers;
@@ -106,6 +106,9 @@ async fn run_ddl(cx: &StatementContext, statement: &Ddl, command: Command<'_>) -
         for name in &drop.names {
             two_phase::check_database_is_unused(cx, &name.name.text).await?;
         }
+    }
+    if let Ddl::AlterDatabase { name, change: DatabaseChange::ResetFromParent } = statement {
+        two_phase::check_database_is_unused(cx, name.as_str()).await?;
     }
     if let Ddl::RefreshMaterializedView { name, with_data: true, .. } = statement
         && Box::pin(incremental_view::catch_up(cx, name)).await?

@@ -42,6 +42,13 @@ impl Parser<'_> {
         if self.is(Kw::Set) && self.is_at(1, Kw::Tablespace) {
             return Ok(self.skip_unsupported("ALTER DATABASE SET TABLESPACE"));
         }
+        if self.take_kws(&[Kw::Reset, Kw::From]) {
+            if !self.is_word("parent") {
+                return Err(self.unexpected());
+            }
+            self.advance();
+            return Ok(ddl(Ddl::AlterDatabase { name, change: DatabaseChange::ResetFromParent }));
+        }
         if self.is_one_of(&[Kw::Set, Kw::Reset]) {
             let change = DatabaseChange::Set(self.set_or_reset()?);
             return Ok(ddl(Ddl::AlterDatabase { name, change }));

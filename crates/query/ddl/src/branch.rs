@@ -1,0 +1,67 @@
+//! The parent, the settings and the expiry time of a branch.
+
+use catalog::{DatabaseDescriptor, StoredSettings};
+use keyspace::cluster_version::V9;
+use sqlstate::{SqlError, SqlResult};
+use types::datetime::from_unix_ms;
+use types::{Datum, Oid, SqlType};
+
+use crate::Editor;
+
+/// Fails with 42809 unless the database is a branch. The parent may have been dropped.
+pub async fn parent_of(editor: &Editor<'_>, database: &DatabaseDescriptor) -> SqlResult<Oid> {
+    let link = editor.cx.txn.link(database.large_object_storage()).await?;
+    link.filter(|link| !link.is_detached).map(|link| Oid(link.parent)).ok_or_else(|| {
+        SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("database \"{}\" is not a branch", database.name))
+            .with_hint("The view cairn.branches lists them.")
+    })
+}
+
+/// Gives a branch the present settings of its parent. A creator who does not own the parent gets only those that it may set.
+pub fn inherit_settings(editor: &Editor<'_>, parent: &DatabaseDescriptor, branch: &mut DatabaseDescriptor) {
+    let creator = editor.principal();
+    let may_inherit = |name: &str| {
+        creator.has_privileges_of(parent.owner) || editor.cx.settings.check_may_set(&creator, name).is_ok()
+    };
+    let inherited = |settings: &StoredSettings| -> StoredSettings {
+        settings.iter().filter(|(name, _)| may_inherit(name)).cloned().collect()
+    };
+    branch.settings = inherited(&parent.settings);
+    for (role, settings) in &parent.role_settings {
+        branch.set_settings_of(*role, inherited(settings));
+    }
+}
+
+/// The value of the option EXPIRES: a point in time, or an interval from now.
+pub fn expiry_time(editor: &Editor<'_>, text: &str) -> SqlResult<i64> {
+    if editor.cx.txn.cluster_version() < V9 {
+        let message = format!("option \"expires\" requires cluster version {V9}");
+        return Err(
+            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Finish the upgrade of all nodes.")
+        );
+    }
+    let (eval, now) = (editor.cx.executor.eval(), from_unix_ms(editor.cx.txn.timestamp().at.unix_ms()));
+    // A bare number would count as seconds, and drop the branch sooner than its author may expect.
+    let parse = |ty| Datum::parse(text, ty, &eval).ok().filter(|_| text.trim().parse::<f64>().is_err());
+    let at = match parse(SqlType::TIMESTAMPTZ).or_else(|| parse(SqlType::INTERVAL)) {
+        Some(Datum::TimestampTz(at)) => at,
+        Some(Datum::Interval(interval)) => types::timestamptz_plus_interval(now, &interval, &eval.settings.time_zone)?,
+        _ => {
+            return Err(SqlError::invalid_parameter(format!("invalid value for option \"expires\": \"{text}\""))
+                .with_hint("Give an interval such as '7 days', a time, or DEFAULT for no expiry."));
+        }
+    };
+    if at <= now {
+        return Err(SqlError::invalid_parameter("the expiry time of a branch must be in the future"));
+    }
+    Ok(at)
+}
+
+/// Fails if a new database has an expiry time without being a branch, because no view would list that time.
+pub fn check_expiry(new: &DatabaseDescriptor) -> SqlResult<()> {
+    if new.expires_at.is_some() && !new.large_object_storage().may_have_base() {
+        let message = format!("database \"{}\" cannot expire, because it would not be a branch", new.name);
+        return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
+    }
+    Ok(())
+}
