@@ -44,7 +44,7 @@ impl IndexId {
     pub const REWRITE_LINKS: IndexId = IndexId((1 << 31) - 1);
     /// The chunks of the values that are stored outside their rows. They follow all indexes of the table.
     pub const LARGE_VALUES: IndexId = IndexId(1 << 31);
-    /// What an incremental materialized view stores beside its rows. Backups and copies of the view leave it out.
+    /// What an incremental materialized view stores beside its rows. Backups and copies leave it out; branches inherit it.
     pub const VIEW_STATE: IndexId = IndexId((1 << 31) + 16);
 }
 

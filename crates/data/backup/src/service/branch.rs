@@ -12,6 +12,7 @@ use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use catalog_store::rows::ahead_rows;
 use env::BoxFuture;
 use futures::future::try_join_all;
+use keyspace::cluster_version::V9;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span, table_span};
 use sqlstate::SqlResult;
 use txn::{Base, Link, Transaction, TxnOptions, TypeOid};
@@ -76,6 +77,9 @@ impl Service {
                     continue;
                 }
                 relocation.new_storage = new.0;
+                if relations.get(&old).is_some_and(|table| table.is_maintained()) && txn.cluster_version() >= V9 {
+                    relocation.indexes.push(IndexId::VIEW_STATE.0);
+                }
                 let (bases, rows) = (bases_of(relocation, at, older, &plan.types), ahead_rows(new, None));
                 ahead.put_link(&Link { storage: new.0, bases, database, parent, is_detached: false })?;
                 ahead.put(rows.note.0, Some(rows.note.1), false)?;

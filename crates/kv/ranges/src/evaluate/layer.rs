@@ -82,9 +82,10 @@ pub fn get(snapshot: &dyn Snapshot, read: &ReadRequest, key: &[u8]) -> KvResult<
 /// A stored value with the type OIDs of the branch that reads it.
 #[inline]
 pub fn translate<'v>(read: &ReadRequest, key: &[u8], value: &'v [u8]) -> Result<Cow<'v, [u8]>, Malformed> {
+    // The references in the rows translate the types within large values.
+    let is_row = || !matches!(index_of(key), Some(IndexId::LARGE_VALUES | IndexId::VIEW_STATE));
     match &read.layer {
-        // The references in the rows translate the types within large values.
-        Some(layer) if !layer.types.is_empty() && !value.is_empty() && index_of(key) != Some(IndexId::LARGE_VALUES) => {
+        Some(layer) if !layer.types.is_empty() && !value.is_empty() && is_row() => {
             remap_row(value, &mut |oid| wanted_type(&layer.types, oid).unwrap_or(oid)).map(Cow::Owned)
         }
         _ => Ok(Cow::Borrowed(value)),

@@ -19,7 +19,7 @@
 //! * a truncation or rewrite of a source, or a change of its partitions or children, if that concerns more than 100,000
 //!   rows;
 //! * a change of a definition on which the query relies;
-//! * a restore, or a copy of the database;
+//! * a restore, or a copy of the database. A branch continues from its parent's state, unless that contains OIDs;
 //! * a transaction whose changes exceed the owner's `statement_memory`, or a pause of more than an hour;
 //! * CREATE or REFRESH in a transaction that had changed a source or the schema. The view has no timestamp until then.
 //!

@@ -5,11 +5,13 @@ use catalog::TableDescriptor;
 use keyspace::{Key, Timestamp};
 use planner::optimise::incremental::Circuit;
 use sqlstate::{SqlError, SqlResult};
-use txn::{LockMode, LockSpec, LockWait, TxnClient};
+use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
 use types::stored;
 
 use super::state::{self, Section};
 use crate::Context;
+
+const LOCK: LockSpec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
 
 /// A view has none after a restore, or if its rows include changes that were not committed when it was computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +44,27 @@ impl Progress {
 
     /// Excludes other writers of the view. Fails with 40001 if one has replaced this progress.
     pub async fn lock(&self, ctx: &Context, view: &TableDescriptor) -> SqlResult<()> {
-        let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: false };
-        let mut latest = ctx.txn().get_latest(ctx.snapshot().with_own_writes(), &[key(view)], Some(lock)).await?;
+        let mut latest = ctx.txn().get_latest(ctx.snapshot().with_own_writes(), &[key(view)], Some(LOCK)).await?;
         if decode(latest.pop().flatten())? == Some(*self) {
             return Ok(());
         }
-        Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the materialized view was refreshed concurrently"))
+        Err(refreshed_concurrently())
+    }
+
+    /// Hides the progress that the view of a new branch inherits, because it refers to the tables of the parent. If the view
+    /// `may_continue` from the parent's state, an empty value replaces it. Its commit timestamp is the beginning of the branch.
+    pub fn hide_inherited(txn: &Transaction, view: &TableDescriptor, may_continue: bool) -> SqlResult<()> {
+        Ok(txn.put(key(view), may_continue.then(Bytes::new), !may_continue)?)
+    }
+
+    /// [Locks](Progress::lock) a view that has yet to [continue](Progress::hide_inherited) from its parent's state, and returns
+    /// the beginning of its branch. Only a locking scan of a branch is sure to report commit timestamps.
+    pub async fn lock_inherited(ctx: &Context, view: &TableDescriptor) -> SqlResult<Option<Timestamp>> {
+        let mut scan = ctx.txn().scan(ScanSpec { lock: Some(LOCK), ..state::scan_of(ctx, &key(view)) });
+        match scan.next_page().await?.pop() {
+            Some(entry) if !entry.value.is_empty() => Err(refreshed_concurrently()),
+            entry => Ok(entry.map(|entry| entry.at)),
+        }
     }
 
     /// The caller holds the [lock](Progress::lock), and has applied the changes up to `at`, whose circuit it passes.
@@ -72,6 +89,10 @@ impl Progress {
     }
 }
 
+fn refreshed_concurrently() -> SqlError {
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the materialized view was refreshed concurrently")
+}
+
 fn fingerprint(circuit: &Circuit) -> u64 {
     (state::hash(circuit.signature.as_bytes()) ^ state::hash(circuit.member_signatures.as_bytes())) as u64
 }
@@ -81,7 +102,7 @@ fn key(view: &TableDescriptor) -> Key {
 }
 
 fn decode(value: Option<Bytes>) -> SqlResult<Option<Progress>> {
-    let Some(value) = value else { return Ok(None) };
+    let Some(value) = value.filter(|value| !value.is_empty()) else { return Ok(None) };
     let input = &mut &value[..];
     let (at, computed_at) = (Timestamp(stored::take_uint(input)?), Timestamp(stored::take_uint(input)?));
     Ok(Some(Progress { at, computed_at, fingerprint: stored::take_uint(input)? }))

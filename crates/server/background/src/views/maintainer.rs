@@ -17,6 +17,7 @@ use sqlstate::{SqlError, SqlResult};
 use txn::CatalogTimestamp;
 use types::Oid;
 
+use super::inheritance::continue_from_parent;
 use crate::owner::owner_and_database;
 
 const SETTINGS: &str = "SET default_transaction_read_only = off; SET ROLE NONE";
@@ -128,7 +129,11 @@ impl Maintainer {
     ) -> SqlResult<Round> {
         let (ctx, server) = (session.executor().await?, self.server.clone());
         let Some(view) = self.find(&ctx.shared.catalog) else { return Ok(Round::Obsolete) };
-        let mut progress = Progress::read(&ctx, &view).await?.ok_or_else(|| outdated("the view has no timestamp"))?;
+        let Some(mut progress) = Progress::read(&ctx, &view).await? else {
+            let progress = Box::pin(continue_from_parent(&server, session, &ctx, &view)).await?;
+            let progress = progress.ok_or_else(|| outdated("the view has no timestamp"))?;
+            return Ok(Round::Done { progress, had_changes: true });
+        };
         if progress.at >= until.at {
             return Ok(Round::Done { progress, had_changes: false });
         }

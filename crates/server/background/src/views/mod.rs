@@ -3,6 +3,7 @@
 //! Both run the same rounds. A view stores its own position, under a lock, so they need not know of each other, and a job needs
 //! neither a checkpoint nor a fence.
 
+mod inheritance;
 mod job;
 mod maintainer;
 mod refresh;

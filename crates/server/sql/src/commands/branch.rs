@@ -1,13 +1,16 @@
 //! Where CREATE DATABASE reads its template, and `CALL cairn.detach_branch`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::{DatabaseCopy, RowTtl};
+use executor::incremental::Progress;
+use keyspace::IndexId;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Call, DatabaseChange, Ddl, Name};
-use txn::{Transaction, TxnOptions};
+use txn::{Transaction, TxnClient, TxnOptions};
 use types::{Datum, SqlType};
 
 use super::online_index::in_transaction;
@@ -29,7 +32,10 @@ pub async fn copy_database(
     let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
     let present = Template { reader: txn, catalog, database: copy.template };
     let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {
-        return backup::copy_database(client, txn, catalog, present, copy.name, branches).await;
+        let descriptors = backup::copy_database(client, txn, catalog, present, copy.name, branches).await?;
+        // Otherwise the definitions in the branch may differ from those at its snapshot.
+        hide_view_progress(client, txn, &descriptors, !txn.changes_catalog()).await?;
+        return Ok(descriptors);
     };
     let reader = client.begin(TxnOptions { as_of: Some(at), ..TxnOptions::default() }).await?;
     let then = server.catalogs.at(reader.timestamp(), None).await?;
@@ -40,8 +46,32 @@ pub async fn copy_database(
     let template = Template { reader: &reader, catalog: &then, database };
     branch_privileges::check(cx.state().role().oid, template, present).await?;
     let descriptors = backup::copy_database(client, txn, catalog, template, copy.name, branches).await?;
+    hide_view_progress(client, txn, &descriptors, true).await?;
     pause_row_ttl(cx, txn, catalog, &descriptors).await?;
     Ok(descriptors)
+}
+
+/// Calls [`Progress::hide_inherited`] for the views of `copy` that inherit a state.
+async fn hide_view_progress(
+    client: &TxnClient,
+    txn: &Transaction,
+    copy: &[Descriptor],
+    may_continue: bool,
+) -> SqlResult<()> {
+    let mut views = BTreeMap::new();
+    for descriptor in copy {
+        if let Descriptor::Relation(view) = descriptor
+            && view.is_maintained()
+        {
+            views.extend(view.storage().map(|storage| (storage, view)));
+        }
+    }
+    for (storage, link) in client.links_of(views.keys().copied().collect()).await? {
+        if link.bases[0].indexes.contains(&IndexId::VIEW_STATE.0) {
+            Progress::hide_inherited(txn, views[&storage], may_continue)?;
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the rows of a copy from the past that have expired since.
