@@ -4,18 +4,30 @@
 //! or locked something, and in one whose snapshot cannot move. Only then does it fire event triggers, and only then can
 //! it be rolled back.
 
+use std::time::Duration;
+
 use catalog::{Catalog, Table};
+use catalog_store::rows::table_lock_key;
 use ddl::Locking;
 use executor::Context;
 use executor::incremental::{self, Progress, ViewPlan};
+use keyspace::TxnId;
+use peers::WaitRow;
 use planner::optimise::incremental::Circuit;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Ddl, Name, ObjectName};
+use tokio::sync::oneshot;
 use txn::LockMode;
+use types::Oid;
 
 use super::schema_change::{self, Change};
 use super::schema_locks;
-use crate::statement::{StatementContext, snapshot, transaction};
+use crate::statement::{StatementContext, locks, snapshot, transaction};
+
+/// Recomputations queue for a view in this mode, which no statement requests on a materialized view.
+const RECOMPUTATION_LOCK: LockMode = LockMode::ShareRowExclusive;
+
+const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lets the view catch up with all that has committed. Returns false if the statement has to run the query instead: the
 /// view is not incremental or cannot be maintained, or the transaction would miss its own writes or not see the result.
@@ -51,11 +63,12 @@ pub async fn catch_up(cx: &StatementContext, name: &ObjectName) -> SqlResult<boo
 }
 
 /// Runs the view's query into new storage, in the open block. It fires no event triggers. Fails with 40001 if another
-/// transaction has replaced the storage of `outdated`, so that the job and a REFRESH do not both do the work.
+/// transaction has replaced the storage of `outdated`, so that the job and a REFRESH do not both do the work, and as soon as a
+/// schema change waits for it.
 pub async fn recompute_view(cx: &StatementContext, outdated: &Table) -> SqlResult<()> {
     let mut snapshot = snapshot::begin_statement(cx).await?;
-    let needed = |_: &Catalog| vec![(outdated.clone(), LockMode::Exclusive)];
-    Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::InOrder, needed)).await?;
+    let needed = |_: &Catalog| vec![(outdated.clone(), RECOMPUTATION_LOCK)];
+    Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::InOrder, true, needed)).await?;
     let catalog = cx.latest_catalog().await?;
     let Some(view) =
         catalog.table(outdated.oid).filter(|view| view.is_maintained() && view.storage() == outdated.storage())
@@ -67,7 +80,42 @@ pub async fn recompute_view(cx: &StatementContext, outdated: &Table) -> SqlResul
     let schema = Some(Name::new(catalog.schema_name(view.schema), 0));
     let name = ObjectName { database: None, schema, name: Name::new(view.name.as_str(), 0) };
     let statement = Ddl::RefreshMaterializedView { name, concurrently: false, with_data: true };
-    Box::pin(schema_change::run(cx, Change::Statement(&statement), None, None)).await.map(drop)
+    let _watching = cancel_when_in_the_way(cx, snapshot.open.txn.id(), view.oid);
+    match Box::pin(schema_change::run(cx, Change::Statement(&statement), None, None)).await {
+        Err(error) if error.state() == sqlstate::QUERY_CANCELED => {
+            let message = "the computation of the materialized view has given way to a schema change";
+            Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, message))
+        }
+        outcome => outcome.map(drop),
+    }
+}
+
+/// Cancels the statement if it blocks another transaction than a round or a recomputation of `view`, as PostgreSQL cancels
+/// autovacuum. A task watches the locks until the result is dropped, because the query may not yield.
+fn cancel_when_in_the_way(cx: &StatementContext, txn: TxnId, view: Oid) -> oneshot::Sender<()> {
+    let (server, cancel, view_key) = (cx.server().clone(), cx.state().cancel.clone(), table_lock_key(view));
+    // A wait names only its predecessor in the queue.
+    let is_blocked = move |wait: &WaitRow| match wait.key == view_key {
+        true => !locks::is_weak(wait.mode) && wait.mode != RECOMPUTATION_LOCK && wait.waiter != txn,
+        false => wait.holder == txn,
+    };
+    let watch = async move {
+        loop {
+            server.config.env.sleep(WATCH_INTERVAL).await;
+            if gateway::waits::all(server.views()).await.is_ok_and(|waits| waits.iter().any(&is_blocked)) {
+                cancel.cancel();
+            }
+        }
+    };
+    let (watching, stopped) = oneshot::channel();
+    cx.env().spawn("waits for a view", async move {
+        tokio::select! {
+            biased;
+            _dropped = stopped => {}
+            () = watch => {}
+        }
+    });
+    watching
 }
 
 fn compile(cx: &StatementContext, catalog: &Catalog, view: &Table) -> SqlResult<Circuit> {

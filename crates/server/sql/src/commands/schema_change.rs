@@ -185,16 +185,14 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
         attempt.authorize(cx, &snapshot)?;
         let needed = |catalog: &Catalog| ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
         let redefines = ddl::redefines_tables(statement, &snapshot.catalog, &cx.search_path(&snapshot.catalog));
-        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::of(statement), redefines, needed))
-            .await?;
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::of(statement), redefines, needed)).await?;
         constraints::require_idle_tables(cx, statement, &snapshot.catalog)?;
     } else if let Change::IndexStep(step) = change {
         let needed = |catalog: &Catalog| step.locks(catalog);
-        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::Concurrently, true, needed)).await?;
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::Concurrently, true, needed)).await?;
     } else if let Change::RewriteStep(step) = change {
         let needed = |catalog: &Catalog| step.locks(catalog, &cx.search_path(catalog));
-        Box::pin(schema_locks::acquire_for_change(cx, &mut snapshot, Locking::BetweenTransactions, true, needed))
-            .await?;
+        Box::pin(schema_locks::acquire(cx, &mut snapshot, Locking::BetweenTransactions, true, needed)).await?;
     }
     attempt.first = Some(snapshot);
     let (before, outcome) = retry(cx, Unit::Step, &mut attempt).await.map_err(|error| change.postponed(error))?;

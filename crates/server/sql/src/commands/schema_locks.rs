@@ -32,17 +32,8 @@ const ATTEMPTS_MAX: u32 = 8;
 const ATTEMPTS_WITHOUT_READERS: u32 = 3;
 
 /// Takes the locks that `needed` lists, and moves `snapshot` past the writers that they have excluded.
+/// If the change `redefines` the tables whose writers it blocks, it also locks their descriptors.
 pub async fn acquire(
-    cx: &StatementContext,
-    snapshot: &mut StatementSnapshot,
-    locking: Locking,
-    needed: impl Fn(&Catalog) -> Vec<Lock>,
-) -> SqlResult<()> {
-    acquire_for_change(cx, snapshot, locking, false, needed).await
-}
-
-/// Like [`acquire`]. If the change `redefines` the tables whose writers it blocks, it also locks their descriptors.
-pub async fn acquire_for_change(
     cx: &StatementContext,
     snapshot: &mut StatementSnapshot,
     locking: Locking,
