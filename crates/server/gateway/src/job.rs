@@ -56,7 +56,13 @@ impl JobService {
             peers: Arc::new(OtherNodes { cluster: server.views().cluster.clone(), server: Arc::downgrade(server) }),
             external_dir: config.external_dir,
         };
-        JobService { jobs, backup: Arc::new(backup), changes: Arc::new(changes), protections: config.protections }
+        JobService {
+            jobs,
+            backup: Arc::new(backup),
+            changes: Arc::new(changes),
+            protections: config.protections,
+            idle_views: Default::default(),
+        }
     }
 }
 

@@ -10,6 +10,8 @@ use keyspace::Timestamp;
 use sqlstate::SqlResult;
 use types::Oid;
 
+use crate::idle_views::IdleViews;
+
 /// Whether a role that is no superuser may see and control the job.
 pub fn is_own_job(job: &Job, catalog: &Catalog, role: Oid) -> bool {
     // A job that works on an object belongs to that object's current owner, who need not be its creator.
@@ -31,6 +33,7 @@ pub struct JobService {
     pub backup: Arc<backup::Service>,
     pub changes: Arc<changes::Service>,
     pub protections: Arc<dyn ProtectedTimestamps>,
+    pub idle_views: IdleViews,
 }
 
 impl JobService {

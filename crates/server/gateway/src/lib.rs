@@ -9,6 +9,7 @@ pub mod carried;
 mod cluster_settings;
 pub mod ddl_scope;
 pub mod extensions;
+pub mod idle_views;
 mod job;
 mod job_service;
 pub mod monitoring;

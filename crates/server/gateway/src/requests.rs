@@ -10,10 +10,11 @@ use catalog_store::rows::table_lock_span;
 use env::BoxFuture;
 use futures::future::try_join_all;
 use keyspace::{NodeId, Span};
-use peers::{AdvisoryLockRow, OwnerRow, PeerRequest, PeerResponse, SessionCounts, TransactionRow};
+use peers::{AdvisoryLockRow, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, TransactionRow};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
+use crate::idle_views::IdleViews;
 use crate::providers::{SessionView, Views};
 use crate::waits::WaitGraph;
 use crate::{Server, monitoring, shuffle, waits};
@@ -79,6 +80,7 @@ impl Server {
                     }
                     _ => PeerResponse::Done,
                 },
+                Some(PeerRequest::IdleViews) => PeerResponse::IdleViews(own_idle_views(self.views())),
                 Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
                 Some(PeerRequest::Signal { session, signal }) => {
                     self.sessions.signal(session, signal);
@@ -167,6 +169,27 @@ pub async fn node_with_full_catalog(views: &Views) -> Option<NodeId> {
         PeerResponse::CatalogFull(node) => Some(node),
         _ => None,
     })
+}
+
+/// The idle incremental views of all nodes that respond.
+pub fn all_idle_views(views: &Views) -> BoxFuture<'_, IdleViews> {
+    Box::pin(async move {
+        let mut all = own_idle_views(views);
+        for response in ask_others(views, &PeerRequest::IdleViews).await {
+            if let PeerResponse::IdleViews(list) = response {
+                all.extend(list);
+            }
+        }
+        // A job that has just moved may be listed twice.
+        all.sort_by_key(|idle| idle.unchanged_until);
+        let latest = IdleViews::default();
+        all.into_iter().for_each(|idle| latest.insert(idle));
+        latest
+    })
+}
+
+fn own_idle_views(views: &Views) -> Vec<IdleView> {
+    views.jobs.get().map(|service| service.idle_views.list()).unwrap_or_default()
 }
 
 /// The ids under which sessions of all nodes hold locks.

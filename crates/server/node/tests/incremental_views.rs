@@ -58,7 +58,7 @@ async fn the_job_of_an_idle_view_stores_checkpoints() {
     wait_for(&client, STATE, "running").await;
     let job: u64 = run(&client, JOB).await.parse().unwrap();
     let before = cluster.node(0).sql().jobs().unwrap().get(job).await.unwrap().checkpoint;
-    tokio::time::sleep(Duration::from_secs(20)).await;
+    tokio::time::sleep(Duration::from_secs(70)).await;
     let after = cluster.node(0).sql().jobs().unwrap().get(job).await.unwrap().checkpoint;
     assert_ne!(before, after);
 }

@@ -7,7 +7,7 @@ use txn::{CatalogTimestamp, LockMode};
 use types::Oid;
 
 use crate::messages::{
-    AdvisoryLockRow, Announcement, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal, TransactionRow,
+    AdvisoryLockRow, Announcement, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal, TransactionRow,
 };
 use crate::shared_snapshot::{SharedSnapshot, SnapshotId};
 
@@ -41,6 +41,7 @@ impl PeerRequest {
                 [role, database].iter().for_each(|oid| put_uint(&mut out, u64::from(oid.0)));
             }
             PeerRequest::CatalogRoom => out.push(23),
+            PeerRequest::IdleViews => out.push(30),
             PeerRequest::UserOf(session) => {
                 out.push(6);
                 put_uint(&mut out, u64::from(*session));
@@ -75,6 +76,7 @@ impl PeerRequest {
             20 => PeerRequest::AdvisoryLocks,
             21 => PeerRequest::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
             23 => PeerRequest::CatalogRoom,
+            30 => PeerRequest::IdleViews,
             6 => PeerRequest::UserOf(take_session(&mut rest)?),
             7 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Cancel },
             8 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Terminate },
@@ -130,6 +132,13 @@ impl PeerResponse {
                 out.push(23);
                 put_uint(&mut out, node.0);
             }
+            PeerResponse::IdleViews(list) => {
+                out.push(30);
+                put_uint(&mut out, list.len() as u64);
+                for IdleView { view, stored, unchanged_until } in list {
+                    [u64::from(view.0), stored.0, unchanged_until.0].iter().for_each(|it| put_uint(&mut out, *it));
+                }
+            }
             PeerResponse::User(user) => {
                 out.push(6);
                 put_uint(&mut out, user.map_or(0, |user| u64::from(user.0) + 1));
@@ -183,6 +192,14 @@ impl PeerResponse {
                 of_database: take_uint(&mut rest)?,
             }),
             23 => PeerResponse::CatalogFull(NodeId(take_uint(&mut rest)?)),
+            30 => {
+                let count = take_uint(&mut rest)?;
+                let mut idle = || {
+                    let (view, stored) = (take_oid(&mut rest)?, Timestamp(take_uint(&mut rest)?));
+                    Some(IdleView { view, stored, unchanged_until: Timestamp(take_uint(&mut rest)?) })
+                };
+                PeerResponse::IdleViews((0..count).map(|_| idle()).collect::<Option<_>>()?)
+            }
             6 => match take_uint(&mut rest)? {
                 0 => PeerResponse::User(None),
                 user => PeerResponse::User(Some(Oid((user - 1).try_into().ok()?))),
@@ -319,6 +336,7 @@ mod tests {
             count,
             PeerRequest::AdvisoryLocks,
             PeerRequest::CatalogRoom,
+            PeerRequest::IdleViews,
         ];
         for request in others.into_iter().chain(queries).chain(signals) {
             let bytes = request.encode();
@@ -352,6 +370,11 @@ mod tests {
             PeerResponse::AdvisoryLocks(vec![advisory]),
             PeerResponse::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
             PeerResponse::CatalogFull(NodeId(4)),
+            PeerResponse::IdleViews(vec![IdleView {
+                view: Oid(7),
+                stored: Timestamp(8),
+                unchanged_until: Timestamp(9),
+            }]),
         ];
         let users = [PeerResponse::User(None), PeerResponse::User(Some(Oid(u32::MAX)))];
         let timestamp = CatalogTimestamp { at: Timestamp(1 << 60), catalog: Timestamp(7), unsettled: false };

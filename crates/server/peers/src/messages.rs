@@ -1,6 +1,6 @@
 //! The requests about locks, sessions and snapshots, and their responses.
 
-use keyspace::{Key, NodeId, TxnId};
+use keyspace::{Key, NodeId, Timestamp, TxnId};
 use txn::LockMode;
 use types::Oid;
 
@@ -33,6 +33,8 @@ pub enum PeerRequest {
     },
     /// Whether the receiver has room for more versions of the catalog.
     CatalogRoom,
+    /// The incremental views whose jobs on the receiver have found no changes.
+    IdleViews,
     /// The user of a session.
     UserOf(u32),
     Signal {
@@ -54,6 +56,7 @@ pub enum PeerResponse {
     SessionCounts(SessionCounts),
     /// This node has no room for more versions of the catalog.
     CatalogFull(NodeId),
+    IdleViews(Vec<IdleView>),
     /// `None`: there is no such session.
     User(Option<Oid>),
     /// `None` if the transaction has ended or the snapshot never existed.
@@ -67,6 +70,14 @@ pub struct Announcement {
     pub owner: TxnId,
     pub node: NodeId,
     pub mode: LockMode,
+}
+
+/// No source of an incremental view has changed between its stored timestamp and a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdleView {
+    pub view: Oid,
+    pub stored: Timestamp,
+    pub unchanged_until: Timestamp,
 }
 
 /// The session counts of a role and of a database.

@@ -15,6 +15,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
     let views: Vec<Table> = cx.catalog.marked_relations(Mark::Jobs).filter(|it| it.is_incremental()).cloned().collect();
     let Some(service) = cx.views.jobs.get().filter(|_| !views.is_empty()) else { return Ok(Vec::new()) };
     let ((jobs, _), client) = (service.jobs.active().await?, &service.changes.txn);
+    let idle = gateway::requests::all_idle_views(cx.views).await;
     let (now, mut rows) = (client.timestamp().await?.at, Vec::new());
     for view in &views {
         let progress = Progress::read_at(client, now, view).await?;
@@ -22,13 +23,14 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
         // The text of an error may show values of the sources.
         let is_owner = cx.catalog.principal(view.database, cx.user).has_privileges_of(view.owner);
         let error = job.and_then(|job| job.error.as_ref());
-        let unix_ms = progress.map(|progress| progress.at.unix_ms());
+        let as_of = progress.map(|progress| idle.timestamp(view.oid, progress.at));
+        let unix_ms = as_of.map(|at| at.unix_ms());
         rows.push(row! { selection.relation;
             database: cx.name_of_database(view.database),
             schema: cx.catalog.schema_name(view.schema),
             name: &view.name,
             state: state_of(view, job, progress.is_some()),
-            as_of: progress.map(|progress| progress.at.0),
+            as_of: as_of.map(|at| at.0),
             as_of_time: unix_ms.map(|ms| Datum::TimestampTz(from_unix_ms(ms))),
             lag_seconds: unix_ms.map(|ms| Datum::Float8(now.unix_ms().saturating_sub(ms) as f64 / 1000.0)),
             computed_as_of: progress.map(|progress| progress.computed_at.0),

@@ -43,7 +43,7 @@ const WAITING: &[Entry<Waiting<Functions>>] = &[
         sleep(call.session, u64::try_from(micros).ok().map(Duration::from_micros)).await
     }),
     waiting!("materialized_view_timestamp", |call; view: Oid| {
-        view_timestamp(call.ctx, call.session.object_in(view)).await
+        view_timestamp(call.session, call.ctx, call.session.object_in(view)).await
     }),
     waiting!("pg_export_snapshot", |call| export_snapshot(call.session, call.ctx)),
     waiting!("pg_available_extensions", |call| records(call.session.server.available_extensions().await?)),
@@ -81,12 +81,13 @@ async fn sleep(session: &Functions, time: Option<Duration>) -> Datum {
 }
 
 /// The timestamp that belongs to the rows which the statement sees. NULL for any relation but an incremental view.
-async fn view_timestamp(ctx: &Context, relation: Oid) -> SqlResult<Datum> {
+async fn view_timestamp(session: &Functions, ctx: &Context, relation: Oid) -> SqlResult<Datum> {
     let Some(view) = ctx.shared.catalog.table(relation).filter(|view| view.is_maintained()) else {
         return Ok(Datum::Null);
     };
-    let progress = executor::incremental::Progress::read(ctx, view).await?;
-    Ok(progress.map_or(Datum::Null, |progress| Datum::Int8(progress.at.0.cast_signed())))
+    let Some(progress) = executor::incremental::Progress::read(ctx, view).await? else { return Ok(Datum::Null) };
+    let latest = gateway::requests::all_idle_views(session.server.views()).await.timestamp(view.oid, progress.at);
+    Ok(Datum::Int8(latest.min(ctx.snapshot().timestamp).max(progress.at).0.cast_signed()))
 }
 
 fn export_snapshot(session: &Functions, ctx: &Context) -> SqlResult<Datum> {

@@ -13,6 +13,7 @@ use env::BoxFuture;
 use executor::incremental::Progress;
 use futures::future::join_all;
 use gateway::Server;
+use gateway::idle_views::IdleViews;
 use jobs::{INCREMENTAL_VIEW, Job};
 use keyspace::Timestamp;
 use prost::Message;
@@ -59,12 +60,15 @@ pub fn background_health<'a>(
                     intervals_ms.extend(details.ok().and_then(|it| Some((job.id, it.options.every_ms?))));
                 }
                 changes::feed::JOB_KIND => positions.extend(changes::feed::position(job).map(|at| (job.id, at))),
-                INCREMENTAL_VIEW => views.push(view_position(server, job, now)),
+                INCREMENTAL_VIEW => views.push(job),
                 _ => {}
             }
         }
-        let view_positions = join_all(views).await;
-        positions.extend(view_positions.into_iter().flatten());
+        if !views.is_empty() {
+            let idle = gateway::requests::all_idle_views(server.views()).await;
+            let reads: Vec<_> = views.into_iter().map(|job| view_position(server, job, &idle, now)).collect();
+            positions.extend(join_all(reads).await.into_iter().flatten());
+        }
         let checks = JobChecks { jobs: &jobs, intervals_ms, positions, now_ms: now.unix_ms() };
         let unclaimed = checks.unclaimed(&previous.unclaimed);
         let (mut problems, mut sound_owners) = (checks.problems(&unclaimed), checks.sound_owners());
@@ -97,11 +101,11 @@ async fn forgotten_transaction(server: &Server) -> Option<Problem> {
 
 /// The id of a job, and the timestamp as of which its view equals its query. An unavailable view is left out, so that
 /// it does not hide all other problems.
-async fn view_position(server: &Server, job: &Job, now: Timestamp) -> Option<(u64, Timestamp)> {
+async fn view_position(server: &Server, job: &Job, idle: &IdleViews, now: Timestamp) -> Option<(u64, Timestamp)> {
     let (catalog, oid) = (server.catalogs.newest().unwrap_or_default(), Oid(job.subject.unwrap_or(0) as u32));
     let view = catalog.table(oid).filter(|view| view.is_maintained())?;
     let read = server.config.env.timeout(USER_RANGE_READ_MAX, Progress::read_at(&server.config.txn, now, view)).await?;
-    Some((job.id, read.ok()??.at))
+    Some((job.id, idle.timestamp(oid, read.ok()??.at)))
 }
 
 fn slot_problem(slot: &Slot, now: Timestamp, retention: Duration) -> Option<Problem> {

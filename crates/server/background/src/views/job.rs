@@ -9,6 +9,7 @@ use env::BoxFuture;
 use gateway::{JobService, Server};
 use jobs::{Control, INCREMENTAL_VIEW, Job, JobError, JobKind, JobState, NewJob, ProtectionScope, protection_owner};
 use keyspace::Timestamp;
+use keyspace::cluster_version::V9;
 use sqlstate::SqlResult;
 use types::Oid;
 
@@ -26,8 +27,10 @@ const SETTLE: Duration = Duration::from_millis(50);
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const IDLE_PAUSE: Duration = Duration::from_millis(400);
 
-/// The age at which the timestamp of a view is moved although no source has changed.
-const IDLE_LAG: Duration = Duration::from_millis(1200);
+/// The age at which the timestamp of a view is stored although no source has changed. Nodes of cluster version 8 know only the
+/// stored one, and would report it as lag.
+const IDLE_LAG: Duration = Duration::from_secs(60);
+const IDLE_LAG_V8: Duration = Duration::from_millis(1200);
 
 /// A stalled view pauses at least this long, and this many times as long as its failed attempt took.
 const STALLED_PAUSE: Duration = Duration::from_secs(1);
@@ -69,6 +72,7 @@ impl ViewJobs {
         jobs.retain(|job| job.kind == INCREMENTAL_VIEW);
         let catalog = self.server.catalogs.latest(None).await?;
         let views = maintained_views(&catalog);
+        self.service.idle_views.retain(|view| catalog.table(view).is_some_and(|view| view.is_maintained()));
         for job in &jobs {
             // A job must run to notice that its view is gone.
             if job.state() == JobState::Paused && !views.iter().any(|view| view.oid == view_of(job)) {
@@ -96,7 +100,8 @@ impl ViewJobs {
     ) -> SqlResult<Option<Duration>> {
         let until = self.server.config.txn.timestamp().await?;
         self.server.config.env.sleep(SETTLE).await;
-        let (progress, had_changes) = match maintainer.advance(until, IDLE_LAG).await? {
+        let idle_lag = if self.server.config.txn.cluster_version() >= V9 { IDLE_LAG } else { IDLE_LAG_V8 };
+        let (progress, had_changes) = match maintainer.advance(until, idle_lag).await? {
             Round::Done { progress, had_changes } => (progress, had_changes),
             Round::Recomputed => return Ok(Some(BUSY_PAUSE)),
             Round::Obsolete => return Ok(None),
@@ -112,7 +117,7 @@ impl ViewJobs {
                 .protect_scope(&protection_owner(job.id), progress.at, PROTECTION_TTL, &scope)
                 .await?;
             // Without a new checkpoint, the runner would blame this job for the failures of its nodes, and pause it.
-            let checkpoint = Bytes::copy_from_slice(&progress.at.0.to_be_bytes());
+            let checkpoint = Bytes::copy_from_slice(&until.at.0.to_be_bytes());
             self.service.jobs.update(job.lease(), |update| update.job.checkpoint.clone_from(&checkpoint)).await?;
             *protected = progress.at;
             maintainer.load_statistics().await?;

@@ -11,6 +11,7 @@ use env::BoxFuture;
 use executor::Context;
 use executor::incremental::{self, Progress, RowChanges, ViewPlan};
 use gateway::Server;
+use gateway::idle_views::IdleView;
 use keyspace::Timestamp;
 use sql::session::{JobSession, view_settings};
 use sqlstate::{SqlError, SqlResult};
@@ -134,10 +135,12 @@ impl Maintainer {
             let progress = progress.ok_or_else(|| outdated("the view has no timestamp"))?;
             return Ok(Round::Done { progress, had_changes: true });
         };
-        if progress.at >= until.at {
+        let (idle_views, client) = (&server.job_service()?.idle_views, &server.config.txn);
+        // A caller that permits no lag wants the timestamp stored.
+        let after = if idle_lag.is_zero() { progress.at } else { idle_views.timestamp(view.oid, progress.at) };
+        if after >= until.at {
             return Ok(Round::Done { progress, had_changes: false });
         }
-        let (after, client) = (progress.at, &server.config.txn);
         let lag_ms = until.at.unix_ms() - after.unix_ms();
         let at =
             if lag_ms > self.interval_ms { Timestamp::new(after.unix_ms() + self.interval_ms, 0) } else { until.at };
@@ -156,7 +159,7 @@ impl Maintainer {
         self.interval_ms = limit_ms.min(lag_ms.max(INTERVAL_MS_MIN));
         let changes = RowChanges::read(&ctx, client, &view, (&old.circuit, &new.circuit), (after, at)).await?;
         let had_changes = !changes.is_empty() || old.circuit.member_signatures != new.circuit.member_signatures;
-        if had_changes || Duration::from_millis(lag_ms) >= idle_lag {
+        if had_changes || Duration::from_millis(until.at.unix_ms() - progress.at.unix_ms()) >= idle_lag {
             session.lock_for_writing(&ctx.shared.catalog, &view).await?;
             progress.lock(&ctx, &view).await?;
             if had_changes {
@@ -165,6 +168,8 @@ impl Maintainer {
                 incremental::apply(&ctx, &view, &readers, &changes).await?;
             }
             progress.advance(&ctx, &view, &new.circuit, at)?;
+        } else {
+            idle_views.insert(IdleView { view: view.oid, stored: progress.at, unchanged_until: at });
         }
         self.interval_ms = limit_ms.saturating_mul(2);
         Ok(Round::Done { progress, had_changes })
