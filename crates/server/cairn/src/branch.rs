@@ -1,18 +1,21 @@
-//! `cairn branch`: CREATE DATABASE with a template, the view `cairn.branches`, and `cairn.detach_branch`.
+//! `cairn branch`: the statements about branches, the view `cairn.branches`, and a comparison of schemas.
+
+mod diff;
 
 use serde_json::Value;
 use tokio_postgres::Client;
 
+use self::diff::Schema;
 use crate::connect::{self, Target};
 use crate::job::{Cells, Format, cells};
 use crate::verb::Failure;
 
-const COLUMNS: [&str; 7] = ["name", "parent", "as_of", "state", "shared_tables", "stored", "shared"];
+const COLUMNS: [&str; 8] = ["name", "parent", "as_of", "state", "shared_tables", "stored", "shared", "expires_at"];
 const LIST: &str = "SELECT name, parent, date_trunc('second', as_of), state, shared_tables, pg_size_pretty(stored_bytes), \
-    pg_size_pretty(shared_bytes) FROM cairn.branches ORDER BY name";
+    pg_size_pretty(shared_bytes), date_trunc('second', expires_at) FROM cairn.branches ORDER BY name";
 const LIST_AS_JSON: &str = "SELECT to_json(branch) FROM cairn.branches branch ORDER BY name";
 
-/// Create, list, detach or remove branches of databases
+/// Create, compare, reset or remove branches of databases
 #[derive(clap::Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -31,6 +34,9 @@ enum Verb {
         /// Branch from the past: an interval such as -5m, or a time
         #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         as_of: Option<String>,
+        /// Drop it after an interval such as 7d, or at a time
+        #[arg(long, value_name = "TIME")]
+        expires: Option<String>,
         #[command(flatten)]
         target: Target,
     },
@@ -39,6 +45,28 @@ enum Verb {
         /// The form of the output
         #[arg(long, value_enum, default_value_t)]
         format: Format,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print how the schema of a branch differs from that of its parent
+    Diff {
+        #[command(flatten)]
+        branch: Branch,
+        /// Compare it with this database instead
+        #[arg(long, value_name = "DATABASE")]
+        against: Option<String>,
+        /// The form of the output
+        #[arg(long, value_enum, default_value_t)]
+        format: Format,
+    },
+    /// Discard the changes of a branch, and begin it again from the present state of its parent
+    Reset(Branch),
+    /// Change when a branch is dropped
+    Expire {
+        /// As in `cairn branch ls`
+        name: String,
+        /// An interval such as 7d, a time, or never
+        time: String,
         #[command(flatten)]
         target: Target,
     },
@@ -58,24 +86,41 @@ struct Branch {
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
-        Verb::Create { name, from, as_of, target } => {
-            connect::with_client(&target, async |client| create(client, &name, from, as_of).await)
+        Verb::Create { name, from, as_of, expires, target } => {
+            connect::with_client(&target, async |client| create(client, &name, from, as_of, expires).await)
         }
         Verb::Ls { format, target } => connect::with_client(&target, async |client| list(client, format).await),
-        Verb::Detach(Branch { name, target }) => connect::with_client(&target, async |client| {
-            query(client, &format!("CALL cairn.detach_branch({})", literal(&name))).await.map(drop)
-        }),
+        Verb::Diff { branch: Branch { name, target }, against, format } => {
+            connect::with_client(&target, async |client| compare(client, &target, &name, against, format).await)
+        }
+        Verb::Reset(Branch { name, target }) => {
+            execute(&target, &format!("ALTER DATABASE {} RESET FROM PARENT", identifier(&name)))
+        }
+        Verb::Expire { name, time, target } => {
+            let time = if time == "never" { "DEFAULT".to_owned() } else { literal(&time) };
+            execute(&target, &format!("ALTER DATABASE {} EXPIRES {time}", identifier(&name)))
+        }
+        Verb::Detach(Branch { name, target }) => {
+            execute(&target, &format!("CALL cairn.detach_branch({})", literal(&name)))
+        }
         Verb::Rm(Branch { name, target }) => connect::with_client(&target, async |client| remove(client, &name).await),
     }
 }
 
-async fn create(client: &Client, name: &str, from: Option<String>, as_of: Option<String>) -> Result<(), Failure> {
+async fn create(
+    client: &Client,
+    name: &str,
+    from: Option<String>,
+    as_of: Option<String>,
+    expires: Option<String>,
+) -> Result<(), Failure> {
     let parent: String = match from {
         Some(parent) => parent,
         None => query(client, "SELECT pg_catalog.current_database()").await?.into_iter().flatten().flatten().collect(),
     };
     let as_of = as_of.map(|time| format!(" AS OF SYSTEM TIME {}", literal(&time))).unwrap_or_default();
-    query(client, &format!("CREATE DATABASE {} TEMPLATE {}{as_of}", identifier(name), identifier(&parent)))
+    let expires = expires.map(|time| format!(" EXPIRES {}", literal(&time))).unwrap_or_default();
+    query(client, &format!("CREATE DATABASE {} TEMPLATE {}{expires}{as_of}", identifier(name), identifier(&parent)))
         .await
         .map(drop)
 }
@@ -92,11 +137,39 @@ async fn list(client: &Client, format: Format) -> Result<(), Failure> {
     Ok(())
 }
 
+async fn compare(
+    client: &Client,
+    target: &Target,
+    name: &str,
+    against: Option<String>,
+    format: Format,
+) -> Result<(), Failure> {
+    let other = match against {
+        Some(other) => other,
+        None => parent_of(client, name).await?,
+    };
+    let config = target.config()?;
+    let old = Schema::read(&connect::connect(&config.switch_to(Some(&other), None)).await?).await?;
+    let new = Schema::read(&connect::connect(&config.switch_to(Some(name), None)).await?).await?;
+    old.print_changes(&new, format);
+    Ok(())
+}
+
+async fn parent_of(client: &Client, name: &str) -> Result<String, Failure> {
+    let rows = query(client, &format!("SELECT parent FROM cairn.branches WHERE name = {}", literal(name))).await?;
+    let missing = || Failure(format!("there is no branch {} that has a parent; see --against", identifier(name)));
+    rows.into_iter().flatten().flatten().next().ok_or_else(missing)
+}
+
 async fn remove(client: &Client, name: &str) -> Result<(), Failure> {
     if query(client, &format!("SELECT 1 FROM cairn.branches WHERE name = {}", literal(name))).await?.is_empty() {
         return Err(Failure(format!("there is no branch {}; DROP DATABASE drops other databases", identifier(name))));
     }
     query(client, &format!("DROP DATABASE {}", identifier(name))).await.map(drop)
+}
+
+fn execute(target: &Target, statement: &str) -> Result<(), Failure> {
+    connect::with_client(target, async |client| query(client, statement).await.map(drop))
 }
 
 async fn query(client: &Client, statement: &str) -> Result<Vec<Cells>, Failure> {
