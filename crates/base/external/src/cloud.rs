@@ -35,6 +35,10 @@ const KMS_KEY: &str = "sse_kms_key_id";
 const BUCKET_KEY: &str = "sse_bucket_key_enabled";
 const CUSTOMER_KEY: &str = "sse_customer_key_base64";
 
+/// The parameters for stores that are only partly compatible with S3.
+const NO_BULK_DELETE: &str = "disable_bulk_delete";
+const HOSTED_STYLE: &str = "virtual_hosted_style_request";
+
 /// The parameters that all providers have, besides `auth`.
 const OF_CONNECTIONS: &[&str] = &["ca_file", "timeout"];
 
@@ -50,7 +54,16 @@ impl Provider {
     fn parameters(self) -> (&'static [&'static str], &'static [&'static str]) {
         match self {
             Provider::S3 => (
-                &["region", "endpoint", "checksum_algorithm", ENCRYPTION, KMS_KEY, BUCKET_KEY],
+                &[
+                    "region",
+                    "endpoint",
+                    "checksum_algorithm",
+                    NO_BULK_DELETE,
+                    HOSTED_STYLE,
+                    ENCRYPTION,
+                    KMS_KEY,
+                    BUCKET_KEY,
+                ],
                 &["access_key_id", "secret_access_key", "session_token", CUSTOMER_KEY],
             ),
             Provider::Gcs => (&[], &["service_account_key"]),
@@ -99,6 +112,10 @@ pub(crate) fn open(url: &str, external_dir: Option<&ExternalDir>) -> SqlResult<S
     let prefix = Path::from_url_path(url.path()).map_err(|_| invalid_url("its path is malformed"))?;
     let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
     let is_implicit = check_parameters(provider, &mut parameters)?;
+    // In this style the bucket is a part of the host name.
+    if parameters.contains_key(HOSTED_STYLE) && !is_http(&format!("https://{bucket}.s3.amazonaws.com")) {
+        return Err(invalid_url(format_args!("{HOSTED_STYLE} needs a bucket whose name can be a host name")));
+    }
     let secrets = secrets(provider, &parameters);
     let name = format!("{}://{bucket}/{prefix}", url.scheme());
     let cas = parameters.remove("ca_file").map(|file| PrivateCas::read(&file, external_dir)).transpose()?;
@@ -262,9 +279,13 @@ mod tests {
         open(&format!("s3://bucket?access_key_id=tester&secret_access_key=SECRET&{parameters}"), None)
     }
 
-    /// Writes an empty file to a server that responds with `status`. Returns the outcome and the request's headers.
+    /// Makes a request to a server that responds with `status`. Returns the outcome and the request's headers.
     #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the test is the server")]
-    async fn put(parameters: &str, status: u16) -> (SqlResult<()>, Vec<String>) {
+    async fn send(
+        parameters: &str,
+        status: u16,
+        request: impl AsyncFnOnce(Store) -> SqlResult<()>,
+    ) -> (SqlResult<()>, Vec<String>) {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let store = open_s3(&format!("endpoint=http://{}&{parameters}", listener.local_addr().unwrap())).unwrap();
         let server = std::thread::spawn(move || {
@@ -274,7 +295,22 @@ mod tests {
             write!(stream, "HTTP/1.1 {status} X\r\nETag: 1\r\nContent-Length: 0\r\n\r\n").unwrap();
             headers
         });
-        (store.put("file", bytes::Bytes::new()).await, server.join().unwrap())
+        (request(store).await, server.join().unwrap())
+    }
+
+    async fn put(parameters: &str, status: u16) -> (SqlResult<()>, Vec<String>) {
+        send(parameters, status, async |store: Store| store.put("file", bytes::Bytes::new()).await).await
+    }
+
+    #[tokio::test]
+    async fn a_request_has_the_form_that_the_url_asks_for() {
+        for (parameters, expected) in [
+            ("disable_bulk_delete=true", "DELETE /bucket/file HTTP/1.1"),
+            ("disable_bulk_delete=true&virtual_hosted_style_request=true", "DELETE /file HTTP/1.1"),
+        ] {
+            let (deleted, headers) = send(parameters, 204, async |store: Store| store.delete("file").await).await;
+            assert_eq!((deleted, headers[0].as_str()), (Ok(()), expected));
+        }
     }
 
     #[tokio::test]
@@ -308,6 +344,7 @@ mod tests {
         for (parameters, cause) in [
             ("timeout=soon", "soon"),
             ("checksum_algorithm=md4", "md4"),
+            ("disable_bulk_delete=perhaps", "perhaps"),
             ("server_side_encryption=yes", "must be AES256"),
             ("server_side_encryption=sse-c", "Missing customer key"),
             ("sse_kms_key_id=a", "needs server_side_encryption=aws:kms"),
