@@ -23,6 +23,7 @@
 //! table, which would need privileges and migrations, and would be part of its own backups.
 
 mod duration;
+mod history;
 mod job;
 mod protection;
 mod retry;
@@ -33,6 +34,7 @@ mod store;
 mod tests;
 
 pub use duration::parse_duration;
+pub use history::{last_backups, open_failures};
 pub use job::{Job, JobError, JobState, Lease, NewJob, abridged};
 pub use protection::{
     ProtectedTimestamps, Protection, ProtectionScope, describe_protection_owner, is_lasting_protection,
@@ -40,7 +42,7 @@ pub use protection::{
 };
 pub use retry::{Retries, is_transient};
 pub use runner::{JobKind, Runner};
-pub use store::{Control, HISTORY_MAX, JobUpdate, Jobs};
+pub use store::{Control, JobUpdate, Jobs};
 
 /// The kind of the jobs that make one backup.
 pub const BACKUP: &str = "backup";

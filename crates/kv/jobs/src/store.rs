@@ -15,11 +15,9 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
 use txn::{LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions};
 
+use crate::history::{HISTORY_MAX, still_reported};
 use crate::job::{Job, JobState, Lease, NewJob, abridged};
 use crate::rows::Index;
-
-/// Finished jobs are deleted once this many newer ones have been created.
-pub const HISTORY_MAX: u64 = 1000;
 
 /// A client renews its lease every second, but may have to find another gateway first.
 const CLIENT_LEASE: Duration = Duration::from_secs(60);
@@ -121,8 +119,7 @@ impl Jobs {
         txn.put(Index::LastId.key(0), Some(id.encode_to_vec().into()), false)?;
         txn.put(Index::Details.key(id), Some(new.details.clone()), false)?;
         if id > HISTORY_MAX {
-            let outdated = Span::new(Index::Finished.key(0), Index::Finished.key(id - HISTORY_MAX));
-            txn.scan_span(outdated).await?.into_iter().try_for_each(|row| txn.put(row.key, None, true))?;
+            delete_finished(&txn, id - HISTORY_MAX).await?;
         }
         let job = first_record(&txn, id, new);
         let mut update = JobUpdate { txn, job, wake: self.wake.clone() };
@@ -439,6 +436,17 @@ fn write(txn: &Transaction, job: &Job) -> SqlResult<()> {
         txn.put(Index::Finished.key(job.id), row, false)?;
     } else {
         txn.put(Index::Active.key(job.id), row, false)?;
+    }
+    Ok(())
+}
+
+/// Deletes the finished jobs below an id, except those that health checks report.
+async fn delete_finished(txn: &Transaction, below: u64) -> SqlResult<()> {
+    let rows = txn.scan_span(Span::new(Index::Finished.key(0), Index::Finished.key(below))).await?;
+    let outdated: Vec<Job> = rows.into_iter().map(|row| decode(row.value)).collect::<SqlResult<_>>()?;
+    let kept = still_reported(&outdated, txn.timestamp().at.unix_ms());
+    for job in outdated.iter().filter(|job| !kept.contains(&job.id)) {
+        txn.put(Index::Finished.key(job.id), None, true)?;
     }
     Ok(())
 }

@@ -11,8 +11,9 @@ use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 use txn::fake;
 
+use crate::history::HISTORY_MAX;
+use crate::{BACKUP, JobUpdate, lasting_protection_owner, protection_owner};
 use crate::{Control, Job, JobKind, JobState, Jobs, NewJob, ProtectedTimestamps, Protection, Runner};
-use crate::{lasting_protection_owner, protection_owner};
 
 const STEPS: u8 = 20;
 
@@ -275,4 +276,37 @@ async fn a_record_holds_only_the_ends_of_a_long_text() {
     for stored in [job.description, error.message, error.detail.unwrap(), error.hint.unwrap()] {
         assert!(stored.len() < 9000 && stored.starts_with('<') && stored.ends_with('>'));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_failures_and_last_backups_outlast_the_history() {
+    let (counter, error) = (Counter::new(), SqlError::new(sqlstate::DISK_FULL, "no space"));
+    let jobs = &counter.jobs;
+    let run = async |kind: &'static str, description: &str, state: JobState| {
+        let job = jobs.create(&NewJob { kind, description: description.to_owned(), ..NewJob::default() }).await;
+        let finish = |update: &mut JobUpdate| {
+            update.job.error = (state == JobState::Failed).then(|| (&error).into());
+            update.finish(state);
+        };
+        jobs.update(job.unwrap().lease(), finish).await.unwrap().id
+    };
+    let outdated = async || -> Vec<u64> {
+        let all = jobs.list().await.unwrap();
+        all[..all.len() - 1 - HISTORY_MAX as usize].iter().map(|job| job.id).collect()
+    };
+    run(BACKUP, "to a", JobState::Succeeded).await;
+    run(BACKUP, "to a", JobState::Failed).await;
+    let last_of_a = run(BACKUP, "to a", JobState::Succeeded).await;
+    let last_of_b = run(BACKUP, "to b", JobState::Succeeded).await;
+    let failed_backup = run(BACKUP, "to b", JobState::Failed).await;
+    run("feed", "repeated", JobState::Failed).await;
+    run("feed", "repeated", JobState::Canceled).await;
+    let failed_feed = run("feed", "dead", JobState::Failed).await;
+    for _ in 0..=HISTORY_MAX {
+        run("count", "", JobState::Succeeded).await;
+    }
+    assert_eq!(outdated().await, [last_of_a, last_of_b, failed_backup, failed_feed]);
+    assert!(jobs.dismiss(failed_feed).await.unwrap());
+    run("count", "", JobState::Succeeded).await;
+    assert_eq!(outdated().await, [last_of_a, last_of_b, failed_backup]);
 }

@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use jobs::{BACKUP, HISTORY_MAX, Job, JobState, protection_owner};
+use jobs::{BACKUP, Job, JobState, last_backups, open_failures, protection_owner};
 use keyspace::Timestamp;
 
 use super::problem::{Check, Problem, brief};
 
-/// A failure that was neither fixed nor dismissed is reported for this long.
-const FAILURE_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The time that a due job may take to find a node, and that a backup may be late.
 const GRACE: Duration = Duration::from_secs(30);
 /// For jobs that follow the stream of changes.
@@ -35,9 +33,10 @@ impl JobChecks<'_> {
     }
 
     pub fn problems(&self, unclaimed: &Unclaimed) -> Vec<Problem> {
+        let failures = open_failures(self.jobs, self.now_ms).into_iter().filter_map(|(job, count)| failure(job, count));
         let stalls = self.jobs.iter().filter_map(|job| self.stall(job, unclaimed));
         let overdue = self.jobs.iter().filter_map(|job| self.overdue(job));
-        self.failures().into_iter().chain(stalls).chain(overdue).collect()
+        failures.chain(stalls).chain(overdue).collect()
     }
 
     pub fn sound_owners(&self) -> BTreeSet<String> {
@@ -47,7 +46,7 @@ impl JobChecks<'_> {
 
     /// The end of the last successful backup, to the destination of `schedule` or to any.
     pub fn last_backup_ms(&self, schedule: Option<&Job>) -> Option<u64> {
-        let backups = self.jobs.iter().filter(|job| job.kind == BACKUP && job.state() == JobState::Succeeded);
+        let backups = last_backups(self.jobs).into_values();
         let wanted = backups.filter(|job| schedule.is_none_or(|schedule| schedule.description == job.description));
         wanted.filter_map(|job| job.finished_ms).max()
     }
@@ -62,34 +61,6 @@ impl JobChecks<'_> {
 
     fn since(&self, unix_ms: u64) -> Duration {
         Duration::from_millis(self.now_ms.saturating_sub(unix_ms))
-    }
-
-    /// Jobs of one kind and description are attempts at the same work. A later attempt ends the failures before it, but a
-    /// backup does so only by succeeding.
-    fn failures(&self) -> Vec<Problem> {
-        let mut streaks: BTreeMap<(&str, &str), Vec<&Job>> = BTreeMap::new();
-        for job in self.jobs {
-            let streak = streaks.entry((job.kind.as_str(), job.description.as_str())).or_default();
-            let is_seen = !job.needs_attention || job.is_client_driven && job.kind != BACKUP;
-            match job.state() {
-                JobState::Failed if !is_seen => streak.push(job),
-                JobState::Failed | JobState::Succeeded => streak.clear(),
-                _ if job.kind == BACKUP => {}
-                _ => streak.clear(),
-            }
-        }
-        streaks.values().filter_map(|streak| self.failure(streak)).collect()
-    }
-
-    fn failure(&self, streak: &[&Job]) -> Option<Problem> {
-        let job = *streak.last()?;
-        let (Job { id, kind, description, .. }, sqlstate) = (job, &job.error.as_ref()?.sqlstate);
-        let text = match streak.len() {
-            1 => format!("The {kind} job {id} has failed with error {sqlstate}."),
-            count => format!("{count} {kind} jobs in a row have failed, most recently job {id} with error {sqlstate}."),
-        };
-        let problem = Problem { check: check_of(job), subject: format!("{kind} {description}"), text };
-        (self.since(job.finished_ms?) < FAILURE_RETENTION).then_some(problem)
     }
 
     /// Reports an unfinished job that is failing, is due but runs on no node, or lags too far behind.
@@ -112,7 +83,7 @@ impl JobChecks<'_> {
     /// A schedule, even a paused one, whose destination has had no backup for two intervals.
     fn overdue(&self, schedule: &Job) -> Option<Problem> {
         let interval = Duration::from_millis(*self.intervals_ms.get(&schedule.id)?);
-        let last_ms = self.last_backup_ms(Some(schedule)).or_else(|| self.forgotten_before_ms());
+        let last_ms = self.last_backup_ms(Some(schedule));
         let age = self.since(last_ms.unwrap_or(0).max(schedule.created_ms));
         (age >= 2 * interval + GRACE).then(|| Problem {
             check: Check::BackupAge,
@@ -120,12 +91,16 @@ impl JobChecks<'_> {
             text: format!("The backup schedule {} has completed no backup for {}.", schedule.id, brief(age)),
         })
     }
+}
 
-    /// The time before which finished jobs have been deleted, if any have.
-    fn forgotten_before_ms(&self) -> Option<u64> {
-        let first_kept = self.jobs.last()?.id.checked_sub(HISTORY_MAX)?;
-        self.jobs.iter().find(|job| job.id >= first_kept).map(|job| job.created_ms)
-    }
+/// `job` is the last of `count` failures in a row.
+fn failure(job: &Job, count: usize) -> Option<Problem> {
+    let (Job { id, kind, description, .. }, sqlstate) = (job, &job.error.as_ref()?.sqlstate);
+    let text = match count {
+        1 => format!("The {kind} job {id} has failed with error {sqlstate}."),
+        _ => format!("{count} {kind} jobs in a row have failed, most recently job {id} with error {sqlstate}."),
+    };
+    Some(Problem { check: check_of(job), subject: format!("{kind} {description}"), text })
 }
 
 fn check_of(job: &Job) -> Check {
@@ -172,7 +147,7 @@ mod tests {
         let expected = "2 backup jobs in a row have failed, most recently job 5 with error 58030.";
         assert_eq!(text(&at(&backups, GRACE)), expected);
         assert_eq!(text(&at(&backups[..2], GRACE)), "");
-        assert_eq!(text(&at(&backups, FAILURE_RETENTION)), "");
+        assert_eq!(text(&at(&backups, Duration::from_secs(7 * 24 * 3600))), "");
         backups[4].needs_attention = false;
         assert_eq!(text(&at(&backups, GRACE)), "");
         assert_eq!(text(&at(&series("changefeed", &[Failed, Running]), GRACE)), "");
