@@ -46,6 +46,15 @@ impl Transaction {
     /// Returns false if `get` is needed: for a request, a wait or the write buffer, or because `visit` has returned false. The
     /// caller must then discard the rows that it has seen.
     pub fn visit_rows(&self, snapshot: Snapshot, keys: &[Key], visit: ValueVisitor<'_>) -> bool {
+        self.visit_keys(snapshot, keys, true, visit)
+    }
+
+    /// [`Transaction::visit_rows`] in place of [`Transaction::get_untracked`].
+    pub fn visit_untracked(&self, snapshot: Snapshot, keys: &[Key], visit: ValueVisitor<'_>) -> bool {
+        self.visit_keys(snapshot, keys, false, visit)
+    }
+
+    fn visit_keys(&self, snapshot: Snapshot, keys: &[Key], is_tracked: bool, visit: ValueVisitor<'_>) -> bool {
         let core = &**self.core();
         if !core.may_read_in_place() {
             return false;
@@ -60,7 +69,7 @@ impl Transaction {
         let Some(counts) = core.get_in_place(keys, at, visit) else { return false };
         let state = &mut *core.state.lock();
         core.count_calls(state, counts);
-        if core.tracks_reads() {
+        if is_tracked && core.tracks_reads() {
             state.reads.add_keys(keys);
         }
         true
