@@ -324,7 +324,12 @@ impl<'e> Estimator<'e> {
         let terms = column.terms.as_ref().filter(|terms| terms.class != OperatorClass::Trigram)?;
         let query =
             class.unwrap_or(terms.class).query(function, &self.value(operand)?, operand.ty(), self.eval).ok()?;
-        (query != Query::All).then(|| terms.fraction(&query))
+        if query != Query::All {
+            return Some(terms.fraction(&query));
+        }
+        // Every value contains an operand that has no terms.
+        matches!(symbol(function)?, "@>" | "?&")
+            .then(|| self.by_evaluation(condition).unwrap_or(1.0 - column.null_fraction))
     }
 
     fn of_nulls(self, column: &ColumnStatistics) -> f64 {
