@@ -12,7 +12,7 @@ mod space;
 use types::simd;
 
 use self::codes::{Coding, Estimator};
-use self::rank::{TAKEN, score_rank};
+use self::rank::{UNBOUNDED, score_rank};
 use self::space::{rotated, scrambled};
 
 fn point(seed: u64, dimensions: u64) -> Vec<f32> {
@@ -57,6 +57,6 @@ fn estimates_are_close_and_bounds_hold() {
 #[test]
 fn ranks_have_the_order_of_their_scores() {
     let ranks = [f32::NEG_INFINITY, -2.0, -1e-40, 0.0, 1e-40, 2.0, f32::INFINITY, f32::NAN].map(score_rank);
-    assert!(ranks.is_sorted_by(|a, b| a < b) && ranks[7] < TAKEN);
+    assert!(ranks.is_sorted_by(|a, b| a < b) && ranks[7] < UNBOUNDED);
     assert_eq!(score_rank(-0.0), score_rank(0.0));
 }

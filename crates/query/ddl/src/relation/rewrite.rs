@@ -228,8 +228,10 @@ pub async fn any_row(editor: &Editor<'_>, table: &Table, mut condition: Expr) ->
     editor.catalog.guard_builtin_calls(table.database, &mut condition);
     let rows = scan(table, table.row_columns()).filter(condition);
     let (fields, one) = (rows.fields.clone(), Expr::Const { value: Datum::Int8(1), ty: SqlType::INT8 });
-    let first =
-        Plan::new(Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None }, fields);
+    let first = Plan::new(
+        Node::Limit { input: Box::new(rows), limit: Some(one), offset: None, with_ties: None, exact: None },
+        fields,
+    );
     Ok(editor.cx.queries.run(&editor.snapshot(), &first, &mut |_| Ok(())).await? > 0)
 }
 

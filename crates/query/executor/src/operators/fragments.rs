@@ -48,8 +48,8 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
             | Node::Window { ordered: false, .. } => false,
             _ => is_limited,
         };
-        let inputs = (0..plan.node.input_list().len()).rev();
-        pending.extend(inputs.map(|input| (plan.input(input), reduction, is_limited && input == 0)));
+        let inputs = if matches!(plan.node, Node::Limit { .. }) { 1 } else { plan.node.input_list().len() };
+        pending.extend((0..inputs).rev().map(|input| (plan.input(input), reduction, is_limited && input == 0)));
     }
     Ok(found)
 }

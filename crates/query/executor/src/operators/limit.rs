@@ -41,7 +41,17 @@ struct Ties {
 
 impl Limit {
     pub fn open(plan: &PlanRef, scope: &Scope, opener: Opener, demand: &Demand) -> SqlResult<Limit> {
-        let input_demand = Demand::adjustable();
+        Limit::open_with(plan, scope, opener, demand, Demand::adjustable())
+    }
+
+    /// `input_demand` shows the caller how many input rows are still needed.
+    pub fn open_with(
+        plan: &PlanRef,
+        scope: &Scope,
+        opener: Opener,
+        demand: &Demand,
+        input_demand: Demand,
+    ) -> SqlResult<Limit> {
         let ties = node_part!(plan, Node::Limit { with_ties, .. } => with_ties).transpose();
         Ok(Limit {
             input: opener(&plan.input(0), scope, &input_demand)?,

@@ -109,9 +109,7 @@ fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlR
         Node::Window { ordered, .. } => window::open(in_order(*ordered)?, plan, *ordered, &scope.meter(plan)),
         Node::Sort { presorted: 0, .. } => Box::new(sort::Sort::new(whole()?, plan, scope)),
         Node::Sort { .. } => Box::new(incremental_sort::IncrementalSort::new(in_order(true)?, plan, scope.meter(plan))),
-        Node::Limit { limit: Some(_), .. } if ApproximateLimit::suits(plan) => {
-            Box::new(ApproximateLimit::new(plan, scope, open_for))
-        }
+        Node::Limit { exact: Some(_), .. } => Box::new(ApproximateLimit::new(plan, scope, open_for)),
         Node::Limit { .. } => Box::new(limit::Limit::open(plan, scope, open_for, demand)?),
         Node::Distinct { ordered: true, .. } => Box::new(unique::Unique::new(in_order(true)?, plan)),
         Node::Distinct { .. } => {

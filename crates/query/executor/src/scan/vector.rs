@@ -1,8 +1,9 @@
 //! Lists the rows of a table by their distance from a vector, through a [vector index](crate::vector_index).
 //!
-//! The index is used if the scan knows its limit, or has the [permission](crate::approximation) to omit rows. Otherwise, and once
-//! the search exceeds its settings or its memory, the scan reads the whole table. So it never ends while rows are unread.
+//! The index is used if the scan knows its limit, or has the [permission](crate::approximation) to omit rows. A search that does not
+//! find enough rows in it ends, if the LIMIT has an exact plan to run instead. Any other one then reads the whole table.
 
+mod bound;
 mod index_search;
 mod ranking;
 
@@ -18,6 +19,7 @@ use sqlstate::SqlResult;
 use txn::ScanSpec;
 use types::SqlType;
 
+use self::bound::score_bound;
 use self::index_search::IndexSearch;
 use self::ranking::{Ranked, Ranking, key_bytes};
 use super::request::Request;
@@ -60,10 +62,15 @@ impl VectorSearch {
         ctx.txn().scan(ScanSpec::new(ctx.snapshot(), rows.format.rows_span())).track_rest();
         let settings = SearchSettings::of(ctx, &rows.format);
         let is_relaxed = settings.is_relaxed && approximation.as_ref().is_some_and(|it| it.tolerates_disorder);
+        // The permission belongs to another search if all rows of this one count.
+        let approximation = approximation.filter(|_| request.limit.is_none() || request.node.filter.is_some());
         let phase = if !settings.is_exact() && (request.limit.is_some() || approximation.is_some()) {
+            let (space, coordinates) = (rows.format.space, rows.format.space.coordinates(&value));
+            let may_bound = coordinates.is_some() && ctx.fast_paths().are_enabled();
+            let bound = if may_bound { score_bound(ctx, term, &value, space) } else { None };
             // Without coordinates all distances are equal, or the function raises an error.
-            let target = rows.format.space.coordinates(&value).unwrap_or_else(|| rows.format.space.origin());
-            Phase::Index(Box::new(IndexSearch::new(ctx, settings, target)))
+            let target = coordinates.unwrap_or_else(|| space.origin());
+            Phase::Index(Box::new(IndexSearch::new(ctx, settings, target, bound, approximation.clone())))
         } else {
             Phase::Table { from: None }
         };
@@ -77,6 +84,10 @@ impl VectorSearch {
     pub async fn next_keys(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<VecDeque<Key>> {
         if let Some(keys) = self.next_from_index(ctx, request).await? {
             return Ok(keys);
+        }
+        if let Some(approximation) = &self.approximation {
+            approximation.mark_incomplete();
+            return Ok(VecDeque::new());
         }
         if self.ranking.is_empty()
             && let Phase::Table { from } = &mut self.phase
@@ -92,8 +103,8 @@ impl VectorSearch {
         let Phase::Index(search) = &mut self.phase else { return Ok(None) };
         if let Some(wanted) = request.limit.map(|rows| rows as usize).or(request.rows_wanted()) {
             let wanted = wanted.max(self.returned.len() / 2).max(1);
-            let outcome =
-                search.find(ctx, request, &mut self.ranking, wanted.saturating_add(self.returned.len())).await;
+            let (count, returned) = (wanted.saturating_add(self.returned.len()), self.returned.len());
+            let outcome = search.find(ctx, request, &mut self.ranking, count, returned).await;
             // A pass over the table needs little memory, unlike a long log or a wide beam.
             if !outcome.as_ref().is_err_and(|error| error.state() == sqlstate::OUT_OF_MEMORY) && outcome? {
                 let keys = self.take(wanted);

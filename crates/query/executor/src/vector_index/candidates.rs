@@ -1,7 +1,7 @@
 //! The rows that may be near a target: those of the log and of the nearest leaves, each with a lower bound of its score.
 //!
 //! The tree is searched with a beam, one request for each level. The nodes that were passed over are kept, so that the beam can
-//! widen until it has read everything.
+//! widen until it has read everything. A search needs few of the rows that it scores, so only the nearest are kept.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,10 +12,11 @@ use sqlstate::SqlResult;
 use txn::Isolation;
 
 use super::format::{Section, VectorFormat};
-use super::node::{Node, NodeId, ROOT};
-use super::rank::{TAKEN, score_rank};
+use super::node::{NodeId, NodeView, ROOT, id_of};
+use super::rank::{UNBOUNDED, score_rank};
 use super::rows::IndexedRows;
 use super::settings::SearchSettings;
+use super::shortlist::Shortlist;
 use super::space::rotated;
 use crate::Context;
 
@@ -24,8 +25,10 @@ const INNER_BEAM_MIN: usize = 4;
 
 const REQUEST_NODES_MAX: usize = 128;
 
-/// The memory that a queued member takes.
-const MEMBER_BYTES: usize = 16;
+/// A leaf is also read if the score of its centroid is below this multiple of the cutoff, up to so many times the first beam. A target
+/// between many clusters thus gets more of them. For embeddings that saves a fifth of the leaves at a given recall.
+const REACH: f32 = 1.15;
+const REACH_BEAMS_MAX: usize = 4;
 
 pub struct Candidates {
     target: Vec<f32>,
@@ -34,23 +37,16 @@ pub struct Candidates {
     levels: Vec<Level>,
     /// The number of leaves to read.
     beam: usize,
+    reach_max: usize,
     leaves_in_tree: u64,
-    /// The leaves that were read, and pages of the log in the same form.
-    leaves: Vec<Leaf>,
     /// The number of members that came from the tree.
     entries: usize,
-    /// The number of members of `leaves` that have not been taken.
-    queued: usize,
+    /// The rows that have not been taken.
+    nearest: Shortlist,
     /// The rows without coordinates, which come last. At first it has only those of the log.
     unplaced: Vec<Key>,
     has_read_unplaced: bool,
     held: Reservation,
-}
-
-struct Leaf {
-    node: Node,
-    /// For each member the rank of its bound, or [`TAKEN`], and its offset. They are unordered, because few are ever taken.
-    bounds: Vec<(u32, u32)>,
 }
 
 #[derive(Clone, Default)]
@@ -69,13 +65,19 @@ pub fn rank(number: f64) -> u64 {
     }
 }
 
+fn limit_of(cutoff: Option<f32>) -> u32 {
+    cutoff.map_or(UNBOUNDED, score_rank)
+}
+
 impl Candidates {
-    /// Reads the root and the log.
+    /// Reads the root and the log. It keeps at least `capacity` of the rows whose scores may be below `cutoff`.
     pub async fn open(
         ctx: &Context,
         rows: &IndexedRows,
         settings: &SearchSettings,
         target: &[f32],
+        capacity: usize,
+        cutoff: Option<f32>,
     ) -> SqlResult<Candidates> {
         let (format, read_at) = (&rows.format, ctx.txn().snapshot().timestamp);
         let head = rows.get(ctx, &format.head_keys()).await?;
@@ -85,15 +87,15 @@ impl Candidates {
             read_at,
             levels: vec![Level::default(); usize::from(root.level)],
             beam: settings.beam(counters.leaves),
+            reach_max: settings.beam(counters.leaves) * REACH_BEAMS_MAX,
             leaves_in_tree: counters.leaves,
-            leaves: Vec::new(),
             entries: 0,
-            queued: 0,
+            nearest: Shortlist::new(capacity, limit_of(cutoff)),
             unplaced: Vec::new(),
             has_read_unplaced: false,
             held: ctx.reservation(),
         };
-        candidates.add(format, root)?;
+        candidates.add(format, &root.view())?;
         candidates.read_log(ctx, rows).await?;
         Ok(candidates)
     }
@@ -108,16 +110,40 @@ impl Candidates {
         ctx.txn().isolation() == Isolation::Serializable && ctx.txn().snapshot().timestamp != self.read_at
     }
 
-    /// Reads leaves until they have had so many `entries`. If the caller `lacks_rows`, it also goes on until it has a candidate.
-    pub async fn read(&mut self, ctx: &Context, rows: &IndexedRows, entries: usize, lacks_rows: bool) -> SqlResult<()> {
+    /// Whether a row whose score may be below `cutoff` was dropped for lack of capacity.
+    pub fn has_dropped(&self, cutoff: Option<f32>) -> bool {
+        self.nearest.has_dropped(limit_of(cutoff))
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.nearest.is_empty() && !self.has_dropped(None)
+    }
+
+    /// Reads leaves until they have had so many `entries`, and those around the `cutoff`. Without a cutoff the caller lacks rows, so
+    /// it also goes on until it has a candidate.
+    pub async fn read(
+        &mut self,
+        ctx: &Context,
+        rows: &IndexedRows,
+        entries: usize,
+        cutoff: Option<f32>,
+    ) -> SqlResult<()> {
+        if let Some(cutoff) = cutoff.filter(|_| !rows.format.space.is_by_product())
+            && let Some(leaves) = self.levels.first()
+        {
+            let reach = score_rank(cutoff * REACH);
+            let within = leaves.unread.iter().filter(|leaf| leaf.0.0 < reach).count();
+            self.beam = self.beam.max((leaves.read + within).min(self.reach_max));
+        }
+        let lacks_rows = cutoff.is_none();
         self.descend(ctx, rows).await?;
-        while (self.entries < entries || lacks_rows && self.queued == 0)
+        while (self.entries < entries || lacks_rows && self.is_exhausted())
             && self.levels.iter().any(|level| !level.unread.is_empty())
         {
             self.beam += self.beam / 2 + 4;
             self.descend(ctx, rows).await?;
         }
-        if lacks_rows && self.queued == 0 && !self.has_read_unplaced {
+        if lacks_rows && self.is_exhausted() && !self.has_read_unplaced {
             let mut pages = rows.scan(ctx, rows.format.span(Section::Unplaced));
             while let Some(page) = pages.next(ctx).await? {
                 for entry in page {
@@ -134,24 +160,7 @@ impl Candidates {
         if self.has_read_unplaced {
             return self.unplaced.split_off(self.unplaced.len().saturating_sub(count));
         }
-        let (mut limit, mut nearest) = (cutoff.map_or(TAKEN, score_rank), BinaryHeap::new());
-        for (number, leaf) in self.leaves.iter().enumerate() {
-            for (position, &(bound, _)) in leaf.bounds.iter().enumerate() {
-                if bound < limit {
-                    nearest.push((bound, number, position));
-                    if nearest.len() > count {
-                        limit = nearest.pop().map_or(limit, |(farthest, ..)| farthest);
-                    }
-                }
-            }
-        }
-        self.queued -= nearest.len();
-        let key = |(_, number, position): (u32, usize, usize)| {
-            let Leaf { node, bounds } = &mut self.leaves[number];
-            bounds[position].0 = TAKEN;
-            format.row_key(node.member_at(bounds[position].1 as usize).expect("the member was scored").name)
-        };
-        nearest.into_iter().map(key).collect()
+        self.nearest.take(count, limit_of(cutoff)).iter().map(|(_, name)| format.row_key(name)).collect()
     }
 
     async fn read_log(&mut self, ctx: &Context, rows: &IndexedRows) -> SqlResult<()> {
@@ -168,7 +177,7 @@ impl Candidates {
                     None => self.add_unplaced(format, entry.name)?,
                 }
             }
-            self.add(format, leaf)?;
+            self.add(format, &leaf.view())?;
         }
         Ok(())
     }
@@ -182,34 +191,61 @@ impl Candidates {
             level.read += ids.len();
             for ids in ids.chunks(REQUEST_NODES_MAX) {
                 let keys: Vec<Key> = ids.iter().map(|id| rows.format.node_key(*id)).collect();
-                let values = rows.get(ctx, &keys).await?;
-                for (id, value) in ids.iter().zip(values) {
-                    let node = rows.format.read_node(*id, value)?;
-                    if usize::from(node.level) != number {
-                        return Err(rows.format.damaged());
-                    }
-                    self.entries += if number == 0 { node.count() } else { 0 };
-                    self.add(&rows.format, node)?;
-                }
+                self.read_nodes(ctx, rows, number as u8, &keys).await?;
             }
         }
         Ok(())
     }
 
-    /// Queues the members of a node.
-    fn add(&mut self, format: &VectorFormat, node: Node) -> SqlResult<()> {
-        self.held.grow(node.count() * MEMBER_BYTES)?;
-        let is_by_product = format.space.is_by_product();
-        if let Some(below) = node.level.checked_sub(1) {
-            let unread = &mut self.levels[usize::from(below)].unread;
-            node.score(&self.target, is_by_product, |score, it| unread.push(Reverse((score_rank(score), it.child()))));
-            return Ok(());
+    /// Scores the nodes where they are stored if that is on this node, and otherwise in a response.
+    async fn read_nodes(&mut self, ctx: &Context, rows: &IndexedRows, level: u8, keys: &[Key]) -> SqlResult<()> {
+        ctx.yield_if_due().await?;
+        let (format, mut list, mut counts) = (&rows.format, self.list_for(level), Vec::new());
+        let score = |list: &mut Shortlist, value: &[u8]| {
+            self.score(format, &format.view_node(value).filter(|node| node.level == level)?, list)
+        };
+        let is_read = rows.visit(ctx, keys, |value| score(&mut list, value).map(|count| counts.push(count)).is_some());
+        if !is_read || counts.len() < keys.len() {
+            let values = rows.get(ctx, keys).await?;
+            list = self.list_for(level);
+            let scored = values.iter().map(|value| score(&mut list, value.as_deref()?));
+            counts = scored.collect::<Option<Vec<usize>>>().ok_or_else(|| format.damaged())?;
         }
-        self.held.grow(node.bytes())?;
-        let mut bounds = Vec::with_capacity(node.count());
-        node.score(&self.target, is_by_product, |bound, member| bounds.push((score_rank(bound), member.offset as u32)));
-        self.queued += bounds.len();
-        self.leaves.push(Leaf { node, bounds });
+        if level == 0 {
+            self.entries += counts.iter().sum::<usize>();
+        }
+        self.queue(level, list)
+    }
+
+    fn add(&mut self, format: &VectorFormat, node: &NodeView<'_>) -> SqlResult<()> {
+        let mut list = self.list_for(node.level);
+        self.score(format, node, &mut list).ok_or_else(|| format.damaged())?;
+        self.queue(node.level, list)
+    }
+
+    /// The list to which the members of nodes are offered. It is a copy, because a read may turn out to be invalid.
+    fn list_for(&self, level: u8) -> Shortlist {
+        if level == 0 { self.nearest.clone() } else { Shortlist::new(usize::MAX, UNBOUNDED) }
+    }
+
+    fn score(&self, format: &VectorFormat, node: &NodeView<'_>, list: &mut Shortlist) -> Option<usize> {
+        node.score(&self.target, format.space.is_by_product(), |score, it| list.offer(score_rank(score), it.name))
+    }
+
+    fn queue(&mut self, level: u8, mut list: Shortlist) -> SqlResult<()> {
+        match level.checked_sub(1) {
+            Some(below) => {
+                self.held.grow(list.bytes())?;
+                let children = list.take(usize::MAX, UNBOUNDED);
+                let unread = &mut self.levels[usize::from(below)].unread;
+                unread.extend(children.iter().map(|(rank, name)| Reverse((*rank, id_of(name)))));
+            }
+            None => {
+                self.held.shrink(self.nearest.bytes());
+                self.nearest = list;
+                self.held.grow(self.nearest.bytes())?;
+            }
+        }
         Ok(())
     }
 

@@ -21,7 +21,7 @@ use txn::KeyValue;
 use types::{Datum, Oid, rows, stored};
 
 use super::codes::Coding;
-use super::node::{Node, NodeId, ROOT, id_of};
+use super::node::{Node, NodeId, NodeView, ROOT, id_of};
 use super::space::{Space, rotated};
 use crate::row_format::TableFormat;
 
@@ -189,6 +189,10 @@ impl VectorFormat {
         }
         let body = value.and_then(|value| unwrapped(&value).map(|body| value.slice_ref(body)));
         body.and_then(|body| Node::decode(body, self.space.width())).ok_or_else(|| self.damaged())
+    }
+
+    pub fn view_node<'v>(&self, value: &'v [u8]) -> Option<NodeView<'v>> {
+        NodeView::decode(unwrapped(value)?, self.space.width())
     }
 
     pub fn empty_leaf(&self) -> Node {

@@ -28,6 +28,7 @@ mod node_cache;
 mod rank;
 mod rows;
 mod settings;
+mod shortlist;
 mod space;
 mod tree;
 
@@ -37,3 +38,4 @@ pub(crate) use self::format::VectorFormat;
 pub use self::maintenance::{MergeProgress, build, merge};
 pub(crate) use self::rows::IndexedRows;
 pub(crate) use self::settings::SearchSettings;
+pub(crate) use self::space::Space;

@@ -7,6 +7,8 @@
 //!
 //! The name of a row is its key without the prefix of the primary index. That of a node is its id.
 
+use std::borrow::Cow;
+
 use bytes::{Buf, Bytes, BytesMut};
 use keyspace::encoding::{put_uint, take_uint};
 use types::simd;
@@ -33,9 +35,16 @@ pub struct Node {
     count: usize,
 }
 
+/// A node whose members are read where they are stored.
+pub struct NodeView<'n> {
+    pub level: u8,
+    parent: NodeId,
+    centroid: Cow<'n, [f32]>,
+    members: &'n [u8],
+}
+
 pub struct Member<'n> {
-    /// Identifies it until the node changes.
-    pub offset: usize,
+    offset: usize,
     end: usize,
     pub code: &'n [u8],
     pub name: &'n [u8],
@@ -80,10 +89,8 @@ impl Node {
 
     /// The members are not copied unless something else shares `stored`.
     pub fn decode(mut stored: Bytes, width: usize) -> Option<Node> {
-        let mut rest = &stored[..];
-        let (level, parent) = (u8::try_from(take_uint(&mut rest)?).ok()?, take_uint(&mut rest)?);
-        let (centroid, members) = rest.split_at_checked(4 * width)?;
-        let centroid = centroid.as_chunks::<4>().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
+        let NodeView { level, parent, centroid, members } = NodeView::decode(&stored, width)?;
+        let centroid = centroid.into_owned();
         let header_bytes = stored.len() - members.len();
         stored.advance(header_bytes);
         let node = Node { level, parent, centroid, members: stored.into(), count: 0 };
@@ -110,24 +117,20 @@ impl Node {
     }
 
     fn coding(&self) -> Coding {
-        if self.level == 0 { Coding::Signs } else { Coding::Bytes }
+        coding_at(self.level)
     }
 
     pub fn code_of(&self, point: &[f32]) -> Vec<u8> {
         self.coding().encode(point, &self.centroid)
     }
 
-    pub fn member_at(&self, offset: usize) -> Option<Member<'_>> {
-        self.members_from(offset).next()
+    pub fn view(&self) -> NodeView<'_> {
+        let centroid = Cow::Borrowed(&self.centroid[..]);
+        NodeView { level: self.level, parent: self.parent, centroid, members: &self.members }
     }
 
     pub fn members(&self) -> Members<'_> {
-        self.members_from(0)
-    }
-
-    #[inline]
-    fn members_from(&self, offset: usize) -> Members<'_> {
-        Members { offset, rest: &self.members[offset..], code_bytes: self.coding().code_bytes(self.centroid.len()) }
+        Members { offset: 0, rest: &self.members, code_bytes: self.coding().code_bytes(self.centroid.len()) }
     }
 
     pub fn push(&mut self, name: &[u8], code: &[u8]) {
@@ -149,17 +152,36 @@ impl Node {
         self.count -= 1;
         true
     }
+}
 
-    /// Visits each member with its [score](Estimator::score).
-    pub fn score(&self, target: &[f32], is_by_product: bool, mut visit: impl FnMut(f32, Member<'_>)) {
-        let estimator = Estimator::new(self.coding(), &self.centroid, target, is_by_product);
+impl<'n> NodeView<'n> {
+    /// It does not look at the members.
+    pub fn decode(mut stored: &'n [u8], width: usize) -> Option<NodeView<'n>> {
+        let (level, parent) = (u8::try_from(take_uint(&mut stored)?).ok()?, take_uint(&mut stored)?);
+        let (centroid, members) = stored.split_at_checked(4 * width)?;
+        let centroid = centroid.as_chunks::<4>().0.iter().map(|bytes| f32::from_le_bytes(*bytes)).collect();
+        Some(NodeView { level, parent, centroid, members })
+    }
+
+    /// Visits each member with its [score](Estimator::score), and returns their number. `None` if one is malformed.
+    pub fn score(&self, target: &[f32], is_by_product: bool, mut visit: impl FnMut(f32, Member<'_>)) -> Option<usize> {
+        let coding = coding_at(self.level);
         simd::accelerated(
             #[inline(always)]
             || {
-                for member in self.members() {
+                let estimator = Estimator::new(coding, &self.centroid, target, is_by_product);
+                let code_bytes = coding.code_bytes(self.centroid.len());
+                let (mut members, mut count) = (Members { offset: 0, rest: self.members, code_bytes }, 0);
+                for member in &mut members {
                     visit(estimator.score(member.code), member);
+                    count += 1;
                 }
+                members.rest.is_empty().then_some(count)
             },
-        );
+        )
     }
+}
+
+fn coding_at(level: u8) -> Coding {
+    if level == 0 { Coding::Signs } else { Coding::Bytes }
 }

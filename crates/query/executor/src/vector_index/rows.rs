@@ -65,6 +65,11 @@ impl IndexedRows {
         Ok(ctx.txn().get_untracked(self.snapshot, keys).await?)
     }
 
+    /// See [`txn::Transaction::visit_untracked`].
+    pub fn visit(&self, ctx: &Context, keys: &[Key], mut visit: impl FnMut(&[u8]) -> bool) -> bool {
+        ctx.txn().visit_untracked(self.snapshot, keys, &mut |_, value| visit(value))
+    }
+
     pub fn scan(&self, ctx: &Context, span: Span) -> Pages {
         Pages {
             scan: ctx.txn().scan(ScanSpec::new(self.snapshot, span)).outside_read_set(),

@@ -56,6 +56,16 @@ impl Space {
         if self.is_by_product() { -simd::dot(a, b) } else { simd::squared_distance(a, b) }
     }
 
+    /// The least distance that two values with this score can have.
+    pub fn least_distance(&self, score: f32) -> f64 {
+        let score = f64::from(score);
+        match self.distance {
+            Distance::L2 | Distance::L1 => score.max(0.0).sqrt(),
+            Distance::Cosine | Distance::Jaccard => (score / 2.0).clamp(0.0, 2.0),
+            Distance::NegativeInnerProduct | Distance::Hamming => score,
+        }
+    }
+
     /// The rows to find for each wanted one. It is 1 if scores have the order of the distances.
     pub fn oversampling(&self) -> usize {
         match self.distance {

@@ -123,7 +123,7 @@ impl<'a> Tree<'a> {
             let mut children: Vec<(f32, NodeId)> = Vec::new();
             for id in beam {
                 let node = self.nodes.get(id).await?;
-                node.score(point, false, |score, member| children.push((score, member.child())));
+                node.view().score(point, false, |score, member| children.push((score, member.child())));
             }
             let last = children.len().min(self.format.beam()).checked_sub(1).ok_or_else(|| self.format.damaged())?;
             children.select_nth_unstable_by(last, |a, b| a.0.total_cmp(&b.0));

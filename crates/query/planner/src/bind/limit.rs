@@ -39,7 +39,7 @@ impl Binder<'_> {
         for (count, subqueries) in [(&mut limit, &of_limit), (&mut offset, &of_offset)] {
             count.iter_mut().for_each(|count| self.compute_upfront(count, subqueries, &mut upfront));
         }
-        Ok(upfront.around(Plan::passing(Node::Limit { input: Box::new(plan), limit, offset, with_ties })))
+        Ok(upfront.around(Plan::passing(Node::Limit { input: Box::new(plan), limit, offset, with_ties, exact: None })))
     }
 
     /// Binds a count, and returns it with its subqueries.

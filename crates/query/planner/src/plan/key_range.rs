@@ -56,6 +56,9 @@ pub struct InvertedTerm {
     pub operand: Expr,
     /// The operand is the array of an ANY.
     pub is_any: bool,
+    /// For a vector search: conditions that the consumer applies to its rows, with NULL in place of the indexed value. Those that
+    /// bound the distance end the search.
+    pub distance_tests: Vec<Expr>,
 }
 
 /// The posting lists for a longer array would take too much memory.

@@ -152,6 +152,8 @@ pub enum Node {
         limit: Option<Expr>,
         offset: Option<Expr>,
         with_ties: Option<Vec<SortKey>>,
+        /// Another plan for this node, which runs instead if a vector search in `input` finds too few rows.
+        exact: Option<Box<Plan>>,
     },
     Distinct {
         input: Box<Plan>,

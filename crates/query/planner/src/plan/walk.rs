@@ -25,11 +25,12 @@ macro_rules! inputs {
             | Node::Aggregate { input, .. }
             | Node::Window { input, .. }
             | Node::Sort { input, .. }
-            | Node::Limit { input, .. }
+            | Node::Limit { input, exact: None, .. }
             | Node::Distinct { input, .. }
             | Node::LockRows { input, .. } => smallvec![&$($m)? **input],
             Node::Join(super::Join { left, right, .. })
             | Node::Apply(super::Apply { outer: left, inner: right, .. })
+            | Node::Limit { input: left, exact: Some(right), .. }
             | Node::SetOperation { left, right, .. }
             | Node::Recursive { base: left, step: right, .. }
             | Node::InitPlan { value: left, body: right, .. } => smallvec![&$($m)? **left, &$($m)? **right],
@@ -101,7 +102,7 @@ macro_rules! range_exprs {
                 scans.into_iter().for_each(|scan| scan.ranges.$exprs($visit))
             }
             KeyRanges::Inverted(search) => each!($visit: search.$terms().into_iter().map(|term| &$($m)? term.operand)),
-            KeyRanges::Nearest(term) => $visit(&$($m)? term.operand),
+            KeyRanges::Nearest(term) => each!($visit: [&$($m)? term.operand], &$($m)? term.distance_tests),
             KeyRanges::Ctids(values) => each!($visit: values),
             KeyRanges::All => {}
         }

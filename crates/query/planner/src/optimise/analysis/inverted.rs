@@ -178,6 +178,7 @@ fn term(
             function,
             operand: operand.clone(),
             is_any: false,
+            distance_tests: Vec::new(),
         })
     })
 }

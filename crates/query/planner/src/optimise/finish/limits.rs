@@ -25,7 +25,7 @@ pub fn push_limits(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
 
 /// The input of a LIMIT, and the most rows that are read of it.
 fn limited_input(plan: &mut Plan) -> Option<(&mut Plan, Expr)> {
-    let Node::Limit { input, limit: Some(limit), offset, with_ties: None } = &mut plan.node else { return None };
+    let Node::Limit { input, limit: Some(limit), offset, with_ties: None, .. } = &mut plan.node else { return None };
     let rows_max = match offset {
         None => Some(limit.clone()).filter(|limit| !is_volatile(limit)),
         Some(offset) => together(limit, offset),

@@ -3,6 +3,7 @@
 mod large_scans;
 mod large_values;
 mod limits;
+mod vector_searches;
 
 use sqlstate::SqlResult;
 
@@ -14,6 +15,7 @@ pub const FINISH: &[(&str, Pass)] = &[
     ("place one-time conditions", place_one_time_conditions),
     ("order filters", order_filters),
     ("limits", limits::push_limits),
+    ("vector searches", vector_searches::prepare_vector_searches),
     ("invariant subqueries", share_invariant_subqueries),
     ("large scans", large_scans::mark_large_scans),
     ("large values", large_values::postpone_large_values),

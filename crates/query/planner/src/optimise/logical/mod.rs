@@ -64,7 +64,7 @@ impl Node {
                 ApplyKind::Scalar | ApplyKind::Array | ApplyKind::Compare { .. } => InputUse::ByPosition,
             },
             (Node::With { ctes, .. }, _) if index < ctes.len() => InputUse::ByPosition,
-            (Node::InitPlan { .. }, 0) => InputUse::ByPosition,
+            (Node::InitPlan { .. }, 0) | (Node::Limit { .. }, 1) => InputUse::ByPosition,
             (Node::Project { .. } | Node::ProjectSet { .. } | Node::Aggregate { .. }, _) => InputUse::ById,
             (Node::SetOperation { .. } | Node::Append(_) | Node::Recursive { .. }, _) => InputUse::ByPosition,
             (node, _) if node.is_write() => InputUse::ByPosition,

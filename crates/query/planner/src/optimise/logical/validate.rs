@@ -71,6 +71,7 @@ fn expected_input_width(plan: &Plan, index: usize) -> Option<usize> {
     match &plan.node {
         Node::SetOperation { .. } | Node::Append(_) | Node::Recursive { .. } => Some(plan.ids.len()),
         Node::InitPlan { .. } if index == 0 => Some(1),
+        Node::Limit { input, .. } => Some(input.outputs().len()),
         Node::Apply(apply) => match &apply.kind {
             ApplyKind::Compare { left, .. } => Some(left.len()),
             _ => Some(1),

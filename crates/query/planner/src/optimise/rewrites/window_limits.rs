@@ -43,7 +43,7 @@ fn limit_window(window: &mut Plan, conditions: &[Expr]) -> Option<()> {
     if only_ranks && !keys.is_empty() {
         *rows = Plan::passing(Node::Sort { input: Box::new(rows.take()), keys, limit: None, presorted: 0 });
     }
-    *rows = Plan::passing(Node::Limit { input: Box::new(rows.take()), limit, offset: None, with_ties });
+    *rows = Plan::passing(Node::Limit { input: Box::new(rows.take()), limit, offset: None, with_ties, exact: None });
     Some(())
 }
 

@@ -35,7 +35,8 @@ pub fn extremes_as_first_rows(plan: &Plan, cx: &mut PassContext<'_>) -> SqlResul
         }
         let sorted = Plan::passing(Node::Sort { input: Box::new(rows), keys: vec![key], limit: None, presorted: 0 });
         let limit = Some(constant(Datum::Int8(1), SqlType::INT8));
-        let first = Plan::passing(Node::Limit { input: Box::new(sorted), limit, offset: None, with_ties: None });
+        let first =
+            Plan::passing(Node::Limit { input: Box::new(sorted), limit, offset: None, with_ties: None, exact: None });
         let inner = Box::new(first.forwarding(|_| false).with_column(cx.new_column(), aggregate.args[0].clone()));
         let apply =
             Apply { outer: Box::new(result), inner, bindings: Vec::new(), kind: ApplyKind::Scalar, guard: None };

@@ -17,13 +17,15 @@ use crate::plan::failure::is_leakproof;
 use crate::plan::{Append, Apply, ApplyKind, Field, Join, JoinKey, JoinKind, Node, Plan, deeper};
 
 pub fn build(path: &Path, memo: Memo, cx: &mut PassContext<'_>) -> Plan {
-    Builder { nodes: memo.nodes, groups: &memo.groups, cx }.plan(path)
+    Builder { nodes: memo.nodes, groups: &memo.groups, is_copy: false, cx }.plan(path)
 }
 
 struct Builder<'b, 'c> {
     /// A path uses each of them at most once.
     nodes: Vec<Plan>,
     groups: &'b [Group],
+    /// It builds the exact plan of a LIMIT. That has no such plans in turn, or each level of nesting would double it.
+    is_copy: bool,
     cx: &'b mut PassContext<'c>,
 }
 
@@ -42,6 +44,11 @@ impl Builder<'_, '_> {
                     scan.filter = conjunction(scan.filter.take().into_iter().chain(harmless));
                 }
                 plan.filtered(others)
+            }
+            Step::Node { group, .. }
+                if path.inputs.len() == 2 && !self.is_copy && matches!(self.nodes[*group].node, Node::Limit { .. }) =>
+            {
+                self.approximate_limit(*group, path)
             }
             Step::Node { group, ordered: is_ordered } => {
                 let mut plan = self.node(*group, path);
@@ -95,6 +102,18 @@ impl Builder<'_, '_> {
         for (input, path) in plan.node.inputs_mut().into_iter().zip(&path.inputs) {
             *input = self.plan(path);
         }
+        plan
+    }
+
+    /// A LIMIT whose second input is its exact plan. Both inputs return the same columns.
+    fn approximate_limit(&mut self, group: GroupId, path: &Path) -> Plan {
+        let mut copy = Builder { nodes: self.nodes.clone(), groups: self.groups, is_copy: true, cx: &mut *self.cx };
+        let other = copy.plan(&path.inputs[1]);
+        let (mut plan, available) = (self.node(group, path), other.output_set());
+        let Node::Limit { input, exact, .. } = &mut plan.node else { unreachable!("the group is a limit") };
+        **input = estimated(input.take().forwarding(|id| available.contains(id)), &path.inputs[0]);
+        let forward = |other: Plan, column: Column<'_>| other.with_column(column.id, column.expr());
+        *exact = Some(Box::new(input.own_columns().fold(other.forwarding(|_| false), forward)));
         plan
     }
 

@@ -13,7 +13,7 @@ use super::parameters::may_see_more_rows;
 use super::path::{Path, Paths, Step};
 use crate::optimise::logical::Definitions;
 use crate::plan::failure::is_leakproof;
-use crate::plan::{Apply, ApplyKind, Node};
+use crate::plan::{Apply, ApplyKind, Node, deeper};
 
 /// The assumed number of iterations of a recursive query.
 const ITERATIONS: f64 = 10.0;
@@ -137,10 +137,30 @@ impl<'m> Search<'m> {
         for input in self.paths(group.inputs[0], &below).iter() {
             let read = wanted.map_or(input.rows, |wanted| (skipped + wanted).max(1.0));
             let cost = input.cost.truncated(read / input.rows).delayed(skipped / read);
-            paths
-                .offer(Path { rows: group.rows, ..Path::above(input, Step::Node { group: id, ordered: false }, cost) });
+            let limited = |input: &Rc<Path>, cost: Cost| Path {
+                rows: group.rows,
+                ..Path::above(input, Step::Node { group: id, ordered: false }, cost)
+            };
+            let mut path = limited(input, cost);
+            if limit.is_some() && self.is_approximate(input) {
+                // No vector index is used for a consumer that reads all rows.
+                let exact = self.cheapest(group.inputs[0], &[]);
+                path.inputs.push(Rc::new(limited(&exact, exact.cost.truncated(read / exact.rows))));
+            }
+            paths.offer(path);
         }
         self.filtered(paths, &goal.conditions, goal)
+    }
+
+    /// Whether the path searches a vector index, other than below a LIMIT of its own.
+    fn is_approximate(&self, path: &Path) -> bool {
+        match &path.step {
+            Step::Scan { access, .. } => access.ranges.is_approximate(),
+            Step::Node { group, .. } if matches!(self.memo.nodes[*group].node, Node::Limit { limit: Some(_), .. }) => {
+                false
+            }
+            _ => path.inputs.iter().any(|input| deeper(|| self.is_approximate(input))),
+        }
     }
 
     fn is_sort(&self, mut id: GroupId) -> bool {

@@ -6,6 +6,14 @@ use catalog::ColumnId;
 
 use crate::plan::{Node, Plan, deeper};
 
+/// The inputs of a node. The exact plan of a LIMIT is shown only if it has run.
+pub(super) fn shown_inputs<'p>(plan: &'p Plan, has_run: &dyn Fn(&Plan) -> bool) -> Vec<&'p Plan> {
+    match &plan.node {
+        Node::Limit { input, exact: Some(exact), .. } if !has_run(exact) => vec![&**input],
+        node => node.inputs(),
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Aliases {
     /// The number of relations of any kind.
@@ -17,14 +25,14 @@ pub(super) struct Aliases {
 }
 
 impl Aliases {
-    pub fn gather(&mut self, plan: &Plan) {
+    pub fn gather(&mut self, plan: &Plan, has_run: &dyn Fn(&Plan) -> bool) {
         match &plan.node {
             Node::Scan(scan) => self.add(&scan.table.name, &scan.columns),
             Node::VirtualScan { table, columns, .. } => self.add(&table.name, columns),
             Node::FunctionScan { .. } | Node::CteScan { .. } => self.count += 1,
             _ => {}
         }
-        plan.node.input_list().into_iter().for_each(|input| deeper(|| self.gather(input)));
+        shown_inputs(plan, has_run).into_iter().for_each(|input| deeper(|| self.gather(input, has_run)));
         if let Node::LookupJoin { scan, .. } = &plan.node {
             self.add(&scan.table.name, &scan.columns);
         }

@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use self::aliases::Aliases;
+use self::aliases::{Aliases, shown_inputs};
 use self::title::{JoinMethod, Title};
 use super::deparse::{aggregate, count, expression, list, sort_keys, symbol};
 use super::*;
@@ -91,17 +91,19 @@ struct Shown<'p> {
 
 fn show<'p>(plan: &'p Plan, style: &ExplainStyle<'_>) -> Shown<'p> {
     let mut relations = Aliases::default();
-    relations.gather(plan);
+    let has_run = |plan: &Plan| style.actual.is_some_and(|actual| actual(plan).is_some());
+    relations.gather(plan, &has_run);
     let qualified = relations.count > 1 || style.verbose;
-    Viewer {
+    let mut viewer = Viewer {
         catalog: style.catalog,
+        has_run: &has_run,
         verbose: style.verbose,
         qualified,
         relations,
         ctes: Vec::new(),
         names: RefCell::default(),
-    }
-    .node(plan, Vec::new())
+    };
+    viewer.node(plan, Vec::new())
 }
 
 /// A column that is computed by a longer expression is shown by its name.
@@ -109,6 +111,7 @@ const NAME_BYTES_MAX: usize = 4096;
 
 struct Viewer<'a> {
     catalog: Deparser<'a>,
+    has_run: &'a dyn Fn(&Plan) -> bool,
     verbose: bool,
     /// Columns are shown with their tables' names.
     qualified: bool,
@@ -161,7 +164,12 @@ impl Viewer<'_> {
 
     fn inputs<'p>(&mut self, plan: &'p Plan) -> Vec<Shown<'p>> {
         let Node::With { ctes, body } = &plan.node else {
-            return plan.node.inputs().into_iter().map(|input| self.node(input, Vec::new())).collect();
+            let shown = shown_inputs(plan, self.has_run);
+            let mut inputs: Vec<Shown<'p>> = shown.into_iter().map(|input| self.node(input, Vec::new())).collect();
+            if let (Node::Limit { .. }, [_, exact]) = (&plan.node, &mut inputs[..]) {
+                exact.subplan = Some("Exact Search".to_owned());
+            }
+            return inputs;
         };
         let mut inputs = Vec::with_capacity(ctes.len() + 1);
         for cte in ctes {

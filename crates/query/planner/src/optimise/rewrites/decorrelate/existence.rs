@@ -37,7 +37,9 @@ fn remove_final_steps(plan: &mut Plan) {
             | Node::Window { input, .. } => input.take(),
             Node::Aggregate { input, keys, grouping_sets: None, .. } if !keys.is_empty() => input.take(),
             Node::Apply(apply) if !matches!(apply.kind, ApplyKind::Lateral { .. }) => apply.outer.take(),
-            Node::Limit { input, limit, offset: None, with_ties: None } if limit.as_ref().is_none_or(is_positive) => {
+            Node::Limit { input, limit, offset: None, with_ties: None, .. }
+                if limit.as_ref().is_none_or(is_positive) =>
+            {
                 input.take()
             }
             _ => return keep_duplicates(plan),
