@@ -30,6 +30,30 @@ fn the_sql_of_the_pages_runs() {
 }
 
 #[test]
+fn the_schema_of_a_branch_is_compared_with_that_of_its_parent() {
+    let operator = Operator::new();
+    let schema = "CREATE TYPE mood AS ENUM ('calm'); CREATE TABLE t (id serial PRIMARY KEY, m mood, old int);
+        CREATE VIEW v AS SELECT id FROM t; CREATE FUNCTION f() RETURNS int RETURN 1; COMMENT ON TABLE t IS 'kept'";
+    let migration = "ALTER TABLE t DROP old, ALTER m SET NOT NULL, ADD CHECK (id > 0); ALTER TYPE mood ADD VALUE 'sad'";
+    operator.shell(&format!("cairn sql -c \"{schema}\"\ncairn branch create b")).unwrap();
+    operator.prints("cairn branch diff b --format json", "[]");
+    let expected = "  column public.t.m
+-     public.mood
++     public.mood NOT NULL
+- column public.t.old
+-     integer
++ constraint t_id_check on public.t
++     CHECK ((id > 0))
+  type public.mood
+-     AS ENUM ('calm')
++     AS ENUM ('calm', 'sad')
+      OWNER root
+";
+    operator.prints(&format!("cairn sql -d b -c \"{migration}\"\ncairn branch diff b"), expected);
+    operator.prints("cairn branch reset b\ncairn branch diff b --format json", "[]");
+}
+
+#[test]
 fn branches_are_created_detached_and_backed_up() {
     let operator = Operator::new();
     operator.prints(&commands_of(include_str!("../../../../docs/guide/branches.md")), "count\n10\n");
