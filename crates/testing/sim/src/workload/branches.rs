@@ -1,5 +1,6 @@
-//! A tree of databases that are branched, written, detached and dropped. Each write also updates a digest of its table, so a
-//! row that is lost, that returns after its deletion, or that leaks from another database makes the two differ.
+//! A tree of databases that are branched, written, reset, detached and dropped. Each write also updates a digest of its table, so a
+//! row that is lost, that returns after its deletion, or that leaks from another database makes the two differ. Each database
+//! also has an incremental view, which continues from that of its parent.
 
 use super::scripted::Script;
 use crate::Random;
@@ -13,7 +14,7 @@ pub(super) const BRANCHES: Script = Script {
     checks_catalog: false,
 };
 
-/// Keys and databases are random, so the one to detach may not be a branch. Several clients create the schema. A copy may be
+/// Keys and databases are random, so the one to detach or reset may not be a branch, or have no parent. Several clients create the schema. A copy may be
 /// of a time before the schema existed, or below the GC threshold.
 const ERRORS: &[&str] = &[
     sqlstate::DEADLOCK_DETECTED,
@@ -23,6 +24,7 @@ const ERRORS: &[&str] = &[
     sqlstate::DUPLICATE_OBJECT,
     sqlstate::OBJECT_IN_USE,
     sqlstate::WRONG_OBJECT_TYPE,
+    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
     sqlstate::UNDEFINED_TABLE,
     sqlstate::UNDEFINED_FUNCTION,
     sqlstate::SNAPSHOT_TOO_OLD,
@@ -45,12 +47,15 @@ const SCHEMA: &str = r"CREATE DATABASE tree0
         ASSERT (SELECT coalesce(sum(id * size), 0) FROM (TABLE leaf ORDER BY id DESC LIMIT 99) every_row) = (TABLE digest),
             'a reverse scan differs';
     END $$
+    \c tree0
+    CREATE MATERIALIZED VIEW IF NOT EXISTS sizes WITH (refresh = 'incremental')
+        AS SELECT id % 3 AS side, sum(size), max(size) FROM leaf GROUP BY 1
     \c cairn
     CREATE DATABASE tree1 TEMPLATE tree0
     \c tree0
     CALL audit()";
 
-const AUDIT: &str = "CALL audit(); CHECK TABLE leaf, digest";
+const AUDIT: &str = "CALL audit(); CHECK TABLE leaf, digest, sizes";
 
 /// Only the root is sure to exist. Branches keep the dropped spans that they read, so they go before all must be cleared.
 const FINAL_AUDIT: &str = r"
@@ -75,6 +80,7 @@ fn next_statement(random: &mut Random) -> String {
         16 => "DELETE FROM leaf WHERE id = (SELECT id FROM leaf ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED)".to_owned(),
         17..20 => format!("UPDATE leaf SET size = {size} WHERE id = {id}"),
         20..23 => format!("UPDATE leaf SET size = {size} WHERE id % 11 = {id} % 11; {AUDIT}"),
+        23 => return format!("ALTER DATABASE tree{branch} RESET FROM PARENT"),
         _ => AUDIT.to_owned(),
     };
     let fast_paths = ["on", "off", "eager"][random.below(3) as usize];
