@@ -13,6 +13,7 @@
 
 mod archive;
 mod block;
+mod delta;
 mod detach;
 pub mod driver;
 mod kinds;

@@ -1,5 +1,8 @@
 //! The options of a backup, which SQL and the command line share.
 
+use keyspace::cluster_version::V9;
+use sqlstate::{SqlError, SqlResult};
+
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
@@ -30,9 +33,20 @@ pub struct BackupOptions {
     /// Writes to the destination although it belongs to another cluster.
     #[prost(bool, tag = "7")]
     pub take_over: bool,
+    /// The names of the databases to leave out, in which `*` stands for any text.
+    #[prost(string, repeated, tag = "8")]
+    pub exclude: Vec<String>,
 }
 
 impl BackupOptions {
+    /// Fails if the options are malformed, or if a node of a cluster at this version might ignore one.
+    pub fn check(&self, cluster_version: u32) -> SqlResult<()> {
+        if self.exclude.iter().any(String::is_empty) {
+            return Err(SqlError::invalid_parameter("the name of a database to exclude is empty"));
+        }
+        if self.exclude.is_empty() { Ok(()) } else { require_v9(cluster_version, "excluding databases") }
+    }
+
     pub(crate) fn full_every(&self) -> u64 {
         self.full_every_ms.unwrap_or(DEFAULT_FULL_EVERY_MS)
     }
@@ -40,5 +54,38 @@ impl BackupOptions {
     /// By default the hold of a schedule outlasts one missed run.
     pub(crate) fn hold(&self) -> u64 {
         self.hold_ms.unwrap_or(DEFAULT_HOLD_MS.max(self.every_ms.unwrap_or(0) * 2))
+    }
+}
+
+/// Refuses an option that the nodes of the previous release would ignore.
+pub(crate) fn require_v9(cluster_version: u32, feature: &str) -> SqlResult<()> {
+    if cluster_version >= V9 {
+        return Ok(());
+    }
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{feature} needs cluster version {V9}"))
+        .with_hint("Upgrade all nodes."))
+}
+
+/// True if `name` matches a pattern of [`BackupOptions::exclude`].
+pub(crate) fn is_match(pattern: &str, name: &str) -> bool {
+    let Some((head, last)) = pattern.rsplit_once('*') else { return pattern == name };
+    let mut parts = head.split('*');
+    let start = parts.next().and_then(|first| name.strip_prefix(first));
+    let rest = start.and_then(|start| parts.try_fold(start, |rest, part| Some(rest.split_once(part)?.1)));
+    rest.is_some_and(|rest| rest.ends_with(last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_match;
+
+    #[test]
+    fn a_star_stands_for_any_text() {
+        for pattern in ["test_a", "test_*", "*", "*_a", "t*s**a", "test_a*"] {
+            assert!(is_match(pattern, "test_a"), "{pattern}");
+        }
+        for pattern in ["test", "est_*", "*_", "test_*_a", "*s*e*"] {
+            assert!(!is_match(pattern, "test_a"), "{pattern}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use jobs::{Job, JobError, Lease};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::archive::{DataFile, Layer, Manifest, Origin};
+use crate::archive::{DataFile, Delta, Layer, Manifest, Origin};
 use crate::selection::scope::Scope;
 
 /// How a driver reaches the cluster.
@@ -32,7 +32,7 @@ pub trait Cluster: Send + Sync {
 pub struct Request {
     #[prost(message, required, tag = "1")]
     pub lease: Lease,
-    #[prost(oneof = "Call", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Call", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub call: Option<Call>,
 }
 
@@ -72,6 +72,9 @@ pub enum Call {
     /// [`Job`]. Creates the restored objects and ends the job, in one transaction.
     #[prost(message, tag = "12")]
     Publish(Selection),
+    /// Empty.
+    #[prost(message, tag = "13")]
+    Link(LinkStorages),
 }
 
 pub(crate) fn decode<M: Message + Default>(bytes: Bytes) -> SqlResult<M> {
@@ -115,6 +118,9 @@ pub struct ActiveJobs {
     /// When each of the jobs was created.
     #[prost(btree_map = "uint64, uint64", tag = "6")]
     pub created_ms: std::collections::BTreeMap<u64, u64>,
+    /// Zero from a node that does not know this field.
+    #[prost(uint32, tag = "7")]
+    pub cluster_version: u32,
 }
 
 // ---- backup ----
@@ -135,6 +141,15 @@ pub struct PlanBackup {
     /// When that job was created, or zero if that is unknown.
     #[prost(uint64, tag = "5")]
     pub parent_job_created_ms: u64,
+    /// The driver knows [`Manifest::deltas`]. That of an older release would drop them from the plan.
+    #[prost(bool, tag = "6")]
+    pub accepts_deltas: bool,
+    /// [`BackupOptions::exclude`](crate::BackupOptions::exclude).
+    #[prost(string, repeated, tag = "7")]
+    pub exclude: Vec<String>,
+    /// [`Manifest::excluded`] of the previous backup.
+    #[prost(uint32, repeated, tag = "8")]
+    pub parent_excluded: Vec<u32>,
 }
 
 /// The state of a backup in progress. It is also the content of the file `progress`.
@@ -167,6 +182,9 @@ pub struct Task {
     /// An estimate of the remaining size, for the progress.
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
+    /// For a base layer, the deltas of the storages in the spans.
+    #[prost(message, repeated, tag = "6")]
+    pub deltas: Vec<Delta>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -246,6 +264,12 @@ pub struct Selection {
     /// Set if that cluster may be only a copy of this other one.
     #[prost(fixed64, optional, tag = "6")]
     pub original: Option<u64>,
+    /// [`Manifest::excluded`].
+    #[prost(uint32, repeated, tag = "8")]
+    pub excluded: Vec<u32>,
+    /// For a whole cluster, the deltas of the chain. Only such a restore has both a branch and its parent.
+    #[prost(message, repeated, tag = "9")]
+    pub deltas: Vec<Delta>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -269,6 +293,7 @@ pub struct RestorePlan {
 pub struct Relocation {
     #[prost(uint64, tag = "1")]
     pub old_storage: u64,
+    /// In a restore, the id of a branch's storage asks the driver to link it to the source of its delta.
     #[prost(uint64, tag = "2")]
     pub new_storage: u64,
     /// The indexes that the relation has at the restored time.
@@ -334,7 +359,7 @@ pub struct KeyPart {
     pub is_replaced: bool,
 }
 
-/// Layers are loaded one after another, and each is a stage.
+/// The driver divides a restore into stages, which run one after another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub struct Position {
     #[prost(uint64, tag = "1")]
@@ -353,4 +378,23 @@ pub struct Load {
     /// With the relocations that concern the block, and its stage.
     #[prost(message, required, tag = "3")]
     pub plan: RestorePlan,
+    /// The versions up to this timestamp are skipped.
+    #[prost(fixed64, optional, tag = "4")]
+    pub after: Option<u64>,
+    /// If there are any, only the rows of their sources are loaded, as rows of their storages. Sorted by source.
+    #[prost(message, repeated, tag = "5")]
+    pub deltas: Vec<Delta>,
+    /// The storages were empty before this stage, as they are before stage 0.
+    #[prost(bool, tag = "6")]
+    pub is_first: bool,
+}
+
+/// Makes restored storages inherit the rows that their sources have now.
+#[derive(Clone, PartialEq, Message)]
+pub struct LinkStorages {
+    #[prost(uint64, tag = "1")]
+    pub stage: u64,
+    /// With the new storage ids.
+    #[prost(message, repeated, tag = "2")]
+    pub deltas: Vec<Delta>,
 }

@@ -13,6 +13,8 @@
 //!
 //! In an encrypted archive the blocks are sealed, and so is every payload but the header's.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
@@ -24,8 +26,10 @@ pub(super) const PROGRESS: &str = "progress";
 
 const MAGIC: &[u8] = b"CAIRNBAK";
 
-/// Raised when a reader of the previous version would misunderstand an archive. Earlier versions stay readable.
-pub(super) const VERSION: u32 = 1;
+/// Raised when a reader of the previous version would misunderstand an archive. Earlier versions stay readable, and a file has
+/// the lowest one that describes it. Version 2 adds [`Manifest::deltas`] and [`Manifest::excluded`].
+pub(super) const VERSION: u32 = 2;
+pub(super) const FIRST_VERSION: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Header {
@@ -73,6 +77,37 @@ pub struct Manifest {
     /// the backups of earlier releases.
     #[prost(uint64, tag = "10")]
     pub job_created_ms: u64,
+    /// For the storages of branches that are new in this backup's chain. Sorted by storage.
+    #[prost(message, repeated, tag = "11")]
+    pub deltas: Vec<Delta>,
+    /// The OIDs of the databases whose rows are left out.
+    #[prost(uint32, repeated, tag = "12")]
+    pub excluded: Vec<u32>,
+}
+
+/// Says that the layers have only the difference between a storage and another one of the chain. Its rows at any time are
+/// those of `source` at `at`, overwritten by the rows and the deletions of its own layers.
+#[derive(Clone, PartialEq, Message)]
+pub struct Delta {
+    #[prost(uint64, tag = "1")]
+    pub storage: u64,
+    /// It is lower than `storage`, and may have a delta itself.
+    #[prost(uint64, tag = "2")]
+    pub source: u64,
+    /// At least [`Manifest::since`]. If it is later, the base layer has nothing of these indexes.
+    #[prost(fixed64, tag = "3")]
+    pub at: u64,
+    /// The other indexes of the storage are complete in its own layers.
+    #[prost(uint64, repeated, tag = "4")]
+    pub indexes: Vec<u64>,
+    /// The storage's OID for each type in the rows of the source, by defining object.
+    #[prost(btree_map = "uint32, uint32", tag = "5")]
+    pub types: BTreeMap<u32, u32>,
+    /// The OIDs of the branch and of its parent.
+    #[prost(uint32, tag = "6")]
+    pub database: u32,
+    #[prost(uint32, tag = "7")]
+    pub parent: u32,
 }
 
 /// The cluster whose backup this cluster was restored from, as a whole.
@@ -105,7 +140,7 @@ pub struct DataFile {
 /// A base layer has the rows that are visible at `since`, and a history layer all versions in `(since, at]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum Layer {
-    /// The descriptors, the settings and the statistics.
+    /// The descriptors, the settings, the statistics and the links of branches.
     CatalogBase = 0,
     CatalogHistory = 1,
     /// In an increment it has only the indexes that the catalog gained after `since`. Their rows may be older than
@@ -115,6 +150,10 @@ pub enum Layer {
 }
 
 impl Manifest {
+    pub(super) fn format_version(&self) -> u32 {
+        if self.deltas.is_empty() && self.excluded.is_empty() { FIRST_VERSION } else { VERSION }
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.files.iter().map(|file| file.bytes).sum()
     }

@@ -31,7 +31,7 @@ impl Archive {
 
     pub(crate) async fn save_progress(&self, name: &str, plan: &BackupPlan) -> SqlResult<()> {
         let file = format!("{name}/{PROGRESS}");
-        self.store.put(&file, self.encode_metadata(&file, plan)?).await
+        self.store.put(&file, self.encode_metadata(&file, plan.manifest.format_version(), plan)?).await
     }
 
     pub(crate) async fn is_in_progress(&self, name: &str) -> SqlResult<bool> {
@@ -51,7 +51,7 @@ impl Archive {
         let file = format!("{name}/{MANIFEST}");
         if !self.store.exists(&file).await? {
             self.check_files(name, manifest).await?;
-            self.store.put_once(&file, self.encode_metadata(&file, manifest)?).await?;
+            self.store.put_once(&file, self.encode_metadata(&file, manifest.format_version(), manifest)?).await?;
         }
         let manifest = self.require_manifest(name).await?;
         let used: BTreeSet<&str> = manifest.files.iter().map(|file| file.name.as_str()).chain([MANIFEST]).collect();

@@ -20,8 +20,8 @@ use sqlstate::{SqlError, SqlResult};
 pub(crate) use self::chain::Backups;
 pub use self::chain::RestorePoint;
 use self::cipher::Cipher;
-pub use self::format::{DataFile, Layer, Manifest, Origin};
-use self::format::{Encryption, HEADER, Header, VERSION, checksum, frame, unframe};
+pub use self::format::{DataFile, Delta, Layer, Manifest, Origin};
+use self::format::{Encryption, FIRST_VERSION, HEADER, Header, VERSION, checksum, frame, unframe};
 pub use self::ownership::SourceCluster;
 pub use self::verify::BackupSummary;
 use crate::time::is_backup_name;
@@ -64,7 +64,7 @@ impl Archive {
             encryption.check = cipher.insert(derive(env, passphrase, &encryption).await?).seal(HEADER, &[])?;
             header.encryption = Some(encryption);
         }
-        store.put_once(HEADER, frame(VERSION, &header.encode_to_vec())).await?;
+        store.put_once(HEADER, frame(FIRST_VERSION, &header.encode_to_vec())).await?;
         // A concurrent backup may have written another header first.
         let stored = read_header(&store).await?;
         Archive { env: env.clone(), store, cipher }.checked(&stored)
@@ -121,8 +121,8 @@ impl Archive {
         }
     }
 
-    fn encode_metadata(&self, file: &str, content: &impl Message) -> SqlResult<Bytes> {
-        Ok(frame(VERSION, &self.seal(file, content.encode_to_vec().into())?))
+    fn encode_metadata(&self, file: &str, version: u32, content: &impl Message) -> SqlResult<Bytes> {
+        Ok(frame(version, &self.seal(file, content.encode_to_vec().into())?))
     }
 
     /// `None` if the file does not exist.

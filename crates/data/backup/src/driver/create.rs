@@ -160,7 +160,9 @@ impl Driver<'_> {
     }
 
     async fn new_plan(&self, backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
-        let mut request = PlanBackup { as_of: options.as_of, ..PlanBackup::default() };
+        options.check(active.cluster_version)?;
+        let (as_of, exclude) = (options.as_of, options.exclude.clone());
+        let mut request = PlanBackup { as_of, exclude, accepts_deltas: true, ..PlanBackup::default() };
         // A cluster that gets its archive back continues its own backups, so that they cover the time in between.
         let own = backups.complete().rfind(|(_, manifest)| manifest.cluster == active.cluster);
         if let Some((name, previous)) = own.filter(|_| backups.latest().is_ok()) {
@@ -173,6 +175,7 @@ impl Driver<'_> {
             let extends_chain = !options.full && full_at_ms.is_some_and(|ms| active.now_ms < ms + options.full_every());
             (request.previous_at, request.parent) = (Some(previous.at), extends_chain.then(|| name.to_owned()));
             (request.parent_job, request.parent_job_created_ms) = (previous.job, previous.job_created_ms);
+            request.parent_excluded.clone_from(&previous.excluded);
         }
         self.call(Call::PlanBackup(request)).await
     }
@@ -241,5 +244,6 @@ fn interleave_nodes(tasks: Vec<Task>) -> Vec<Task> {
 fn describe(manifest: &Manifest, remarks: [Option<String>; 3]) -> String {
     let (kind, at, bytes) = (manifest.kind(), Timestamp(manifest.at), manifest.bytes());
     let made = format!("{kind} backup {} as of {}, {bytes} bytes", backup_name(at), format_timestamp(at));
-    remarks.into_iter().flatten().fold(made, |made, remark| format!("{made}; {remark}"))
+    let excluded = (!manifest.excluded.is_empty()).then(|| format!("databases left out: {}", manifest.excluded.len()));
+    excluded.into_iter().chain(remarks.into_iter().flatten()).fold(made, |made, remark| format!("{made}; {remark}"))
 }

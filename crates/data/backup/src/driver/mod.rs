@@ -3,6 +3,7 @@
 
 mod create;
 mod restore;
+mod stages;
 #[cfg(test)]
 mod tests;
 

@@ -5,19 +5,17 @@ use jobs::Job;
 use keyspace::Timestamp;
 use sqlstate::SqlResult;
 
+use super::stages::{Loading, Stage, stages};
 use super::{Driver, REPORT_INTERVAL};
-use crate::archive::{Backups, DataFile, Layer, Manifest, RestorePoint};
+use crate::archive::{Backups, DataFile, Delta, Layer, Manifest, RestorePoint};
 use crate::block::Block;
-use crate::protocol::{ActiveJobs, Call, Load, Position, Relocation, RestorePlan, Selection};
+use crate::protocol::{ActiveJobs, Call, LinkStorages, Load, Position, RestorePlan, Selection};
 use crate::selection::scope::Scope;
 
 const PARALLEL_LOADS: usize = 4;
 
-/// The files of one layer that hold rows of the restored relations.
-struct Stage<'a> {
-    backup: &'a str,
-    files: Vec<&'a DataFile>,
-}
+/// The links that one transaction creates.
+const LINKS_PER_REQUEST: usize = 32;
 
 impl Driver<'_> {
     /// Runs the job's restore, or continues it. Returns the finished job.
@@ -31,20 +29,28 @@ impl Driver<'_> {
     }
 
     async fn run_restore(&self, point: &RestorePoint, scope: &Scope) -> SqlResult<Job> {
+        scope.check(self.call::<ActiveJobs>(Call::ListJobs(())).await?.cluster_version)?;
         let backups = self.archive.backups().await?;
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
-        let (_, last) = chain.last().expect("a chain ends with the backup itself");
-        let selection = self.select(point, scope, last, &backups).await?;
+        let selection = self.select(point, scope, &chain, &backups).await?;
         let plan: RestorePlan = self.call(Call::PlanRestore(selection.clone())).await?;
-        let stages = stages(&chain, &plan);
-        let total = stages.iter().flat_map(|stage| &stage.files).map(|file| file.bytes).sum();
-        let mut done = 0;
+        let stages = stages(&chain, &plan.relocations, point.at);
+        let bytes = |stage: &Stage<'_>| -> u64 {
+            match stage {
+                Stage::Load(loading) => loading.files.iter().map(|file| file.bytes).sum(),
+                Stage::Link(_) => 0,
+            }
+        };
+        let (total, mut done): (u64, u64) = (stages.iter().map(bytes).sum(), 0);
         for (number, stage) in stages.iter().enumerate() {
             let mut count = |file: &DataFile| {
                 done += file.bytes;
                 self.set_progress(done, total);
             };
-            self.load_stage(stage, number as u64, &plan, point.at, &mut count).await?;
+            match stage {
+                Stage::Load(loading) => self.load_stage(loading, number as u64, &plan, &mut count).await?,
+                Stage::Link(deltas) => self.link_stage(deltas, number as u64, &plan).await?,
+            }
         }
         self.call(Call::Publish(selection)).await
     }
@@ -53,9 +59,10 @@ impl Driver<'_> {
         &self,
         point: &RestorePoint,
         scope: &Scope,
-        manifest: &Manifest,
+        chain: &[(&str, &Manifest)],
         backups: &Backups,
     ) -> SqlResult<Selection> {
+        let manifest = chain.last().expect("a chain ends with the backup itself").1;
         let files = manifest.files_of(Layer::CatalogBase).chain(manifest.files_of(Layer::CatalogHistory));
         let mut catalog = Vec::new();
         for file in files.collect::<Vec<_>>() {
@@ -63,6 +70,7 @@ impl Driver<'_> {
             let (block, at) = (self.archive.read_block(&point.backup, file).await?, Timestamp(point.at));
             catalog.push(self.env.blocking(move || Block::reduce_to(&block, at)).await?);
         }
+        let deltas = chain.iter().flat_map(|(_, it)| &it.deltas);
         Ok(Selection {
             catalog,
             at: point.at,
@@ -70,16 +78,17 @@ impl Driver<'_> {
             cluster_version: manifest.cluster_version,
             cluster: manifest.cluster,
             original: backups.original_of(manifest),
+            excluded: manifest.excluded.clone(),
+            deltas: if scope.is_cluster() { deltas.cloned().collect() } else { Vec::new() },
         })
     }
 
     /// Calls `on_loaded` for each file, including those that an earlier run has loaded.
     async fn load_stage(
         &self,
-        stage: &Stage<'_>,
+        stage: &Loading<'_>,
         number: u64,
         plan: &RestorePlan,
-        at: u64,
         on_loaded: &mut (dyn FnMut(&DataFile) + Send),
     ) -> SqlResult<()> {
         let start = |files: usize| Position { stage: number, files: files as u64 };
@@ -89,7 +98,7 @@ impl Driver<'_> {
             return Ok(());
         }
         self.call::<Job>(Call::Advance(start(loaded))).await?;
-        let load = |file: usize| self.load_file(stage.backup, stage.files[file], plan, start(file), at);
+        let load = |file: usize| self.load_file(stage, plan, start(file));
         let mut loads = stream::iter(loaded..stage.files.len()).map(load).buffered(PARALLEL_LOADS);
         let mut saved_at = self.env.now();
         while loads.next().await.transpose()?.is_some() {
@@ -103,33 +112,25 @@ impl Driver<'_> {
         Ok(())
     }
 
-    async fn load_file(
-        &self,
-        backup: &str,
-        file: &DataFile,
-        plan: &RestorePlan,
-        position: Position,
-        at: u64,
-    ) -> SqlResult<()> {
-        let block = self.archive.read_block(backup, file).await?;
-        let relocations = relocations_in(file, plan).to_vec();
+    async fn load_file(&self, stage: &Loading<'_>, plan: &RestorePlan, position: Position) -> SqlResult<()> {
+        let file = stage.files[position.files as usize];
+        let block = self.archive.read_block(stage.backup, file).await?;
+        let (relocations, deltas) = stage.rows.of_file(file);
         let has_oids = relocations.iter().any(|it| it.oids.is_some() || it.kept_oids.is_some());
         let objects = if has_oids { plan.objects.clone() } else { Default::default() };
         let plan = RestorePlan { relocations, types: plan.types.clone(), position, objects };
-        self.call(Call::Load(Load { block, at, plan })).await
+        self.call(Call::Load(Load { block, at: stage.at, plan, after: stage.after, deltas, is_first: stage.is_first }))
+            .await
     }
-}
 
-fn stages<'a>(chain: &[(&'a str, &'a Manifest)], plan: &RestorePlan) -> Vec<Stage<'a>> {
-    let stage = |(backup, manifest): (&'a str, &'a Manifest), layer| Stage {
-        backup,
-        files: manifest.files_of(layer).filter(|file| !relocations_in(file, plan).is_empty()).collect(),
-    };
-    chain.iter().flat_map(|link| [stage(*link, Layer::Base), stage(*link, Layer::History)]).collect()
-}
-
-fn relocations_in<'p>(file: &DataFile, plan: &'p RestorePlan) -> &'p [Relocation] {
-    let all = &plan.relocations[..];
-    let from = &all[all.partition_point(|relocation| relocation.old_storage < file.first_storage)..];
-    &from[..from.partition_point(|relocation| relocation.old_storage <= file.last_storage)]
+    async fn link_stage(&self, deltas: &[Delta], stage: u64, plan: &RestorePlan) -> SqlResult<()> {
+        if stage < plan.position.stage {
+            return Ok(());
+        }
+        self.call::<Job>(Call::Advance(Position { stage, files: 0 })).await?;
+        for part in deltas.chunks(LINKS_PER_REQUEST) {
+            self.call::<()>(Call::Link(LinkStorages { stage, deltas: part.to_vec() })).await?;
+        }
+        Ok(())
+    }
 }

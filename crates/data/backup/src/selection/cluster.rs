@@ -9,7 +9,7 @@ use sqlstate::{SqlError, SqlResult};
 use super::Restored;
 use super::lookup::describe;
 
-const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "template1"];
+pub(super) const INITIAL_DATABASES: [&str; 4] = ["cairn", "postgres", "template0", "template1"];
 
 pub(super) fn select(source: &Catalog, target: &Catalog) -> SqlResult<Restored> {
     if let Some(object) = target.descriptors().find(|descriptor| !is_initial(descriptor)) {

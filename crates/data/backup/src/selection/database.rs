@@ -34,12 +34,13 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
         // An initial database or schema has an OID among the built-in ones.
         oids.renumber(descriptor.oid());
         for oid in mentioned {
-            if oids.is_open(oid) && !oids.identify_role(oid)? {
+            if oids.is_open(oid) && !oids.identify_role(oid) {
                 oids.renumber(oid);
             }
         }
         members.push(descriptor.clone());
     }
+    oids.require_roles()?;
     for member in &mut members {
         if let Descriptor::Database(database) = member {
             let database = Arc::make_mut(database);
@@ -49,9 +50,10 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
         }
     }
     let omissions = vec!["any change feeds and replication slots".to_owned()];
-    let roles = namesakes::roles(oids.source, oids.target);
+    let mut roles = namesakes::roles(oids.source, oids.target);
     let mut objects = if oids.is_same_cluster { BTreeMap::new() } else { roles.clone() };
     objects.extend(oids.objects());
+    roles.extend(&oids.replacements);
     oids.retire_missing(&mut objects, namesakes::all_roles(oids.source));
     let stored_oids = StoredOids::find(oids.source, &members, objects, oids.is_strict);
     Ok(Restored { omissions, roles, stored_oids, ..oids.finish(&members) })

@@ -8,11 +8,13 @@ mod cluster;
 mod computations;
 mod database;
 mod dependencies;
+mod exclusion;
 mod lookup;
 mod namesakes;
 mod oids;
 mod omissions;
 mod restored;
+mod roles;
 pub(crate) mod scope;
 mod stored_oids;
 mod table;
@@ -24,6 +26,7 @@ use catalog::{Catalog, Descriptor, DescriptorKind, Mark, TableDescriptor};
 use sqlstate::SqlResult;
 
 pub(crate) use self::cluster::not_empty;
+pub(crate) use self::exclusion::{Excluded, remove_databases};
 use self::oids::Renumbering;
 pub(crate) use self::oids::{highest_oid, translate};
 use self::scope::Scope;
@@ -41,11 +44,15 @@ pub(crate) fn select(
     let mut oids = Renumbering::new(source, target, first_oid);
     oids.is_foreign = is_foreign;
     oids.is_strict = is_foreign && !scope.keeps_oids;
+    oids.replacements = roles::replacements(source, target, &scope.roles)?;
     let mut restored = match (&scope.database, &scope.table) {
         (Some(database), _) => database::select(oids, database),
         (_, Some(table)) => table::select(oids, table),
         (None, None) => cluster::select(source, target),
     }?;
+    if !scope.roles.is_empty() {
+        restored.descriptors.iter_mut().for_each(roles::merge_entries);
+    }
     disconnect_subscriptions(&mut restored);
     Ok(restored)
 }

@@ -14,7 +14,7 @@ pub(super) fn defining_object(oid: Oid) -> Oid {
 }
 
 /// The OIDs under which an object and the types that it may define can have comments.
-fn commentable(object: Oid) -> impl Iterator<Item = Oid> {
+pub(super) fn commentable(object: Oid) -> impl Iterator<Item = Oid> {
     use UserTypeKind::{Composite, Domain, Enum, Multirange, Range};
     let kinds = [Composite, Enum, Domain, Range, Multirange].into_iter().filter(move |_| object <= OBJECT_OID_MAX);
     let types = kinds.flat_map(move |kind| [false, true].map(|is_array| UserTypeId { kind, object, is_array }.oid()));
@@ -53,6 +53,10 @@ pub(super) struct Renumbering<'c> {
     pub is_foreign: bool,
     /// No value may keep its old OID.
     pub is_strict: bool,
+    /// The cluster's roles that take the place of some roles of the backup.
+    pub replacements: BTreeMap<u32, u32>,
+    /// The names of the roles that [`Renumbering::identify_role`] has not found.
+    missing_roles: BTreeSet<&'c str>,
     objects: BTreeMap<u32, u32>,
     /// The entries of `objects` that name objects of the cluster. The new OIDs of a trial run may equal those.
     counterparts: BTreeMap<u32, u32>,
@@ -71,6 +75,8 @@ impl<'c> Renumbering<'c> {
             is_same_cluster: false,
             is_foreign: false,
             is_strict: false,
+            replacements: BTreeMap::new(),
+            missing_roles: BTreeSet::new(),
             objects,
             counterparts,
             types,
@@ -144,22 +150,37 @@ impl<'c> Renumbering<'c> {
         self.restored.referenced.insert(existing);
     }
 
-    /// Maps a role to itself if it still exists, or else to the one of the same name. Returns false if `oid` is not a role.
-    pub fn identify_role(&mut self, oid: Oid) -> SqlResult<bool> {
-        let Some(role) = self.source.role_by_oid(oid) else { return Ok(false) };
-        let target = self.target;
+    /// Maps a role to its replacement, to itself if it still exists, or else to the one of the same name. Returns false if `oid`
+    /// is not a role. [`Renumbering::require_roles`] reports those that the cluster lacks.
+    pub fn identify_role(&mut self, oid: Oid) -> bool {
+        let (source, target) = (self.source, self.target);
+        let Some(role) = source.role_by_oid(oid) else { return false };
+        let replacement = self.replacements.get(&oid.0).copied().map(Oid);
         let itself = target.role_by_oid(oid).filter(|_| self.is_same_cluster);
-        let existing = itself.or_else(|| target.role(&role.name)).ok_or_else(|| {
-            SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{}\" does not exist", role.name))
-                .with_detail("It owns restored objects, or has privileges on them.")
-                .with_hint("Create the role first.")
-        })?;
-        self.identify(oid, (DescriptorKind::Role, existing.oid));
-        Ok(true)
+        match replacement.or_else(|| itself.or_else(|| target.role(&role.name)).map(|it| it.oid)) {
+            Some(existing) => self.identify(oid, (DescriptorKind::Role, existing)),
+            None => self.missing_roles.extend([role.name.as_str()]),
+        }
+        true
     }
 
-    pub fn objects(&self) -> &BTreeMap<u32, u32> {
-        &self.objects
+    pub fn require_roles(&self) -> SqlResult<()> {
+        let names: Vec<String> = self.missing_roles.iter().map(|name| format!("\"{name}\"")).collect();
+        let message = match &names[..] {
+            [] => return Ok(()),
+            [name] => format!("role {name} does not exist"),
+            _ => format!("roles {} do not exist", names.join(", ")),
+        };
+        Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
+            .with_detail("Each such role owns restored objects, or has privileges on them.")
+            .with_hint("Create the roles first, or replace them with the option map_roles (--map-role)."))
+    }
+
+    /// The new OIDs for the values in rows. Those do not follow the replacement of a role, which could make two keys equal.
+    pub fn objects(&self) -> BTreeMap<u32, u32> {
+        let mut objects = self.objects.clone();
+        objects.retain(|old, _| !self.replacements.contains_key(old));
+        objects
     }
 
     pub fn counterparts(&self) -> &BTreeMap<u32, u32> {

@@ -1,9 +1,12 @@
 //! The part of a backup that a restore asks for.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use sqlstate::{SqlError, SqlResult};
 use types::NAME_BYTES_MAX;
+
+use crate::options::require_v9;
 
 /// With neither a database nor a table, the whole cluster.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -15,6 +18,9 @@ pub struct Scope {
     /// The user accepts another cluster's OIDs in the values that cannot be replaced.
     #[prost(bool, tag = "3")]
     pub keeps_oids: bool,
+    /// The name of the cluster's role that replaces each of these roles of the backup.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub(super) roles: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -50,6 +56,38 @@ impl Scope {
 
     pub(crate) fn is_cluster(&self) -> bool {
         self.database.is_none() && self.table.is_none()
+    }
+
+    /// The database of the backup that has the restored objects.
+    pub(super) fn source_database(&self) -> Option<&str> {
+        let of_table = self.table.as_ref().map(|table| table.source.database.as_str());
+        self.database.as_ref().map(|database| database.source.as_str()).or(of_table)
+    }
+
+    /// Each of `pairs` has the form `old=new`.
+    pub fn map_roles(&mut self, pairs: &[String]) -> SqlResult<()> {
+        for pair in pairs {
+            let malformed =
+                || SqlError::invalid_parameter(format!("role mapping \"{pair}\" is not of the form old=new"));
+            let (old, new) = pair.split_once('=').ok_or_else(malformed)?;
+            if self.roles.insert(checked(old.trim())?, checked(new.trim())?).is_some() {
+                return Err(SqlError::invalid_parameter(format!("role \"{}\" is mapped twice", old.trim())));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the options do not fit the scope, or if a node of a cluster at this version might ignore one.
+    pub fn check(&self, cluster_version: u32) -> SqlResult<()> {
+        if self.roles.is_empty() {
+            return Ok(());
+        }
+        if self.is_cluster() {
+            return Err(SqlError::invalid_parameter(
+                "roles can be mapped only in the restore of a database or a table",
+            ));
+        }
+        require_v9(cluster_version, "mapping roles")
     }
 
     pub fn database(name: &str, new_name: Option<&str>) -> SqlResult<Scope> {

@@ -40,7 +40,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     dependencies::check_calls(&oids, &members)?;
     schemas.iter().for_each(|schema| oids.depend_on((DescriptorKind::Schema, *schema)));
     // A value keeps its name, so in a copy beside the original it names the original.
-    let mut named = oids.objects().clone();
+    let mut named = oids.objects();
     named.extend(namesakes::roles(oids.source, oids.target));
     named.extend(namesakes::objects((oids.source, root.database), (oids.target, schema.database)));
     oids.retire_missing(&mut named, namesakes::all_objects(oids.source, root.database));
@@ -200,7 +200,7 @@ fn renumber(oids: &mut Renumbering<'_>, members: &[Descriptor], own: &BTreeSet<O
     for member in members {
         for oid in mentions(member) {
             let is_foreign = |object: ObjectId| !own.contains(&object.descriptor().1);
-            if !oids.is_open(oid) || oids.identify_role(oid)? {
+            if !oids.is_open(oid) || oids.identify_role(oid) {
                 continue;
             }
             match oids.source.object(oid).is_some_and(is_foreign) {
@@ -210,5 +210,5 @@ fn renumber(oids: &mut Renumbering<'_>, members: &[Descriptor], own: &BTreeSet<O
         }
         dependencies::require_extensions(oids, member, database)?;
     }
-    Ok(())
+    oids.require_roles()
 }

@@ -1,4 +1,4 @@
-//! Links the storage of a new database to a snapshot of its template, and lists the branches.
+//! Links the storage of a new or a restored database to a snapshot of its parent, and lists the branches.
 //!
 //! The links are written ahead of the catalog commit, like the rows of a large new table, so a failed statement leaves nothing
 //! behind. Only then is the GC threshold checked: any later collection finds the links.
@@ -12,14 +12,15 @@ use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use catalog_store::rows::ahead_rows;
 use env::BoxFuture;
 use futures::future::try_join_all;
+use jobs::Lease;
 use keyspace::cluster_version::V9;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span, table_span};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use txn::{Base, Link, Transaction, TxnOptions, TypeOid};
 use types::Oid;
 
 use super::Service;
-use crate::protocol::{Relocation, RestorePlan};
+use crate::protocol::{LinkStorages, Relocation, RestorePlan};
 use crate::selection::Restored;
 
 /// A read asks each base, so a template that has this many is copied.
@@ -89,6 +90,29 @@ impl Service {
         ahead.commit().await?;
         // This checks the GC threshold: the protection is granted only if no threshold has passed the snapshot.
         self.protections.protect("a new branch", at, Duration::ZERO).await
+    }
+
+    /// Only the restore writes to the sources, and not before its next stage. So no collection can remove their present rows
+    /// before it finds the links.
+    pub(super) async fn link_restored(&self, lease: Lease, request: &LinkStorages) -> SqlResult<()> {
+        let txn = self.begin_at_stage(lease, request.stage).await?;
+        for delta in &request.deltas {
+            let (storage, source) = (TableId(delta.storage), TableId(delta.source));
+            if !storage.may_have_base() {
+                return Err(SqlError::new(sqlstate::PROTOCOL_VIOLATION, "the storage to link is not that of a branch"));
+            }
+            if txn.link(storage).await?.is_some() {
+                continue;
+            }
+            let (indexes, older) = (delta.indexes.clone(), txn.link(source).await?);
+            let relocation =
+                Relocation { old_storage: source.0, indexes, has_user_types: true, ..Relocation::default() };
+            let bases = bases_of(&relocation, txn.timestamp().at, older.as_ref(), &delta.types);
+            let (database, parent) = (delta.database, delta.parent);
+            txn.put_link(&Link { storage: storage.0, bases, database, parent, is_detached: false })?;
+        }
+        txn.commit().await?;
+        Ok(())
     }
 
     /// The branches among `databases`.

@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use jobs::{Job, Lease};
+use keyspace::encoding::take_uint;
 use keyspace::{BlockBuilder, PackedWrite, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
-use txn::TxnOptions;
+use txn::{Transaction, TxnOptions};
 
 use super::Service;
 use super::publish::Checkpoint;
-use crate::block::Block;
+use crate::block::{Block, Version};
 use crate::protocol::{Load, Position};
 use crate::relocation::{Write, relocate};
 
@@ -30,8 +31,8 @@ impl Service {
     pub(super) async fn load(&self, lease: Lease, load: &Load) -> SqlResult<()> {
         let (owned, stage) = (load.clone(), load.plan.position.stage);
         let keeps_order = load.plan.relocations.iter().flat_map(|it| &it.oids).all(|oids| oids.keys.is_empty());
-        // Only the first stage writes into empty storage.
-        let run_bytes_max = (stage == 0 && keeps_order).then(|| self.txn.run_bytes_max());
+        // A run is written only into empty storage.
+        let run_bytes_max = ((stage == 0 || load.is_first) && keeps_order).then(|| self.txn.run_bytes_max());
         for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
             self.jobs.retry(|| self.write(lease, stage, &piece)).await?;
         }
@@ -41,10 +42,7 @@ impl Service {
     /// A delayed request of an earlier stage must not overwrite the newer rows of a later one, or those of a published table.
     /// A run is therefore written at the timestamp at which the job was still at its stage.
     async fn write(&self, lease: Lease, stage: u64, piece: &Piece) -> SqlResult<()> {
-        let txn = self.txn.begin(TxnOptions::default()).await?;
-        if Checkpoint::of(&self.jobs.fence(&txn, lease).await?)?.position.stage != stage {
-            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
-        }
+        let txn = self.begin_at_stage(lease, stage).await?;
         match piece {
             Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
             Piece::Batch(rows) => {
@@ -53,6 +51,15 @@ impl Service {
         }
         txn.commit().await?;
         Ok(())
+    }
+
+    /// A transaction that commits only while the job is at this stage.
+    pub(super) async fn begin_at_stage(&self, lease: Lease, stage: u64) -> SqlResult<Transaction> {
+        let txn = self.txn.begin(TxnOptions::default()).await?;
+        if Checkpoint::of(&self.jobs.fence(&txn, lease).await?)?.position.stage != stage {
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "the restore is at another stage"));
+        }
+        Ok(txn)
     }
 
     pub(super) async fn advance(&self, lease: Lease, position: Position) -> SqlResult<Job> {
@@ -67,12 +74,26 @@ impl Service {
     }
 }
 
-/// A run needs its keys in order. Relocation keeps that, unless it replaces OIDs in them.
+/// The write that loads a version, unless it is not wanted.
+fn write_of(version: &Version, load: &Load) -> SqlResult<Option<Write>> {
+    if load.after.is_some_and(|after| version.at <= after) {
+        return Ok(None);
+    }
+    if load.deltas.is_empty() {
+        return relocate(&version.key, version.value.as_ref(), &load.plan);
+    }
+    let source = take_uint(&mut &version.key[..]);
+    let found = load.deltas.binary_search_by_key(&source, |delta| Some(delta.source)).map(|found| &load.deltas[found]);
+    let Some(delta) = found.ok().filter(|delta| delta.covers(&version.key)) else { return Ok(None) };
+    let (key, value) = delta.inherit(&version.key, version.value.clone())?;
+    relocate(&key, value.as_ref(), &load.plan)
+}
+
 fn pieces(load: &Load, run_bytes_max: Option<usize>) -> SqlResult<Vec<Piece>> {
     let (mut pieces, mut rows, mut bytes) = (Vec::new(), Vec::new(), 0);
     let limit = run_bytes_max.unwrap_or(BATCH_BYTES);
     for version in Block::decompress(&load.block)?.visible_at(Timestamp(load.at)) {
-        let Some((key, value)) = relocate(&version.key, version.value.as_ref(), &load.plan)? else { continue };
+        let Some((key, value)) = write_of(version, load)? else { continue };
         let size = key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD;
         if bytes + size > limit {
             pieces.extend(piece(std::mem::take(&mut rows), std::mem::take(&mut bytes), limit));
@@ -85,10 +106,12 @@ fn pieces(load: &Load, run_bytes_max: Option<usize>) -> SqlResult<Vec<Piece>> {
 }
 
 /// A few rows are not worth a file, and a single row may be too large for a run.
-fn piece(rows: Vec<Write>, bytes: usize, limit: usize) -> Option<Piece> {
+fn piece(mut rows: Vec<Write>, bytes: usize, limit: usize) -> Option<Piece> {
     if bytes <= BATCH_BYTES || bytes > limit {
         return (!rows.is_empty()).then_some(Piece::Batch(rows));
     }
+    // Storages need not be in the order of their sources.
+    rows.sort_by(|a, b| a.0.cmp(&b.0));
     let mut run = BlockBuilder::with_capacity(bytes);
     for (key, value) in &rows {
         run.push(key, |out| PackedWrite { value: value.as_deref(), ..PackedWrite::default() }.encode(out));

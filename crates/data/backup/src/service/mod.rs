@@ -2,6 +2,7 @@
 
 mod branch;
 mod catalog_history;
+mod deltas;
 mod load;
 mod origin;
 mod pack;
@@ -119,6 +120,7 @@ impl Service {
             Some(Call::FinishBackup(finish)) => self.unless_succeeded(lease, self.finish(lease, finish).await).await,
             Some(Call::PlanRestore(selection)) => encoded(self.plan_restore(lease, selection).await),
             Some(Call::Load(load)) => encoded(self.load(lease, load).await),
+            Some(Call::Link(links)) => encoded(self.jobs.retry(|| self.link_restored(lease, links)).await),
             Some(Call::Advance(position)) => encoded(self.advance(lease, *position).await),
             Some(Call::Publish(selection)) => self.unless_succeeded(lease, self.publish(lease, selection).await).await,
             Some(Call::Start(_)) | None => Err(SqlError::not_supported("this request of the backup protocol")
@@ -155,6 +157,7 @@ impl Service {
             origin,
             is_restoring,
             created_ms: jobs.iter().map(|job| (job.id, job.created_ms)).collect(),
+            cluster_version: self.peers.cluster_version(),
         })
     }
 

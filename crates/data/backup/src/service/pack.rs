@@ -1,6 +1,7 @@
 //! Exports the next block of a task.
 
-use std::collections::VecDeque;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use env::Env;
@@ -8,10 +9,11 @@ use keyspace::encoding::take_uint;
 use keyspace::{Key, Span, Timestamp};
 use prost::Message;
 use sqlstate::SqlResult;
-use txn::{ExportRequest, ExportedVersion, TxnClient};
+use txn::{ExportReply, ExportRequest, ExportedVersion, TxnClient};
 
-use crate::archive::{DataFile, Layer};
+use crate::archive::{DataFile, Delta, Layer};
 use crate::block::{Block, Version};
+use crate::delta::{self, in_storage};
 use crate::protocol::{KeySpan, Pack, Packed, Task};
 
 /// The size of a block before compression, in full pages of an export.
@@ -41,8 +43,13 @@ pub(crate) async fn pack(env: &Env, txn: &TxnClient, pack: &Pack) -> SqlResult<P
         first.first_key_at = superseded_at.before();
     }
     let (mut block, deadline) = (Filling::default(), env.now() + PACK_TIME);
+    let deltas = delta::by_storage(&task.deltas);
     while let Some(request) = requests.pop_front() {
-        let page = txn.export(request).await?;
+        let delta = take_uint(&mut &request.span.start[..]).and_then(|storage| deltas.get(&storage).copied());
+        let page = match delta.filter(|delta| delta.covers(&request.span.start)) {
+            Some(delta) => export_difference(txn, delta, request).await?,
+            None => txn.export(request).await?,
+        };
         block.append(page.versions, is_history, continued.as_ref());
         page.resume.into_iter().for_each(|resume| requests.push_front(resume));
         if block.encoded.len() >= BLOCK_PAGES * env.knobs().scan_page_bytes || env.now() >= deadline {
@@ -55,6 +62,34 @@ pub(crate) async fn pack(env: &Env, txn: &TxnClient, pack: &Pack) -> SqlResult<P
     Ok(Packed { block, file, rest })
 }
 
+/// A page of the rows and deletions that turn the source of a delta into its storage, both as of the request's snapshot.
+async fn export_difference(txn: &TxnClient, delta: &Delta, request: ExportRequest) -> SqlResult<ExportReply> {
+    let (Span { start, end }, at) = (request.span.clone(), request.at);
+    let own = txn.export(request).await?;
+    let reached = own.resume.map_or_else(|| end.clone(), |rest| rest.span.start);
+    let in_source = Span::new(in_storage(&start, delta.source), in_storage(&reached, delta.source));
+    let source = txn.export(ExportRequest::new(in_source, None, at)).await?;
+    let reached = source.resume.map_or(reached, |rest| in_storage(&rest.span.start, delta.storage));
+    let own = own.versions.into_iter().filter(|row| row.key < reached);
+    let mut changes: BTreeMap<_, _> = own.map(|row| (row.key, row.value)).collect();
+    for row in source.versions {
+        let (key, inherited) = delta.inherit(&row.key, row.value)?;
+        match changes.entry(key) {
+            Entry::Occupied(own) if *own.get() == inherited => {
+                own.remove();
+            }
+            Entry::Occupied(_) => {}
+            Entry::Vacant(deleted) => {
+                deleted.insert(None);
+            }
+        }
+    }
+    Ok(ExportReply {
+        versions: changes.into_iter().map(|(key, value)| ExportedVersion { key, at, value }).collect(),
+        resume: (reached < end).then(|| ExportRequest::new(Span::new(reached, end), None, at)),
+    })
+}
+
 /// `last` is the last version that the blocks so far have, if older ones of its key may follow.
 fn rest(task: &Task, requests: VecDeque<ExportRequest>, last: Option<(Key, Timestamp)>, packed: usize) -> Option<Task> {
     let next_key = &requests.front()?.span.start;
@@ -62,7 +97,7 @@ fn rest(task: &Task, requests: VecDeque<ExportRequest>, last: Option<(Key, Times
     let spans =
         requests.into_iter().map(|it| KeySpan { start: it.span.start.into(), end: it.span.end.into() }).collect();
     let bytes = task.bytes.saturating_sub(packed as u64).max(1);
-    Some(Task { layer: task.layer, spans, superseded_at, node: task.node, bytes })
+    Some(Task { layer: task.layer, spans, superseded_at, node: task.node, bytes, deltas: task.deltas.clone() })
 }
 
 impl Filling {

@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jobs::{Job, JobUpdate, Lease, protection_owner};
+use keyspace::cluster_version::V9;
+use keyspace::encoding::take_uint;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::SqlResult;
 
-use super::catalog_history::catalog_spans;
-use super::{RangeSpan, Service};
-use crate::archive::{Layer, Manifest};
+use super::catalog_history::{Contents, Indexes, catalog_spans};
+use super::{RangeSpan, Service, deltas};
+use crate::archive::{Delta, Layer, Manifest};
+use crate::delta::by_storage;
+use crate::options::is_match;
 use crate::protocol::{self, BackupPlan, KeySpan, PlanBackup, Task};
 
 /// A backup that takes longer than this, including its pauses, may lose its history and fail.
@@ -19,25 +23,23 @@ const PROTECTION_TTL: Duration = Duration::from_secs(48 * 3600);
 impl Service {
     pub(super) async fn plan_backup(&self, lease: Lease, request: &PlanBackup) -> SqlResult<BackupPlan> {
         let (since, at) = self.jobs.retry(|| self.protect_interval(lease, request)).await?;
-        let is_increment = since < at && !self.has_lost_parent_job(lease, request).await?;
-        let parent = request.parent.clone().filter(|_| is_increment);
-        let job_created_ms = self.jobs.get(lease.job).await?.created_ms;
-        let layers = self.layers(catalog_spans(), since, at, parent.is_some()).await?;
-        let mut ranges = self.peers.range_spans().await?;
-        ranges.sort_by(|a, b| a.start.cmp(&b.start));
-        let tasks: Vec<Task> = layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
-        let manifest = Manifest {
+        let may_continue = request.parent.is_some() && since < at && !self.has_lost_parent_job(lease, request).await?;
+        let mut manifest = Manifest {
             since: since.0,
             at: at.0,
-            parent,
+            parent: request.parent.clone().filter(|_| may_continue),
             cluster: self.cluster,
             cluster_version: self.peers.cluster_version(),
             job: lease.job,
-            files: Vec::new(),
-            inherited: None,
-            is_confirmed: false,
-            job_created_ms,
+            job_created_ms: self.jobs.get(lease.job).await?.created_ms,
+            ..Manifest::default()
         };
+        let layers = self.layers(request, &mut manifest).await?;
+        let mut ranges = self.peers.range_spans().await?;
+        ranges.sort_by(|a, b| a.start.cmp(&b.start));
+        let mut tasks: Vec<Task> =
+            layers.into_iter().flat_map(|(layer, spans)| divide(layer, spans, &ranges)).collect();
+        attach_deltas(&mut tasks, &manifest.deltas);
         Ok(BackupPlan { manifest, total_bytes: tasks.iter().map(|task| task.bytes).sum(), tasks })
     }
 
@@ -90,27 +92,60 @@ impl Service {
         floor_of(&self.jobs.update(lease, record).await?)
     }
 
-    async fn layers(
-        &self,
-        catalog: Vec<Span>,
-        since: Timestamp,
-        at: Timestamp,
-        is_increment: bool,
-    ) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
-        let spans = |indexes: BTreeSet<(TableId, IndexId)>| -> Vec<Span> {
+    /// Returns the spans of each layer, and records in the manifest what they leave out.
+    async fn layers(&self, request: &PlanBackup, manifest: &mut Manifest) -> SqlResult<Vec<(Layer, Vec<Span>)>> {
+        let (since, at) = (Timestamp(manifest.since), Timestamp(manifest.at));
+        let first = self.contents(None, since).await?;
+        let later = if since < at { self.contents(Some(since), at).await? } else { Contents::default() };
+        let (included, excluded) = partition_databases(&first.databases | &later.databases, &request.exclude);
+        manifest.excluded = excluded.iter().copied().collect();
+        // The chain lacks the earlier rows of a database that it has left out.
+        if request.parent_excluded.iter().any(|database| included.contains(database)) {
+            manifest.parent = None;
+        }
+        let existing = first.indexes_without(&excluded);
+        let all = &existing | &later.indexes_without(&excluded);
+        let covered = if manifest.parent.is_some() { existing } else { Indexes::new() };
+        let has_deltas = request.accepts_deltas && manifest.cluster_version >= V9;
+        if has_deltas {
+            manifest.deltas = deltas::choose(&self.links_between(since, at).await?, &all, &covered, since);
+        }
+        let mut base = &all - &covered;
+        for delta in manifest.deltas.iter().filter(|delta| delta.at > since.0) {
+            for index in &delta.indexes {
+                base.remove(&(TableId(delta.storage), IndexId(*index)));
+            }
+        }
+        let spans = |indexes: Indexes| -> Vec<Span> {
             indexes.into_iter().map(|(storage, index)| index_span(storage, index)).collect()
         };
-        let existing = self.indexes_in_catalog(None, since).await?;
+        let catalog = catalog_spans(has_deltas);
         if since == at {
-            return Ok(vec![(Layer::CatalogBase, catalog), (Layer::Base, spans(existing))]);
+            return Ok(vec![(Layer::CatalogBase, catalog), (Layer::Base, spans(base))]);
         }
-        let all = &existing | &self.indexes_in_catalog(Some(since), at).await?;
         Ok(vec![
             (Layer::CatalogBase, catalog.clone()),
             (Layer::CatalogHistory, catalog),
-            (Layer::Base, spans(if is_increment { &all - &existing } else { all.clone() })),
+            (Layer::Base, spans(base)),
             (Layer::History, spans(all)),
         ])
+    }
+}
+
+/// The OIDs of the included and of the excluded databases. One that was renamed is excluded only if all its names match.
+fn partition_databases(names: BTreeSet<(u32, String)>, patterns: &[String]) -> (BTreeSet<u32>, BTreeSet<u32>) {
+    let is_wanted = |name: &str| !patterns.iter().any(|pattern| is_match(pattern, name));
+    let included: BTreeSet<u32> = names.iter().filter(|(_, name)| is_wanted(name)).map(|(oid, _)| *oid).collect();
+    let excluded = names.iter().map(|(oid, _)| *oid).filter(|oid| !included.contains(oid)).collect();
+    (included, excluded)
+}
+
+/// Gives each task of the base layer the deltas of its storages.
+fn attach_deltas(tasks: &mut [Task], deltas: &[Delta]) {
+    let deltas = by_storage(deltas);
+    for task in tasks.iter_mut().filter(|task| task.layer() == Layer::Base) {
+        let storages: BTreeSet<u64> = task.spans.iter().filter_map(|span| take_uint(&mut &span.start[..])).collect();
+        task.deltas = storages.iter().filter_map(|storage| deltas.get(storage).copied().cloned()).collect();
     }
 }
 

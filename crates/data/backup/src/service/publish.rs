@@ -1,7 +1,7 @@
 //! The two ends of a restore: allocating its ids, and creating its objects in one transaction. Until that commits, the
 //! loaded rows are unreachable, so a failed restore only has to hand their storage to garbage collection.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use catalog::{Catalog, Descriptor, FIRST_USER_OID, LargeObject};
@@ -11,12 +11,14 @@ use keyspace::{Key, TableId, Timestamp, index_span};
 use prost::Message;
 use sqlstate::{SCHEMA_CHANGED, SqlError, SqlResult};
 use txn::{IDS_PER_REQUEST_MAX, IdKind, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient};
-use types::OBJECT_OID_MAX;
+use types::{OBJECT_OID_MAX, Oid};
 
 use super::catalog_history::Source;
 use super::{Service, origin, row_ttl, settings, statistics};
+use crate::archive::Delta;
+use crate::delta::by_storage;
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
-use crate::relocation::{move_storage, relocations};
+use crate::relocation::{move_storage, relocation_of, relocations};
 use crate::selection::{Restored, highest_oid, not_empty, select};
 use crate::time::format_timestamp;
 use crate::upgrade;
@@ -40,6 +42,9 @@ pub(super) struct Checkpoint {
     /// the checksum of no OIDs.
     #[prost(fixed32, optional, tag = "6")]
     objects: Option<u32>,
+    /// Some of the storage ids may be used in their form for branches.
+    #[prost(bool, tag = "7")]
+    has_branches: bool,
 }
 
 impl Checkpoint {
@@ -68,6 +73,24 @@ fn relocations_for(restored: &Restored, selection: &Selection, first_storage: u6
     relocations(restored, upgrade::has_large_objects(selection), first_storage)
 }
 
+/// Gives the ids of branches to the storages that will be linked. A database is restored as a branch if it was one at the
+/// restored time, and its parent is restored too. A table of it is linked if the source of its delta is restored.
+fn with_branches(mut relocations: Vec<Relocation>, source: &Source, selection: &Selection) -> Vec<Relocation> {
+    let mut deltas = by_storage(&selection.deltas);
+    let is_restored = |storage: u64| relocation_of(&relocations, TableId(storage)).is_some();
+    deltas.retain(|storage, delta| source.linked.contains(storage) && is_restored(delta.source));
+    // The link of its large objects marks a database as a branch.
+    let marker = |database: u32| source.catalog.database_by_oid(Oid(database)).map(|it| it.large_object_storage().0);
+    let is_marker = |it: &Delta| (marker(it.database), marker(it.parent)) == (Some(it.storage), Some(it.source));
+    let branches: BTreeSet<u32> = deltas.values().filter(|it| is_marker(it)).map(|it| it.database).collect();
+    for relocation in &mut relocations {
+        if deltas.get(&relocation.old_storage).is_some_and(|delta| branches.contains(&delta.database)) {
+            relocation.new_storage = TableId(relocation.new_storage).for_branch().0;
+        }
+    }
+    relocations
+}
+
 /// Returns the first of `count` consecutive OIDs.
 pub(super) async fn allocate_oids(client: &TxnClient, count: u32) -> SqlResult<u32> {
     let first = client.oracle().allocate_ids(IdKind::Oid, count).await?;
@@ -85,20 +108,22 @@ fn checksum(new_oids: &BTreeMap<u32, u32>) -> u32 {
 impl Service {
     pub(super) async fn plan_restore(&self, lease: Lease, selection: &Selection) -> SqlResult<RestorePlan> {
         upgrade::check_driver(selection)?;
-        let source = &self.source(selection).await?.catalog;
+        let source = &self.source(selection).await?;
         let plan = || async move {
             let mut update = self.jobs.begin_update(lease).await?;
             let target = self.catalogs.at(update.txn.timestamp(), None).await?;
             if update.job.checkpoint.is_empty() {
-                update.job.checkpoint = self.allocate(source, &target, selection).await?.encode_to_vec().into();
+                update.job.checkpoint =
+                    self.allocate(&source.catalog, &target, selection).await?.encode_to_vec().into();
             }
             let checkpoint = Checkpoint::of(&update.job)?;
-            let restored = checkpoint.select(source, &target, selection, self.cluster)?;
+            let restored = checkpoint.select(&source.catalog, &target, selection, self.cluster)?;
             if selection.scope.is_cluster() {
                 require_no_large_objects(&update.txn, &target).await?;
             }
             update.commit().await?;
             let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
+            let relocations = with_branches(relocations, source, selection);
             let (types, objects) = (restored.types, restored.stored_oids.objects);
             Ok(RestorePlan { relocations, types, objects, position: checkpoint.position })
         };
@@ -114,7 +139,8 @@ impl Service {
         let restored = select(source, target, &selection.scope, is_foreign, first_oid)?;
         let types = checksum(&restored.types);
         let objects = Some(checksum(&restored.stored_oids.objects));
-        Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position: Position::default() })
+        let (position, has_branches) = (Position::default(), !selection.deltas.is_empty());
+        Ok(Checkpoint { first_storage, storage_count, first_oid, types, objects, position, has_branches })
     }
 
     pub(super) async fn publish(&self, lease: Lease, selection: &Selection) -> SqlResult<Job> {
@@ -134,8 +160,13 @@ impl Service {
         let mut omissions = std::mem::take(&mut restored.omissions);
         omissions.extend(restored.stored_oids.omissions());
         let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
+        let relocations = with_branches(relocations, source, selection);
         omissions.extend(statistics::restore(&update.txn, source, &restored, &relocations)?);
         move_storage(&mut restored.descriptors, &relocations);
+        if selection.scope.is_cluster() {
+            omissions.extend(source.excluded.names.iter().map(|name| format!("the excluded database \"{name}\"")));
+            restored.descriptors.extend_from_slice(&source.excluded.substitutes);
+        }
         write_catalog(&update.txn, &restored).await?;
         if selection.scope.is_cluster() {
             self.take_over(&target, &restored).await?;
@@ -164,11 +195,14 @@ impl Service {
 
     /// Hands the storage of a failed restore to garbage collection.
     pub(crate) async fn drop_restored_storage(&self, job: &Job) -> SqlResult<()> {
-        let Checkpoint { first_storage, storage_count, .. } = Checkpoint::of(job)?;
+        let Checkpoint { first_storage, storage_count, has_branches, .. } = Checkpoint::of(job)?;
         let drop_all = || async move {
             let update = self.jobs.begin_update(job.lease()).await?;
             for storage in (first_storage..).take(storage_count as usize).map(TableId) {
                 update.txn.put(dropped_key(storage, None), Some(dropped_value()), false)?;
+                if has_branches {
+                    update.txn.put(dropped_key(storage.for_branch(), None), Some(dropped_value()), false)?;
+                }
             }
             update.commit().await.map(drop)
         };

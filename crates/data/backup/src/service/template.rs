@@ -163,7 +163,7 @@ async fn copy_statistics(
     let keys: Vec<_> = tables.iter().copied().map(key_of).collect();
     let found = reader.get(reader.snapshot(), &keys, None).await?;
     let stored = tables.into_iter().zip(found).filter_map(|(storage, value)| Some((storage, value?))).collect();
-    let source = Source { catalog: catalog.clone(), settings: Vec::new(), statistics: stored };
+    let source = Source { catalog: catalog.clone(), statistics: stored, ..Source::default() };
     // A table that is left out is analysed when it is first used.
     statistics::restore(txn, &source, copy, &plan.relocations).map(drop)
 }

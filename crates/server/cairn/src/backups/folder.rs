@@ -46,6 +46,7 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
         let point = archive.restore_point(started.as_of.map(Timestamp), source).await?;
         let mut scope = scope(arguments, &started.database)?;
         scope.keeps_oids = arguments.keep_oids;
+        scope.map_roles(&arguments.map_role)?;
         driver.restore(&point, &scope).await
     };
     watch(&driver, work).await

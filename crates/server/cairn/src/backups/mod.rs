@@ -72,6 +72,9 @@ struct CreateArguments {
     /// Write to a destination that belongs to another cluster; restores then get this cluster's data
     #[arg(long, conflicts_with = "every")]
     take_over: bool,
+    /// Leave out the rows of these databases; * stands for any text
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    exclude_database: Vec<String>,
     /// Return once the job has started; DEST must be a URL
     #[arg(long)]
     detach: bool,
@@ -110,6 +113,9 @@ pub struct RestoreArguments {
     /// Accept old OIDs in those regclass and similar columns whose values cannot be replaced
     #[arg(long, requires = "object")]
     keep_oids: bool,
+    /// Give the objects and privileges of the backup's role OLD to NEW; * as OLD stands for all missing roles
+    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', requires = "object")]
+    map_role: Vec<String>,
     /// Return once the job has started; DEST must be a URL
     #[arg(long)]
     detach: bool,
@@ -151,6 +157,7 @@ impl CreateArguments {
             as_of: None,
             every_ms: self.every,
             take_over: self.take_over,
+            exclude: self.exclude_database.iter().map(|pattern| pattern.trim().to_owned()).collect(),
         }
     }
 }

@@ -28,6 +28,7 @@ pub async fn create(arguments: &CreateArguments) -> SqlResult<()> {
     let CreateArguments { destination, full, full_every, keep, hold, every, .. } = arguments;
     let mut options = vec!["detached".to_owned(), format!("full = {full}")];
     options.extend(arguments.take_over.then(|| "take_over".to_owned()));
+    options.extend(list_option("exclude_databases", &arguments.exclude_database));
     for (name, millis) in [("full_every", full_every), ("keep", keep), ("hold", hold), ("every", every)] {
         options.extend(millis.map(|millis| format!("{name} = '{millis} ms'")));
     }
@@ -49,6 +50,7 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
     let mut options = vec!["detached".to_owned()];
     options.extend(arguments.from_cluster.as_deref().map(|id| format!("from_cluster = {}", escape_literal(id))));
     options.extend(arguments.keep_oids.then(|| "keep_oids".to_owned()));
+    options.extend(list_option("map_roles", &arguments.map_role));
     let source = arguments_of(&arguments.source, &remote, options)?;
     run_job(&remote, &format!("RESTORE {scope} FROM {source}"), arguments.detach).await
 }
@@ -56,6 +58,10 @@ pub async fn restore(arguments: &RestoreArguments) -> SqlResult<()> {
 pub async fn list(destination: &Destination, verify: bool) -> SqlResult<Vec<Cells>> {
     let (remote, verb) = (destination.remote(None)?, if verify { "VERIFY" } else { "LIST" });
     remote.query(&format!("{verb} BACKUPS IN {}", arguments_of(destination, &remote, Vec::new())?)).await
+}
+
+fn list_option(name: &str, items: &[String]) -> Option<String> {
+    (!items.is_empty()).then(|| format!("{name} = {}", escape_literal(&items.join(","))))
 }
 
 /// `'url' [AS OF SYSTEM TIME …] [WITH (…)]`

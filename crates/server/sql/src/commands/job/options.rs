@@ -9,8 +9,9 @@ use syntax::ast::{Setting, SettingValue};
 use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
-pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster", "keep_oids"];
-pub const OF_BACKUP: &[&str] = &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over"];
+pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster", "keep_oids", "map_roles"];
+pub const OF_BACKUP: &[&str] =
+    &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over", "exclude_databases"];
 
 const SHORTEST_INTERVAL_MS: u64 = 1000;
 
@@ -21,6 +22,7 @@ pub struct Options {
     pub detached: bool,
     pub from_cluster: Option<String>,
     pub keep_oids: bool,
+    pub map_roles: Vec<String>,
     pub backup: BackupOptions,
 }
 
@@ -35,6 +37,8 @@ impl Options {
                 "detached" => options.detached = flag(option)?,
                 "from_cluster" => options.from_cluster = Some(text(option)?),
                 "keep_oids" => options.keep_oids = flag(option)?,
+                "map_roles" => options.map_roles = list(option)?,
+                "exclude_databases" => options.backup.exclude = list(option)?,
                 "full" => options.backup.full = flag(option)?,
                 "take_over" => options.backup.take_over = flag(option)?,
                 "full_every" => options.backup.full_every_ms = duration()?,
@@ -71,6 +75,11 @@ fn requires(option: &Setting, what: &str) -> SqlError {
 
 pub fn text(option: &Setting) -> SqlResult<String> {
     option.value.as_ref().map(|value| value.to_text()).ok_or_else(|| requires(option, "a parameter"))
+}
+
+/// The items of a text that commas separate.
+fn list(option: &Setting) -> SqlResult<Vec<String>> {
+    Ok(text(option)?.split(',').map(|item| item.trim().to_owned()).collect())
 }
 
 /// A bare word would be folded to lower case, and only string literals are hidden in `pg_stat_activity`.
