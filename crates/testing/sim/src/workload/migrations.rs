@@ -8,8 +8,10 @@ use crate::Random;
 pub(super) const MIGRATIONS: Script =
     Script { name: "migrations", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
 
-/// Two clients may apply one migration, and some amounts violate the constraint that it adds.
-const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION, sqlstate::CHECK_VIOLATION];
+/// Two clients may apply one migration, and some amounts violate the constraint that it adds. A session is terminated when
+/// the cluster has released its advisory lock, because its node was unreachable.
+const ERRORS: &[&str] =
+    &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION, sqlstate::CHECK_VIOLATION, sqlstate::ADMIN_SHUTDOWN];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY);
