@@ -1,11 +1,9 @@
 //! The cluster's time of day, which the oracle follows: the median of the wall clocks of the system range's voters.
 //!
-//! Timestamps never decrease, and history and protections expire by them. So a minority of wrong clocks must not
-//! move them.
+//! Timestamps never decrease, and users name them by the time of day. So a minority of wrong clocks must not move them.
 //!
 //! A silent voter counts for the previous time, so only a majority moves the time forward, and the oracle serves even
-//! if no clocks agree. Timestamps jump forward only at the start of a term. A sole voter or a wrong majority can still
-//! move them by up to a year.
+//! if no clocks agree. A sole voter or a wrong majority can still move timestamps by up to a year at a time.
 //!
 //! A node with a wrong clock is not stopped, because no safety rule depends on its clock. The leader asks for the
 //! readings, since heartbeats would reach it only after it has begun to serve.
@@ -29,6 +27,12 @@ impl Reading {
 
     pub fn agrees_with(self, other: Reading) -> bool {
         self.distance_ms(other) <= TOLERANCE_MS
+    }
+
+    /// True if this time is later than `other`, and does not agree with it.
+    pub fn is_ahead_of(self, other: Reading) -> bool {
+        let now = self.at.max(other.at);
+        self.ms_at(now).saturating_sub(other.ms_at(now)) > TOLERANCE_MS
     }
 
     pub fn distance_ms(self, other: Reading) -> u64 {

@@ -25,6 +25,7 @@ mod cluster_clock;
 mod deadlocks;
 mod directory;
 mod ids;
+mod jumps;
 mod loads;
 mod oracle;
 mod placement;

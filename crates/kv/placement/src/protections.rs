@@ -4,7 +4,7 @@
 //! memory before it is persisted, and is weakened or released only after that change is persisted.
 
 use keyspace::Timestamp;
-use rpc::retention::{Hold, Retention};
+use rpc::retention::{Hold, Jumps, Retention};
 use rpc::{KvError, KvResult};
 
 /// The metadata key of the protections.
@@ -21,6 +21,12 @@ pub struct Protections {
 impl Protections {
     pub fn new(persisted: Vec<Hold>) -> Protections {
         Protections { holds: persisted, published: Timestamp::ZERO }
+    }
+
+    /// Postpones the expiries by the oracle's jumps. That need not be persisted, because the next leader repeats it.
+    pub fn allow_for(&mut self, jumps: &Jumps) -> &mut Protections {
+        self.holds.iter_mut().for_each(|hold| jumps.extend(hold));
+        self
     }
 
     /// Limits the threshold `wanted` by the holds, and records that the result may be in use from now on.
@@ -41,7 +47,7 @@ impl Protections {
     pub fn begin_hold(&mut self, mut wanted: Hold) -> KvResult<Vec<Hold>> {
         // A renewal need not repeat the scope.
         if let Some(earlier) = self.holds.iter().find(|hold| hold.owner == wanted.owner && wanted.scope.is_none()) {
-            wanted = Hold { at: wanted.at, expires: wanted.expires, ..earlier.clone() };
+            wanted = Hold { at: wanted.at, expires: wanted.expires, as_of_ms: wanted.as_of_ms, ..earlier.clone() };
         }
         if !self.is_intact(&wanted) {
             return Err(KvError::BelowGcThreshold { at: Timestamp(wanted.at), threshold: self.published });

@@ -14,6 +14,7 @@ use rpc::codec::{self, DecodeError};
 use rpc::range::RangeDescriptor;
 
 use crate::directory::RANGES;
+use crate::jumps::{self, JUMPS};
 use crate::registry::NODES;
 use crate::timestamps::BOUND;
 use crate::version::VERSION;
@@ -52,6 +53,8 @@ pub fn catch_up(
     let stored = |name: &str| metadata(name).map_or(0, |value| number(&value));
     let raised = |name: &str, to: u64| (name.to_owned(), Bytes::copy_from_slice(&stored(name).max(to).to_be_bytes()));
     let mut metadata_entries = vec![raised(BOUND, survived.timestamps.0), raised(VERSION, u64::from(survived.version))];
+    let (from_ms, to_ms) = (Timestamp(stored(BOUND)).unix_ms() + 1, survived.timestamps.unix_ms());
+    metadata_entries.push((JUMPS.to_owned(), jumps::encode_with(jumps::decode(metadata(JUMPS))?, from_ms, to_ms)));
     for (kind, highest) in &survived.ids {
         let name = Ids::metadata(*kind);
         metadata_entries.push(raised(name, stored(name).max(highest + 1) + spare_ids(*kind)));

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use env::sync::{Mutex, MutexGuard};
 use env::{Env, Mono, hesitate, moment, probe};
@@ -19,7 +20,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use crate::cluster_clock::Reading;
 use crate::oracle::{Dispenser, Oracle, Taken};
-use crate::{LeaderClient, SystemRange};
+use crate::{LeaderClient, SystemRange, jumps};
 
 /// The metadata key of the oracle's bound.
 pub(crate) const BOUND: &str = "oracle/bound";
@@ -57,7 +58,9 @@ impl LocalOracle {
     /// Starts a term of leadership. Returns once timestamps are served.
     pub(crate) async fn lead(&self, term: u64, time: Reading) -> KvResult<()> {
         self.follow();
-        let persisted = if env::sabotage("forget_the_bound") { 0 } else { self.range.number(BOUND)? };
+        // An earlier leader may have stored a jump, but not the bound after it.
+        let highest = self.range.number(BOUND)?.max(Timestamp::new(jumps::load(&*self.range)?.end_ms(), 0).0);
+        let persisted = if env::sabotage("forget_the_bound") { 0 } else { highest };
         if persisted > 0 {
             probe!("oracle_moved");
         }
@@ -71,13 +74,9 @@ impl LocalOracle {
         self.persist(term, bound).await
     }
 
-    /// Sets the cluster's time. Timestamps approach it gradually, unless they `may_jump` forward.
-    pub(crate) fn set_time(&self, time: Reading, may_jump: bool) {
+    /// Sets the cluster's time. Timestamps follow it forward at once.
+    pub(crate) fn set_time(&self, time: Reading) {
         *self.time.lock() = time;
-        if may_jump {
-            let (wall_ms, now) = self.clocks();
-            self.lock().jump_to(wall_ms, now);
-        }
     }
 
     pub(crate) fn own_clock(&self) -> Reading {
@@ -198,8 +197,25 @@ impl LocalOracle {
 
     async fn persist(&self, term: u64, bound: u64) -> KvResult<()> {
         let _one_at_a_time = self.persisting.lock().await;
+        self.record_jump(term, bound).await?;
         self.range.raise(term, BOUND, bound).await?;
         self.lock().bound_persisted(term, bound);
+        Ok(())
+    }
+
+    /// Stores the time that the timestamps below the new `bound` leave out, if it is longer than an idle oracle explains.
+    async fn record_jump(&self, term: u64, bound: u64) -> KvResult<()> {
+        let (knobs, last) = (self.env.knobs(), self.range.number(BOUND)?);
+        // The next timestamp is about one window below the bound.
+        let to_ms = Timestamp(bound).unix_ms().saturating_sub(2 * knobs.oracle_window.as_millis() as u64);
+        let from_ms = Timestamp(last).unix_ms() + 1;
+        let length = Duration::from_millis(to_ms.saturating_sub(from_ms));
+        if last == 0 || length < knobs.node_expiry || env::sabotage("age_while_off") {
+            return Ok(());
+        }
+        let record = jumps::encode_with(jumps::load(&*self.range)?, from_ms, to_ms);
+        self.range.put(term, jumps::JUMPS.into(), record).await?;
+        tracing::info!(seconds = length.as_secs(), "timestamps jump to the clocks, after a downtime or a clock step");
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use env::BoxFuture;
 use keyspace::{Timestamp, TxnId};
 use rpc::cluster::{IdKind, TimestampReply};
+use rpc::retention::Jumps;
 
 use crate::TxnResult;
 
@@ -37,6 +38,10 @@ pub trait Oracle: Send + Sync + 'static {
             }
             Ok(())
         })
+    }
+    /// The oracle's latest jumps, up to every timestamp that was issued before this call.
+    fn jumps(&self) -> BoxFuture<'_, TxnResult<Jumps>> {
+        Box::pin(async { Ok(Jumps::default()) })
     }
     /// Tells the oracle that `txn` is about to fetch the commit timestamp of a catalog change. All timestamps are then
     /// marked unsettled until the change is staged or half a second passes (rule 31).

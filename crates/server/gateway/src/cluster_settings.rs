@@ -54,10 +54,13 @@ impl Server {
         (self.settings.values().generation > 0).then(limit)
     }
 
-    /// `cairn.change_stream_retention`.
+    /// How old the position of a stream may be: `cairn.change_stream_retention`, and the oracle's jumps within it.
     pub fn change_stream_retention(&self) -> BoxFuture<'_, SqlResult<Duration>> {
         Box::pin(async move {
-            Ok(Duration::from_secs(self.cluster_values().await?.integer_or_default("cairn.change_stream_retention")))
+            let seconds = self.cluster_values().await?.integer_or_default("cairn.change_stream_retention");
+            let (configured, now) = (Duration::from_secs(seconds), self.config.txn.timestamp().await?.at);
+            let oldest = self.config.txn.oracle().jumps().await?.before(now, configured);
+            Ok(configured.max(Duration::from_millis(now.unix_ms() - oldest.unix_ms())))
         })
     }
 

@@ -5,6 +5,7 @@ use keyspace::TxnId;
 use placement::Placement;
 use rpc::KvError;
 use rpc::cluster::{ClusterReply, ClusterRequest, IdKind};
+use rpc::retention::Jumps;
 use txn::{CatalogTimestamp, Oracle, TxnError, TxnResult};
 
 pub struct ClusterOracle(pub Placement);
@@ -23,6 +24,12 @@ impl Oracle for ClusterOracle {
 
     fn skip(&self, count: usize) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move { self.0.timestamps().skip(count).await.map_err(unavailable) })
+    }
+
+    fn jumps(&self) -> BoxFuture<'_, TxnResult<Jumps>> {
+        Box::pin(
+            async move { Ok(self.0.leader().retention(None).await.map_err(unavailable)?.jumps.unwrap_or_default()) },
+        )
     }
 
     fn announce_catalog_change(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<()>> {

@@ -57,8 +57,10 @@ impl Reader {
             None => bus.node.txn.timestamp().await?.at,
         };
         // A node that was cut off catches up in steps: older snapshots still have the rows that were trimmed since.
+        let is_behind = log::complete_until(self.delivered) < target;
+        let jumps = if is_behind { bus.node.txn.oracle().jumps().await? } else { Default::default() };
         while self.delivered < target {
-            self.deliver_until(target.min(log::complete_until(self.delivered))).await?;
+            self.deliver_until(target.min(log::complete_until(jumps.skip(self.delivered)))).await?;
         }
         Ok(())
     }

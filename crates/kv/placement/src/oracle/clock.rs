@@ -1,16 +1,15 @@
-//! The oracle's physical time, which follows the wall clock cautiously.
+//! The oracle's physical time, which follows the cluster's time of day.
 
 use env::Mono;
 
-/// A new leader ignores a wall clock that is more than this ahead of the persisted bound.
+/// A new leader goes at most this far beyond the persisted bound. Within a term, a clock that is further ahead is ignored.
 const FORWARD_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
 
 /// The year 3000: leaves twelve centuries of 46 bits.
 const LAST_MS: u64 = 32_503_680_000_000;
 
-/// Milliseconds that never decrease, and advance at most an eighth faster than the monotonic clock, so that a wrong
-/// wall clock cannot drag timestamps along. If they are ahead of the wall clock, they advance at half speed until it
-/// catches up. They must keep advancing, because garbage collection depends on them.
+/// Milliseconds that never decrease. If they are ahead of the wall clock, they advance at half speed until it catches up.
+/// They must keep advancing, because garbage collection depends on them.
 #[derive(Clone, Copy, Debug)]
 pub struct PhysicalHint {
     ms: u64,
@@ -30,10 +29,11 @@ impl PhysicalHint {
 
     pub fn advance(&mut self, wall_ms: u64, now: Mono) -> u64 {
         let elapsed_ms = u64::try_from(now.since(self.at).as_millis()).unwrap_or(u64::MAX);
-        let fastest = self.ms.saturating_add(elapsed_ms).saturating_add(elapsed_ms / 8);
+        let steady = self.ms.saturating_add(elapsed_ms);
+        let wanted = if wall_ms.saturating_sub(steady) > FORWARD_MS_MAX { steady } else { wall_ms };
         let slowest = self.ms.saturating_add(elapsed_ms / 2).min(LAST_MS.max(self.ms));
-        let ms = wall_ms.clamp(slowest, fastest.min(LAST_MS).max(slowest));
-        // An eighth of a shorter interval would be lost to rounding.
+        let ms = wanted.min(LAST_MS).max(slowest);
+        // Too much of a shorter interval would be lost to rounding.
         if elapsed_ms >= 8 {
             *self = PhysicalHint { ms, at: now };
         }

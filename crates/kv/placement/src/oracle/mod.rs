@@ -29,7 +29,7 @@
 //!   to `covered`, so a change can only commit above that. After a change is announced (rule 31), responses are
 //!   unsettled and the mark does not advance.
 //! * The wall clock is only a hint. If it is behind, timestamps advance at half the speed of the monotonic clock. If it
-//!   is ahead, they advance at most an eighth faster.
+//!   is ahead, they jump to it, so the caller passes only a time that a majority of the voters has reached.
 //!
 //! [`SystemRange::confirm`]: crate::SystemRange::confirm
 //! [`SystemRange::leads_for_certain`]: crate::SystemRange::leads_for_certain
@@ -159,13 +159,6 @@ impl Oracle {
             }
             State::Serving(serving) if serving.term == term => serving.bound = serving.bound.max(bound),
             State::Follower | State::Syncing(_) | State::Serving(_) => {}
-        }
-    }
-
-    /// Moves the physical time forward to `wall_ms` at once, as the start of a term does.
-    pub fn jump_to(&mut self, wall_ms: u64, now: Mono) {
-        if let State::Serving(Serving { clock, .. }) = &mut self.state {
-            *clock = PhysicalHint::after(clock.advance(wall_ms, now), wall_ms, now);
         }
     }
 

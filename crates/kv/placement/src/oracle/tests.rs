@@ -158,14 +158,15 @@ fn wall_clocks_that_jump_do_no_harm() {
     world.pass(Duration::from_secs(1200));
     assert_eq!(world.timestamps(1).first.unix_ms(), world.wall_ms);
 
-    let before = world.timestamps(1).first;
     world.wall_ms += 3_600_000;
-    world.now = world.now + Duration::from_millis(800);
+    world.pass(Duration::from_millis(800));
     let ahead = world.timestamps(1).first;
-    assert_eq!(ahead.unix_ms(), before.unix_ms() + 900, "ahead: no faster than real time and an eighth");
+    assert_eq!(ahead.unix_ms(), world.wall_ms, "ahead: timestamps follow at once");
 
-    // A new leader ignores a wall clock in the far future.
+    // A wall clock in the far future is ignored, and moves a new leader by at most a year.
     world.wall_ms = u64::MAX;
+    world.now = world.now + Duration::from_millis(800);
+    assert_eq!(world.timestamps(1).first.unix_ms(), ahead.unix_ms() + 800);
     world.oracle.follow();
     let persisted_ms = world.persisted >> Timestamp::COUNTER_BITS;
     world.elect();

@@ -45,21 +45,35 @@ impl Shared {
 
     /// Keeps the oracle at the voters' time until the term ends.
     pub(super) async fn follow_clocks(&self, leading: Arc<Leading>, mut time: Reading) {
-        let mut wrong = BTreeSet::new();
-        // A term that began without enough readings may be behind by as long as the cluster was down.
-        let mut may_jump = true;
+        let (mut wrong, mut previous) = (BTreeSet::new(), time);
         while self.still_leads(&leading) {
             let (voters, readings) = self.read_clocks().await;
             if !self.still_leads(&leading) {
                 return;
             }
-            let of_voters = || voters.iter().map(|voter| readings.get(voter).copied());
-            time = time.median(of_voters(), self.env.now());
-            self.oracle.set_time(time, may_jump);
-            let agreeing = of_voters().flatten().filter(|reading| reading.agrees_with(time)).count();
-            may_jump &= 2 * agreeing <= voters.len() && of_voters().any(|reading| reading.is_none());
+            let median = time.median(voters.iter().map(|voter| readings.get(voter).copied()), self.env.now());
+            // A step forward cannot be undone, so it counts only once a second round has seen it.
+            if median.is_ahead_of(std::mem::replace(&mut previous, median)) {
+                self.env.sleep(self.env.knobs().node_heartbeat).await;
+                continue;
+            }
+            time = median;
+            self.oracle.set_time(time);
             self.report_offsets(time, &readings, &mut wrong);
-            self.env.sleep(self.env.knobs().node_expiry).await;
+            self.until_next_round(time).await;
+            // This raises the bound, so that idle time is not mistaken for a jump.
+            let _the_next_round_retries = self.oracle.timestamps(1).await;
+        }
+    }
+
+    /// The pause is short if this node's clock differs from `time`, because the other clocks may have stepped too.
+    async fn until_next_round(&self, time: Reading) {
+        let (knobs, began) = (self.env.knobs(), self.env.now());
+        loop {
+            self.env.sleep(knobs.node_heartbeat).await;
+            if !time.agrees_with(self.oracle.own_clock()) || self.env.now().since(began) >= knobs.node_expiry {
+                return;
+            }
         }
     }
 

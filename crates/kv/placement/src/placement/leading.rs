@@ -337,10 +337,11 @@ impl Leading {
                 }
             }
             let unread = state.registry.gc_threshold(expired);
+            let jumps = crate::jumps::load(&*shared.range)?;
             ClusterReply::Heartbeat {
                 nodes: state.registry.list(now),
                 sessions_over: state.registry.sessions_over(status.node),
-                gc_threshold: state.protections.publish(unread, next).common_threshold(),
+                gc_threshold: state.protections.allow_for(&jumps).publish(unread, next).common_threshold(),
                 version,
             }
         };

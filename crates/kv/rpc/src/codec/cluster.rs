@@ -5,7 +5,7 @@ use crate::cluster::*;
 use crate::disks::{DiskReport, DiskSpeed, SlowNode, Slowness};
 use crate::forward::{ForwardRequest, ForwardResponse};
 use crate::load::{ClusterLoads, NodeShare, RangeLoad, Work, WorkReport};
-use crate::retention::{Hold, Retention, RetentionRequest, StepRequest, StepStatus};
+use crate::retention::{Hold, Jumps, Retention, RetentionRequest, StepRequest, StepStatus};
 
 wire_enum!(ClusterRequest {
     1 => Timestamps { count },
@@ -98,7 +98,7 @@ wire_enum!(IdKind {
 wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versions });
 wire_struct!(Protection { owner, at, expires });
 wire_protobuf!(ForwardRequest, ForwardResponse);
-wire_protobuf!(Hold, Retention, RetentionRequest, StepRequest, StepStatus);
+wire_protobuf!(Hold, Jumps, Retention, RetentionRequest, StepRequest, StepStatus);
 wire_struct!(Demand { range, gateway, keys });
 wire_struct!(Work { leader, follower, gateways, timestamps });
 wire_struct!(WorkReport { range, span_version, during, work, anchors, ascending });

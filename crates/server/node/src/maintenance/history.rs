@@ -133,8 +133,7 @@ impl History {
         if self.leads_system_range() {
             // A stale setting would destroy history that an operator has just asked for.
             self.sql.load_settings().await?;
-            let up_to =
-                Timestamp::new(now.unix_ms().saturating_sub(self.sql.history_retention().as_millis() as u64), 0);
+            let up_to = self.txn.oracle().jumps().await?.before(now, self.sql.history_retention());
             self.leader.retention(Some(Change::Expire(up_to.0))).await.map_err(TxnError::from)?;
         }
         Ok(())

@@ -9,9 +9,9 @@ use rpc::retention::{Hold, Protect, Retention, RetentionRequest};
 use rpc::{KvError, KvResult, codec};
 
 use super::{Leading, State};
-use crate::SystemRange;
 use crate::placement::Shared;
 use crate::protections::{HOLDS, Protections};
+use crate::{SystemRange, jumps};
 
 /// The metadata key of the timestamp up to which history has expired. No leader publishes a higher GC threshold.
 const EXPIRED: &str = "expired";
@@ -22,7 +22,7 @@ impl Leading {
         let next = shared.oracle.next();
         let mut state = self.state.lock();
         let expired = state.expired_at(shared, next)?;
-        state.protections.publish(expired, next);
+        state.protections.allow_for(&jumps::load(&*shared.range)?).publish(expired, next);
         Ok(())
     }
 
@@ -45,13 +45,21 @@ impl Leading {
         let expired = state.expired_at(shared, now)?;
         let (unread, oldest) = (state.registry.gc_threshold(expired), state.registry.oldest_read());
         let (oldest_read, oldest_reader) = oldest.map_or((now.0, 0), |(at, node)| (at.0, node.0));
-        let published = state.protections.publish(unread, now);
-        Ok(ClusterReply::Retention(Box::new(Retention { expired: expired.0, oldest_reader, oldest_read, ..published })))
+        let jumps = jumps::load(&*shared.range)?;
+        let published = state.protections.allow_for(&jumps).publish(unread, now);
+        Ok(ClusterReply::Retention(Box::new(Retention {
+            expired: expired.0,
+            oldest_reader,
+            oldest_read,
+            jumps: Some(jumps),
+            ..published
+        })))
     }
 
     pub async fn protect(&self, shared: &Shared, hold: Hold, ttl: Duration) -> ClusterResponse {
-        let expires = shared.oracle.timestamps(1).await?.first.0.saturating_add(timestamps_in(ttl));
-        self.change_protections(shared, |protections| protections.begin_hold(Hold { expires, ..hold })).await
+        let now = shared.oracle.timestamps(1).await?.first;
+        let hold = Hold { expires: now.0.saturating_add(timestamps_in(ttl)), as_of_ms: now.unix_ms(), ..hold };
+        self.change_protections(shared, |protections| protections.begin_hold(hold)).await
     }
 
     pub async fn unprotect(&self, shared: &Shared, owner: &str) -> ClusterResponse {
@@ -60,7 +68,7 @@ impl Leading {
 
     pub async fn protections(&self, shared: &Shared) -> ClusterResponse {
         let now = shared.oracle.timestamps(1).await?.first;
-        let holds = self.state.lock().protections.list(now);
+        let holds = self.state.lock().protections.allow_for(&jumps::load(&*shared.range)?).list(now);
         Ok(ClusterReply::Protections { protections: holds.into_iter().map(Protection::from).collect() })
     }
 
@@ -88,10 +96,10 @@ pub(super) fn load(range: &dyn SystemRange) -> KvResult<Protections> {
 impl State {
     /// How far history has expired. Until that is first stored, it is `gc_ttl` before `now`.
     pub(super) fn expired_at(&self, shared: &Shared, now: Timestamp) -> KvResult<Timestamp> {
-        let by_ttl = Timestamp(now.0.saturating_sub(timestamps_in(shared.env.knobs().gc_ttl)));
-        Ok(match shared.range.number(EXPIRED)? {
-            0 => self.fixed_expiry.unwrap_or(by_ttl),
-            stored => Timestamp(stored),
+        Ok(match (shared.range.number(EXPIRED)?, self.fixed_expiry) {
+            (0, Some(fixed)) => fixed,
+            (0, None) => jumps::load(&*shared.range)?.before(now, shared.env.knobs().gc_ttl),
+            (stored, _) => Timestamp(stored),
         })
     }
 
