@@ -10,6 +10,7 @@ mod catalog_changes;
 mod catalog_upgrade;
 mod change_feeds;
 mod clearing;
+mod clock_steps;
 mod cluster;
 mod colocation;
 mod column_cache;

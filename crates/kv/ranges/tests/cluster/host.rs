@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "this is the world outside of the tests")]
 
 use std::cell::Cell;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use env::sync::Mutex;
@@ -20,6 +20,8 @@ pub struct TestHost {
     start: tokio::time::Instant,
     /// The wall clock at `start`.
     pub start_ms: u64,
+    /// The sum of the wall clock's steps since then.
+    pub step_ms: AtomicI64,
     random: Mutex<SmallRng>,
     tasks: Mutex<Vec<AbortHandle>>,
     crashed: AtomicBool,
@@ -33,6 +35,7 @@ impl TestHost {
         TestHost {
             start: tokio::time::Instant::now(),
             start_ms: 1_700_000_000_000,
+            step_ms: AtomicI64::new(0),
             random: Mutex::new(SmallRng::seed_from_u64(seed)),
             tasks: Mutex::default(),
             crashed: AtomicBool::new(false),
@@ -63,7 +66,7 @@ impl Host for TestHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        self.start_ms + self.mono().0 / 1_000_000
+        (self.start_ms + self.mono().0 / 1_000_000).saturating_add_signed(self.step_ms.load(Ordering::SeqCst))
     }
 
     fn random_u64(&self) -> u64 {

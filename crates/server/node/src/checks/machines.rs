@@ -1,6 +1,7 @@
 //! The health checks of the nodes' disks and clocks.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use background::health::{Check, Problem, brief};
@@ -11,6 +12,8 @@ use crate::timeline::Probe;
 
 /// The oracle ignores a clock that is further off.
 const CLOCK_OFFSET_MAX_MS: u64 = 1000;
+/// How far timestamps may be behind the clocks, and ahead of them. A failover puts them seconds ahead, and a recovery a minute.
+const ORACLE_OFFSETS_MS: RangeInclusive<i64> = -2_000..=90_000;
 /// Free space below a tenth of the disk causes no warning if it exceeds both this and the size of the store.
 const AMPLE_BYTES: u64 = 1 << 30;
 
@@ -51,4 +54,16 @@ pub fn wrong_clocks(probes: &BTreeMap<NodeId, Probe>) -> Vec<Problem> {
         Problem { check: Check::Clock, subject: node.to_string(), text }
     };
     offsets.into_iter().filter(|(offset, _)| offset.abs_diff(median) > CLOCK_OFFSET_MAX_MS).map(problem).collect()
+}
+
+/// Reports timestamps whose time differs from that of most clocks. `offset_ms` is relative to this node's clock.
+pub fn wrong_oracle(offset_ms: i64, probes: &BTreeMap<NodeId, Probe>) -> Option<Problem> {
+    let clocks = probes.values().filter_map(|probe| probe.clock_offset_ms);
+    let mut offsets: Vec<i64> = clocks.map(|clock_ms| offset_ms.saturating_sub(clock_ms)).collect();
+    offsets.sort_unstable_by_key(|offset| (!ORACLE_OFFSETS_MS.contains(offset), offset.unsigned_abs()));
+    let offset =
+        *offsets.get(offsets.len().checked_sub(1)? / 2).filter(|offset| !ORACLE_OFFSETS_MS.contains(offset))?;
+    let distance = brief(Duration::from_millis(offset.unsigned_abs()));
+    let text = format!("Timestamps are {distance} {} the clocks.", if offset > 0 { "ahead of" } else { "behind" });
+    Some(Problem { check: Check::Clock, subject: String::new(), text })
 }

@@ -43,6 +43,8 @@ pub struct Findings {
     /// False until the first round has succeeded.
     pub is_known: bool,
     held_history: Option<Problem>,
+    /// The time in the oracle's timestamps minus this node's wall clock.
+    oracle_offset_ms: i64,
     failed_rounds: u32,
 }
 
@@ -82,18 +84,23 @@ impl Checks {
     }
 
     async fn find(&self) -> Option<Findings> {
-        let (sql, previous) = (&self.history.sql, self.findings());
+        let (History { env, sql, .. }, previous) = (&self.history, self.findings());
+        let sent_ms = env.wall_ms();
         // A job or slot exists before its protection, so the protections are listed first.
         let retention = self.history.retention().await.ok()?;
+        let oracle_ms = Timestamp(retention.now).unix_ms();
+        // The timestamp was issued at some moment during the request.
+        let oracle_offset_ms = oracle_ms.wrapping_sub(oracle_ms.max(sent_ms).min(env.wall_ms())).cast_signed();
         let background = background_health(sql, &previous.background).await;
         let background = background.inspect_err(|error| tracing::debug!(%error, "could not check the jobs")).ok()?;
         let age_ms = match retention.common_threshold().unix_ms() {
             0 => 0,
-            threshold_ms => Timestamp(retention.now).unix_ms().saturating_sub(threshold_ms),
+            threshold_ms => oracle_ms.saturating_sub(threshold_ms),
         };
         Some(Findings {
             held_history: held_history(retention, sql.history_retention(), &background),
             history_age: Duration::from_millis(age_ms),
+            oracle_offset_ms,
             background,
             is_known: true,
             failed_rounds: 0,
@@ -106,12 +113,13 @@ impl Checks {
 
     /// The most urgent come first. It sends no message.
     pub fn problems(&self) -> Vec<Problem> {
-        let Findings { background, held_history, failed_rounds, .. } = self.findings();
+        let Findings { background, held_history, oracle_offset_ms, failed_rounds, .. } = self.findings();
         let (mut problems, mut probes) = (background.problems, self.timeline.probes());
         let (live, low) = (self.timeline.live_nodes(), self.history.contact.low_disks());
         probes.retain(|node, _| live.contains(node));
         problems
             .extend(held_history.into_iter().chain(machines::full_disks(&low)).chain(machines::wrong_clocks(&probes)));
+        problems.extend(machines::wrong_oracle(oracle_offset_ms, &probes));
         probes.retain(|node, _| low.iter().all(|(full, _)| full != node));
         problems.extend(probes.iter().filter_map(|(node, probe)| machines::filling_disk(*node, probe)));
         problems.extend(self.history.contact.slow_nodes(self.history.env.now()).into_iter().map(machines::slow_node));
@@ -134,10 +142,9 @@ impl Checks {
 /// Reports the holders that keep history for much longer than `configured`, except for those that are meant to.
 fn held_history(mut retention: Retention, configured: Duration, background: &BackgroundHealth) -> Option<Problem> {
     let tolerated = configured + (5 * configured).clamp(Duration::from_secs(30), Duration::from_secs(3600));
-    let up_to_ms = Timestamp(retention.now).unix_ms().checked_sub(tolerated.as_millis() as u64)?;
     retention
         .holds
         .retain(|it| !jobs::is_lasting_protection(&it.owner) && !background.sound_owners.contains(&it.owner));
-    let text = name_holders(&retention, Timestamp::new(up_to_ms, 0))?;
+    let text = name_holders(&retention, retention.before_now(tolerated))?;
     Some(Problem { check: Check::History, subject: String::new(), text })
 }
