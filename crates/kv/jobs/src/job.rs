@@ -9,6 +9,9 @@ use crate::retry::Retries;
 /// errors.
 const TEXT_BYTES_MAX: usize = 8192;
 
+/// A job is quarantined after this many [crashes](Job::crashes).
+pub(crate) const CRASHES_MAX: u32 = 5;
+
 /// Times are Unix milliseconds of the oracle's clock.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Job {
@@ -28,7 +31,7 @@ pub struct Job {
     pub created_ms: u64,
     #[prost(uint64, optional, tag = "7")]
     pub finished_ms: Option<u64>,
-    /// Set while a recurring job waits for its next run.
+    /// Set while a recurring job waits for its next run, or a quarantined one for its next attempt.
     #[prost(uint64, optional, tag = "8")]
     pub next_run_ms: Option<u64>,
     /// The node that holds the lease.
@@ -149,11 +152,17 @@ impl Job {
     pub fn is_adoptable(&self, now_ms: u64) -> bool {
         let has_work = match self.state() {
             JobState::Running => self.next_run_ms.is_none_or(|next| next <= now_ms),
+            JobState::Paused if self.is_quarantined() => self.next_run_ms.is_some_and(|next| next <= now_ms),
             JobState::Paused => self.is_client_driven,
             JobState::Reverting => true,
             JobState::Succeeded | JobState::Failed | JobState::Canceled => false,
         };
         has_work && self.lease_expires_ms <= now_ms
+    }
+
+    /// True if it is paused because its node kept dying.
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.state() == JobState::Paused && self.crashes >= CRASHES_MAX
     }
 
     pub(crate) fn succeed(&mut self, result: &str, now_ms: u64) {

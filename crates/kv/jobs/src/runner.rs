@@ -2,7 +2,8 @@
 //!
 //! A job that kills its node would kill each node that adopts it. So a runner that takes over an expired lease counts a
 //! crash, and pauses the job at [`CRASHES_MAX`]. The count restarts when a run proves harmless: it stores a checkpoint,
-//! lasts for [`PROBATION`], or loses its lease on a node that stays up.
+//! lasts for [`PROBATION`], or loses its lease on a node that stays up. A job that was paused so gets one more attempt
+//! after [`FIRST_QUARANTINE`], and each further crash doubles that time.
 //!
 //! The other jobs of the node count the same crashes. So a node gives only one job at a time its last attempt.
 
@@ -18,15 +19,16 @@ use keyspace::NodeId;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
 
-use crate::job::{Job, JobState, Lease};
+use crate::job::{CRASHES_MAX, Job, JobState, Lease};
 use crate::retry::{Retries, is_transient};
 use crate::store::{JobUpdate, Jobs};
 
 /// A lease is renewed this many times within its duration.
 const RENEWALS: u32 = 5;
 
-const CRASHES_MAX: u32 = 5;
 const PROBATION: Duration = Duration::from_secs(300);
+const FIRST_QUARANTINE: Duration = Duration::from_secs(15);
+const LONGEST_QUARANTINE: Duration = Duration::from_secs(6 * 3600);
 
 /// The code of one kind of job. Both methods may be dropped at any `await`, and may run again on any node.
 pub trait JobKind: Send + Sync {
@@ -62,6 +64,24 @@ struct LastAttempt {
     error: Option<SqlError>,
 }
 
+/// Keeps a runner from taking leases that have expired only because the oracle's time has jumped.
+#[derive(Default)]
+struct LeaseGrace {
+    polled_ms: Option<u64>,
+    until_ms: u64,
+}
+
+impl LeaseGrace {
+    /// True for one `lease` after a poll that came much later than the one before, so that the holders can renew.
+    fn lasts(&mut self, now_ms: u64, lease: Duration) -> bool {
+        let lease_ms = lease.as_millis() as u64;
+        if self.polled_ms.replace(now_ms).is_some_and(|last_ms| now_ms > last_ms + 2 * lease_ms) {
+            self.until_ms = now_ms + lease_ms;
+        }
+        now_ms < self.until_ms
+    }
+}
+
 impl Drop for Task {
     fn drop(&mut self) {
         self.runner.end_last_attempt(self.job);
@@ -78,9 +98,10 @@ impl Runner {
         let (runner, for_tasks) = (Arc::new(self), stopping.clone());
         let env = &runner.jobs.env;
         let poll = async {
+            let mut grace = LeaseGrace::default();
             loop {
                 env.timeout(env.knobs().node_expiry / 2, runner.jobs.wake.notified()).await;
-                if let Err(error) = runner.poll(&for_tasks).await {
+                if let Err(error) = runner.poll(&mut grace, &for_tasks).await {
                     tracing::debug!(%error, "could not read the jobs table");
                 }
             }
@@ -88,8 +109,11 @@ impl Runner {
         until_stopped(&mut stopping, poll).await;
     }
 
-    async fn poll(self: &Arc<Self>, stopping: &watch::Receiver<bool>) -> SqlResult<()> {
-        let (jobs, now_ms) = self.jobs.active().await?;
+    async fn poll(self: &Arc<Self>, grace: &mut LeaseGrace, stopping: &watch::Receiver<bool>) -> SqlResult<()> {
+        let (mut jobs, now_ms) = self.jobs.active().await?;
+        if grace.lasts(now_ms, self.jobs.env.knobs().node_expiry) {
+            jobs.retain(|job| job.lease_expires_ms == 0);
+        }
         for job in jobs.into_iter().filter(|job| job.is_adoptable(now_ms)) {
             let Some(kind) = self.kinds.get(job.kind.as_str()).cloned() else { continue };
             if !self.jobs.running.lock().insert(job.id) {
@@ -128,15 +152,20 @@ impl Runner {
         if !update.job.is_adoptable(update.now_ms()) {
             return if is_cleared { update.commit().await.map(|_| None) } else { Ok(None) };
         }
-        update.job.crashes += u32::from(!has_run && update.job.node.is_some());
-        if update.job.crashes >= CRASHES_MAX {
+        let has_crashed = !has_run && update.job.node.is_some();
+        update.job.crashes += u32::from(has_crashed);
+        if has_crashed && update.job.crashes >= CRASHES_MAX {
             return quarantine(update).await.map(|()| None);
+        }
+        if update.job.is_quarantined() {
+            update.job.set_state(JobState::Running);
+            update.job.error = None;
         }
         if update.job.is_client_driven && update.job.state() != JobState::Reverting {
             let message = "the client that was running the job has disconnected";
             update.revert(Some(&SqlError::new(sqlstate::CONNECTION_EXCEPTION, message)));
         }
-        if update.job.crashes + 1 == CRASHES_MAX && *self.last_attempt.lock().get_or_insert(id) != id {
+        if update.job.crashes + 1 >= CRASHES_MAX && *self.last_attempt.lock().get_or_insert(id) != id {
             return Ok(None);
         }
         update.job.revoke_lease();
@@ -214,20 +243,24 @@ impl Runner {
     }
 }
 
-/// Pauses a job that has crashed too often. One that was being reverted fails without its cleanup.
+/// Pauses a job that has crashed too often, until its next attempt. One that was being reverted fails without its cleanup.
 async fn quarantine(mut update: JobUpdate) -> SqlResult<()> {
-    let message = format!("the node that ran the job has died {CRASHES_MAX} times in a row");
+    let message = format!("the node that ran the job has died {} times in a row", update.job.crashes);
     let mut error = SqlError::new(sqlstate::CRASH_SHUTDOWN, message);
     update.job.revoke_lease();
     if update.job.state() == JobState::Reverting {
         update.finish(JobState::Failed);
     } else {
         update.job.set_state(JobState::Paused);
-        error = error.with_hint(format!("Remove the cause, and run RESUME JOB {}.", update.job.id));
+        let factor = 2_u32.saturating_pow(update.job.crashes - CRASHES_MAX);
+        let pause = FIRST_QUARANTINE.saturating_mul(factor).min(LONGEST_QUARANTINE);
+        update.job.next_run_ms = Some(update.now_ms() + pause.as_millis() as u64);
+        let hint = format!("It is tried again at growing intervals. PAUSE JOB {} stops that.", update.job.id);
+        error = error.with_hint(hint);
     }
     update.job.error = Some((&error).into());
     let job = update.commit().await?;
-    tracing::error!(job = job.id, kind = job.kind, state = job.state_name(), %error, "a job is no longer run");
+    tracing::error!(job = job.id, kind = job.kind, state = job.state_name(), %error, "a job keeps losing its node");
     Ok(())
 }
 

@@ -272,6 +272,9 @@ impl Jobs {
             (Control::Cancel, _) => update.revert(None),
             (Control::Pause, _) => {
                 job.set_state(JobState::Paused);
+                if job.is_quarantined() {
+                    job.next_run_ms = None;
+                }
                 // A client keeps its lease and waits, because no other process could continue its work.
                 if !job.is_client_driven {
                     job.revoke_lease();
@@ -291,7 +294,8 @@ impl Jobs {
     /// Makes the next run of a recurring job due. Unlike [`Control::Resume`], it leaves a paused job paused.
     pub async fn run_now(&self, id: u64) -> SqlResult<()> {
         self.retry(|| async move {
-            let Some(mut update) = self.lock(id).await? else { return Ok(()) };
+            let update = self.lock(id).await?.filter(|update| !update.job.is_quarantined());
+            let Some(mut update) = update else { return Ok(()) };
             update.job.next_run_ms = None;
             update.commit().await.map(drop)
         })

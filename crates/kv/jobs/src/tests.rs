@@ -27,6 +27,7 @@ const CONFLICTS: &str = "conflicts";
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
     jobs: Jobs,
+    oracle: Arc<fake::FakeOracle>,
     log: Mutex<Vec<String>>,
 }
 
@@ -73,7 +74,11 @@ impl Counter {
                 clock.sleep(Duration::from_millis(100)).await;
             }
         });
-        Arc::new(Counter { jobs: Jobs::new(env, cluster.client(NodeId(1))), log: Mutex::default() })
+        Arc::new(Counter {
+            jobs: Jobs::new(env, cluster.client(NodeId(1))),
+            oracle: cluster.oracle(),
+            log: Mutex::default(),
+        })
     }
 
     /// The node stops when the result is dropped.
@@ -158,20 +163,41 @@ async fn failed_canceled_and_abandoned_jobs_are_reverted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_whose_nodes_keep_dying_is_paused() {
+async fn a_job_whose_nodes_keep_dying_is_paused_for_growing_intervals() {
     let counter = Counter::new();
     let id = counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
+    // Each node dies once it runs the job.
+    let mut pauses = Vec::new();
     for node in 1..=8 {
-        let _node = counter.start_node(node);
-        counter.sleep(10_000).await;
+        let (_node, mut seconds) = (counter.start_node(node), 0);
+        while counter.log.lock().len() < node as usize {
+            counter.sleep(1_000).await;
+            let job = counter.jobs.get(id).await.unwrap();
+            seconds += u32::from(job.state() == JobState::Paused && job.error.unwrap().sqlstate == "57P02");
+        }
+        pauses.push((seconds + 1) / 15);
     }
-    let job = counter.jobs.get(id).await.unwrap();
-    assert_eq!((job.state(), counter.log.lock().len()), (JobState::Paused, 5));
-    assert_eq!(job.error.unwrap().sqlstate, "57P02");
-    let _node = counter.start_node(1);
+    assert_eq!(pauses, [0, 0, 0, 0, 0, 1, 2, 4]);
+
+    let _node = counter.start_node(9);
+    counter.sleep(10_000).await;
+    counter.jobs.control(id, Control::Pause).await.unwrap();
+    counter.sleep(200_000).await;
+    assert_eq!(counter.log.lock().len(), 8, "an operator's pause does not end by itself");
     assert_eq!(counter.jobs.control(id, Control::Resume).await.unwrap().error, None);
     counter.sleep(10_000).await;
-    assert_eq!(counter.log.lock().len(), 6);
+    assert_eq!(counter.log.lock().len(), 9);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_can_renew_its_lease_after_a_jump_of_the_oracle() {
+    let counter = Counter::new();
+    let _node = counter.start_node(1);
+    let job = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await;
+    counter.sleep(3_000).await;
+    counter.oracle.advance_to(Timestamp::new(3_600_000, 0));
+    counter.sleep(4_000).await;
+    assert_eq!(counter.jobs.update(job.lease(), |_| {}).await.unwrap().state(), JobState::Running);
 }
 
 #[tokio::test(start_paused = true)]
@@ -197,7 +223,7 @@ async fn a_job_that_keeps_panicking_is_paused() {
     let counter = Counter::new();
     let _node = counter.start_node(1);
     let id = counter.create(NewJob { details: PANICS.into(), ..NewJob::default() }).await.id;
-    counter.sleep(60_000).await;
+    counter.sleep(40_000).await;
     assert_eq!(counter.jobs.get(id).await.unwrap().state(), JobState::Paused);
 }
 
