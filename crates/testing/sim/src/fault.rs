@@ -24,7 +24,10 @@ pub enum Fault {
     /// An fsync fails: the process must stop.
     FailedSync,
     FullDisk,
+    /// One wall clock steps forward or back by minutes.
     ClockStep,
+    /// All wall clocks step forward by up to days, in some cases while all nodes are off.
+    AllClocksStep,
     MoveLeader,
     /// Moves a replica to a node that has none of that range. It needs more than three nodes.
     MoveReplica,
@@ -81,6 +84,7 @@ impl Fault {
                     | CrashAll
                     | Pause
                     | ClockStep
+                    | AllClocksStep
                     | Split
                     | Merge
                     | SplitOff
@@ -93,7 +97,7 @@ impl Fault {
     }
 
     /// The list from which the next fault is chosen at random. A repeated entry is more likely.
-    pub const ALL: [Fault; 43] = [
+    pub const ALL: [Fault; 45] = [
         Fault::Crash,
         Fault::CrashAll,
         Fault::Pause,
@@ -107,6 +111,8 @@ impl Fault {
         Fault::FailedSync,
         Fault::FullDisk,
         Fault::ClockStep,
+        Fault::AllClocksStep,
+        Fault::AllClocksStep,
         Fault::MoveLeader,
         Fault::Split,
         Fault::Split,

@@ -4,7 +4,7 @@
 //! * **Processes** are paused or seldom scheduled, and restart at new addresses.
 //! * **Links** are cut in one or both directions. Messages are lost, duplicated, replayed and delayed.
 //! * **Disks** sync slowly, stall, fail or fill up, and the engine stalls writes.
-//! * **Clocks** drift by up to 0.5%. Wall clocks differ and step, and one may be wrong by 30 days.
+//! * **Clocks** drift by up to 0.5%. Wall clocks differ and step, alone or all at once, and one may be wrong by 30 days.
 //! * **Ranges** move, split, merge and exchange spans while messages are late.
 //! * **Targeted faults** hit a node when it passes an `env::moment!`.
 
@@ -221,6 +221,13 @@ impl Saboteur {
             Fault::ClockStep => {
                 let by_ms = random.between(0, 1_200_000) as i64 - 600_000;
                 self.cluster.step_wall_clock(node, by_ms);
+            }
+            Fault::AllClocksStep => {
+                let seconds = *random.pick(&[30, 3_600, 60 * 3_600, 60 * 3_600]).expect("there are steps");
+                self.world.step_clocks(Duration::from_secs(seconds));
+                if random.chance(0.3) {
+                    self.crash(&Vec::from_iter(0..self.cluster.len()), random).await;
+                }
             }
             Fault::MoveLeader => self.move_leader(node, random).await,
             Fault::MoveReplica => self.move_replica(node, random).await,

@@ -21,9 +21,6 @@ use crate::processor::Processor;
 use crate::world::{sleep, spawn};
 use crate::{Random, TraceEvent, World};
 
-/// Unix time at the start of each run, in milliseconds.
-pub(crate) const EPOCH_MS: u64 = 1_800_000_000_000;
-
 /// The errors of a host's clocks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ClockFaults {
@@ -322,8 +319,7 @@ impl Host for Handle {
 
     fn wall_ms(&self) -> u64 {
         let offset = self.0.state.lock().clocks.wall_offset_ms;
-        let now = EPOCH_MS + u64::try_from(self.0.elapsed().as_millis()).expect("a run ends within centuries");
-        now.saturating_add_signed(offset)
+        self.0.world.wall_ms().saturating_add_signed(offset)
     }
 
     fn random_u64(&self) -> u64 {

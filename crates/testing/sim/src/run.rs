@@ -10,13 +10,16 @@ use txn::TxnOptions;
 use crate::cluster::SimCluster;
 use crate::faults::{FaultNumber, Saboteur};
 use crate::invariant::{
-    Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_tiling, compare_replicas, gap,
+    Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_oracle_follows, check_tiling,
+    compare_replicas, gap,
 };
 use crate::outage::Outage;
 use crate::report::Counts;
 use crate::rhythm::Rhythm;
 use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
-use crate::workload::{Bank, Catalog, Dropped, Interface, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs};
+use crate::workload::{
+    Bank, Catalog, Dropped, Interface, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs, until_jobs_resume,
+};
 use crate::{Fault, Gateway, Outcome, Random, SimReport, Violation, World};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -332,6 +335,7 @@ impl Run {
             let what = format!("{} clients never come to an end: {}", clients.working(), self.cluster.describe());
             return self.world.violation("healing", what);
         }
+        check_oracle_follows(&self.world, &self.cluster).await;
         self.audit().await;
         self.until_default_replicas().await;
         self.until_cleared().await;
@@ -434,6 +438,7 @@ impl Run {
         self.read_everything(async |node, gateway| {
             self.bank.audit(gateway).await
                 && self.on_call.audit(gateway).await
+                && until_jobs_resume(&self.world, self.cluster.gateways(), node).await
                 && self.read_all(gateway).await
                 && audit_jobs(&self.world, self.cluster.gateways(), node).await
         })

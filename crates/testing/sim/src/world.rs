@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::BuildHasher;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::sync::Mutex;
@@ -40,6 +40,8 @@ struct Inner {
     seed: u64,
     /// True while the points of [`env::buggify!`] are enabled.
     is_wild: AtomicBool,
+    /// The sum of the steps that all wall clocks have made together.
+    clock_steps_ms: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -50,6 +52,9 @@ struct State {
     /// The kinds of faults that have been injected.
     faults: BTreeSet<Fault>,
 }
+
+/// Unix time at the start of each run, in milliseconds.
+const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// One `buggify!` point in this many is enabled.
 const POINTS_SWITCHED_ON: u64 = 2;
@@ -86,6 +91,7 @@ impl World {
                     begin: Instant::now(),
                     seed,
                     is_wild: AtomicBool::new(false),
+                    clock_steps_ms: AtomicU64::new(0),
                     state: Mutex::new(state),
                 }),
             };
@@ -96,6 +102,17 @@ impl World {
     /// The simulated time since the start.
     pub fn elapsed(&self) -> Duration {
         self.inner.begin.elapsed()
+    }
+
+    /// The Unix time that a correct wall clock shows.
+    pub(crate) fn wall_ms(&self) -> u64 {
+        let elapsed_ms = u64::try_from(self.elapsed().as_millis()).expect("a run ends within centuries");
+        EPOCH_MS + elapsed_ms + self.inner.clock_steps_ms.load(Ordering::SeqCst)
+    }
+
+    /// Moves all wall clocks forward, also those of machines that are off.
+    pub(crate) fn step_clocks(&self, by: Duration) {
+        self.inner.clock_steps_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
     /// A separate generator for a part of the simulation. The order of calls matters.

@@ -58,7 +58,7 @@ pub use bank::Bank;
 pub use catalog::Catalog;
 pub use client::Interface;
 pub use dropped::Dropped;
-pub use jobs::audit_jobs;
+pub use jobs::{audit_jobs, until_jobs_resume};
 pub use kind::{History, Kind};
 pub use on_call::OnCall;
 pub use oracle::OracleWatch;

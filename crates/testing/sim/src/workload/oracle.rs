@@ -12,7 +12,6 @@ use super::errors::PermittedErrors;
 use super::{RETRY, Shift};
 use crate::World;
 use crate::gateway::{Gateway, Gateways};
-use crate::host::EPOCH_MS;
 
 const ERRORS: PermittedErrors = PermittedErrors::new("oracle_errors", &[]);
 
@@ -75,7 +74,7 @@ impl OracleWatch {
             let what = format!("node {} was given {received} after {before} had been received", node + 1);
             self.world.violation("oracle_increases", what);
         }
-        if Duration::from_millis(received.unix_ms().saturating_sub(EPOCH_MS)) > self.world.elapsed() + AHEAD_MAX {
+        if Duration::from_millis(received.unix_ms().saturating_sub(self.world.wall_ms())) > AHEAD_MAX {
             self.world
                 .violation("oracle_keeps_time", format!("node {} was given {received}, which is days ahead", node + 1));
         }

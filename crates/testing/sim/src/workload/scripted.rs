@@ -59,15 +59,11 @@ impl Scripted {
         self.run_in(&server, database, rest).await
     }
 
-    /// Returns true if the statement succeeded. After a query that ends with `\gexec`, each text that it has selected is
-    /// run too.
+    /// Returns true if the statement succeeded.
     async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
         let errors = PermittedErrors::new(self.script.name, self.script.errors);
         let Ok(mut client) = SqlClient::connect_to(&self.world, errors, server, database).await else { return false };
-        let result = match text.trim_end().strip_suffix(r"\gexec") {
-            Some(query) => client.run_generated(query).await,
-            None => client.run(text).await,
-        };
+        let result = client.run(text).await;
         client.session.close().await;
         self.state.lock().acknowledged += u64::from(result.is_ok());
         if self.script.checks_catalog {

@@ -105,16 +105,6 @@ impl SqlClient {
         self.query(text).await.map(drop)
     }
 
-    /// Runs each text that `query` selects, by itself.
-    pub async fn run_generated(&mut self, query: &str) -> SqlResult<()> {
-        for value in self.query(query).await?.rows.into_iter().flatten() {
-            if let Datum::Text(text) = value {
-                self.run(&text).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Runs a statement as a driver does, with Bind, Execute and Sync. It is prepared at its first use.
     pub async fn execute_prepared(&mut self, text: &str, parameters: &[Parameter]) -> SqlResult<Response> {
         let mut response = Response::default();

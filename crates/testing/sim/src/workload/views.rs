@@ -29,12 +29,9 @@ const AUDIT: &str = "
     END $$;
     CHECK TABLE by_town, town_sizes";
 
-/// The jobs must move both views, unless the oracle's time stands still because a clock has stepped back. A job is
-/// paused if its node has crashed five times without progress in between, and an operator then resumes it.
+/// The jobs must move both views, unless the oracle's time stands still because a clock has stepped back.
 const FINAL_AUDIT: &str = r"
-    SELECT 'RESUME JOB ' || job_id FROM cairn.incremental_views
-        WHERE state = 'paused' AND error LIKE 'the node that ran the job has died %' \gexec
-    \c cairn DO $$ DECLARE
+    DO $$ DECLARE
         latest timestamptz = (SELECT coalesce(max(as_of_time), '-infinity') FROM cairn.incremental_views);
         first_lag float8 = (SELECT max(lag_seconds) FROM cairn.incremental_views);
     BEGIN
