@@ -15,7 +15,7 @@ use crate::error::unexpected;
 use crate::reuse::WeakCore;
 use crate::route::Sent;
 use crate::state::{Core, Phase};
-use crate::{Conflict, Isolation, Transaction, TxnError, TxnResult};
+use crate::{CommandId, Conflict, Isolation, Transaction, TxnError, TxnResult};
 
 /// The interval at which a committing transaction is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -140,6 +140,16 @@ impl LockHandle {
         let core = self.0.upgrade().filter(|core| !core.is_undated)?;
         let state = core.state.lock();
         (state.phase != Phase::Over).then(|| core.id.start().min(state.timestamps.oldest_read()))
+    }
+
+    /// The transaction's timestamp, if a read above it can make the commit fail: a push then refreshes its reads. One that began
+    /// before `since` counts only if it has written in `spans`.
+    pub fn fragile_timestamp(&self, since: Timestamp, spans: &[Span]) -> Option<Timestamp> {
+        let core = self.0.upgrade().filter(|core| core.tracks_reads() && !core.is_anonymous())?;
+        let state = core.state.lock();
+        let has_written = |span: &Span| state.buffer.may_have_writes_since(span, CommandId::default());
+        let counts = state.phase != Phase::Over && (core.id.start() >= since || spans.iter().any(has_written));
+        counts.then(|| state.timestamps.read().at)
     }
 
     pub fn id(&self) -> Option<TxnId> {

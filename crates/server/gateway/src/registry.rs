@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{FastPaths, Mono};
-use keyspace::{NodeId, Span, Timestamp, TxnId};
+use keyspace::{NodeId, Span, Timestamp, TxnId, table_span};
 use monitor::Totals;
 use monitor::proto::{Database, Session};
 use peers::{
     AdvisoryLockRow, Announcement, OpenTransactions, OwnerRow, SessionCounts, SharedSnapshot, Signal, SnapshotId,
-    TransactionRow,
+    TransactionRow, Writers,
 };
 use session_locks::LockHolders;
 use settings::{Kind, SettingId, Value};
@@ -114,6 +114,14 @@ impl Registry {
         let open = self.all().iter().filter_map(|session| session.open()?.handle.oldest_read()).min();
         let kept = self.kept.lock().iter().filter(|(_, until)| now < *until).map(|(at, _)| *at).min();
         open.into_iter().chain(kept).min()
+    }
+
+    /// The lowest timestamp of these transactions on this node, or [`Timestamp::MAX`].
+    pub fn oldest_writer(&self, writers: &Writers) -> Timestamp {
+        let spans: Vec<Span> = writers.tables.iter().map(|table| table_span(*table)).collect();
+        let clients = self.all().into_iter().filter(|it| !it.is_job && it.database.oid == writers.database);
+        let open = clients.filter_map(|session| session.open()?.handle.fragile_timestamp(writers.since, &spans));
+        open.min().unwrap_or(Timestamp::MAX)
     }
 
     /// Protects `at` from garbage collection for `time`.

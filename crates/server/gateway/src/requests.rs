@@ -9,8 +9,8 @@ use bytes::Bytes;
 use catalog_store::rows::table_lock_span;
 use env::BoxFuture;
 use futures::future::try_join_all;
-use keyspace::{NodeId, Span};
-use peers::{AdvisoryLockRow, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, TransactionRow};
+use keyspace::{NodeId, Span, TableId, Timestamp};
+use peers::{AdvisoryLockRow, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, TransactionRow, Writers};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
@@ -81,6 +81,9 @@ impl Server {
                     _ => PeerResponse::Done,
                 },
                 Some(PeerRequest::IdleViews) => PeerResponse::IdleViews(own_idle_views(self.views())),
+                Some(PeerRequest::OldestWriter(writers)) => {
+                    PeerResponse::OldestWriter(self.sessions.oldest_writer(&writers))
+                }
                 Some(PeerRequest::UserOf(session)) => PeerResponse::User(self.sessions.user_of(session)),
                 Some(PeerRequest::Signal { session, signal }) => {
                     self.sessions.signal(session, signal);
@@ -161,6 +164,18 @@ pub async fn count_sessions(server: &Server, role: Oid, database: Oid) -> Sessio
         }
     }
     all
+}
+
+/// The lowest timestamp of these [`Writers`] on all nodes that respond, or [`Timestamp::MAX`].
+pub async fn oldest_writer(server: &Server, database: Oid, since: Timestamp, tables: Vec<TableId>) -> Timestamp {
+    let writers = Writers { database, since, tables };
+    let mut oldest = server.sessions.oldest_writer(&writers);
+    for response in ask_others(server.views(), &PeerRequest::OldestWriter(writers)).await {
+        if let PeerResponse::OldestWriter(at) = response {
+            oldest = oldest.min(at);
+        }
+    }
+    oldest
 }
 
 /// Another node that has no room for more versions of the catalog, among those that respond.

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use keyspace::encoding::{put_bytes, put_uint, take_bytes, take_uint};
-use keyspace::{Key, NodeId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, TableId, Timestamp, TxnId};
 use txn::{CatalogTimestamp, LockMode};
 use types::Oid;
 
 use crate::messages::{
-    AdvisoryLockRow, Announcement, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal, TransactionRow,
+    AdvisoryLockRow, Announcement, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal,
+    TransactionRow, Writers,
 };
 use crate::shared_snapshot::{SharedSnapshot, SnapshotId};
 
@@ -41,6 +42,11 @@ impl PeerRequest {
                 [role, database].iter().for_each(|oid| put_uint(&mut out, u64::from(oid.0)));
             }
             PeerRequest::CatalogRoom => out.push(23),
+            PeerRequest::OldestWriter(Writers { database, since, tables }) => {
+                out.push(31);
+                [u64::from(database.0), since.0, tables.len() as u64].iter().for_each(|part| put_uint(&mut out, *part));
+                tables.iter().for_each(|table| put_uint(&mut out, table.0));
+            }
             PeerRequest::IdleViews => out.push(30),
             PeerRequest::UserOf(session) => {
                 out.push(6);
@@ -76,6 +82,12 @@ impl PeerRequest {
             20 => PeerRequest::AdvisoryLocks,
             21 => PeerRequest::CountSessions { role: take_oid(&mut rest)?, database: take_oid(&mut rest)? },
             23 => PeerRequest::CatalogRoom,
+            31 => {
+                let (database, since) = (take_oid(&mut rest)?, Timestamp(take_uint(&mut rest)?));
+                let count = take_uint(&mut rest)?;
+                let tables = (0..count).map(|_| take_uint(&mut rest).map(TableId)).collect::<Option<_>>()?;
+                PeerRequest::OldestWriter(Writers { database, since, tables })
+            }
             30 => PeerRequest::IdleViews,
             6 => PeerRequest::UserOf(take_session(&mut rest)?),
             7 => PeerRequest::Signal { session: take_session(&mut rest)?, signal: Signal::Cancel },
@@ -139,6 +151,10 @@ impl PeerResponse {
                     [u64::from(view.0), stored.0, unchanged_until.0].iter().for_each(|it| put_uint(&mut out, *it));
                 }
             }
+            PeerResponse::OldestWriter(at) => {
+                out.push(31);
+                put_uint(&mut out, at.0);
+            }
             PeerResponse::User(user) => {
                 out.push(6);
                 put_uint(&mut out, user.map_or(0, |user| u64::from(user.0) + 1));
@@ -200,6 +216,7 @@ impl PeerResponse {
                 };
                 PeerResponse::IdleViews((0..count).map(|_| idle()).collect::<Option<_>>()?)
             }
+            31 => PeerResponse::OldestWriter(Timestamp(take_uint(&mut rest)?)),
             6 => match take_uint(&mut rest)? {
                 0 => PeerResponse::User(None),
                 user => PeerResponse::User(Some(Oid((user - 1).try_into().ok()?))),
@@ -337,6 +354,7 @@ mod tests {
             PeerRequest::AdvisoryLocks,
             PeerRequest::CatalogRoom,
             PeerRequest::IdleViews,
+            PeerRequest::OldestWriter(Writers { database: Oid(5), since: Timestamp(7), tables: vec![TableId(300)] }),
         ];
         for request in others.into_iter().chain(queries).chain(signals) {
             let bytes = request.encode();
@@ -370,6 +388,7 @@ mod tests {
             PeerResponse::AdvisoryLocks(vec![advisory]),
             PeerResponse::SessionCounts(SessionCounts { of_role: 3, of_database: 300 }),
             PeerResponse::CatalogFull(NodeId(4)),
+            PeerResponse::OldestWriter(Timestamp::MAX),
             PeerResponse::IdleViews(vec![IdleView {
                 view: Oid(7),
                 stored: Timestamp(8),

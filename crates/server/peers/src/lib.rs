@@ -15,7 +15,8 @@ pub use self::cluster::{ClusterView, NodeRow, Operation, PlacementRow, ProcessRo
 pub use self::loads::Loads;
 pub use self::local_node::{BROADCAST_FORMAT, LocalNode};
 pub use self::messages::{
-    AdvisoryLockRow, Announcement, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal, TransactionRow,
+    AdvisoryLockRow, Announcement, IdleView, OwnerRow, PeerRequest, PeerResponse, SessionCounts, Signal,
+    TransactionRow, Writers,
 };
 pub use self::running::{OpenTransactions, RUNNING_FORMAT, Running};
 pub use self::shared_snapshot::{SharedSnapshot, SnapshotId};

@@ -1,6 +1,6 @@
 //! The requests about locks, sessions and snapshots, and their responses.
 
-use keyspace::{Key, NodeId, Timestamp, TxnId};
+use keyspace::{Key, NodeId, TableId, Timestamp, TxnId};
 use txn::LockMode;
 use types::Oid;
 
@@ -43,6 +43,8 @@ pub enum PeerRequest {
     },
     /// An exported snapshot, if its transaction is still open.
     Snapshot(SnapshotId),
+    /// The lowest timestamp of the receiver's transactions that a read of these tables could make fail.
+    OldestWriter(Writers),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,6 +63,17 @@ pub enum PeerResponse {
     User(Option<Oid>),
     /// `None` if the transaction has ended or the snapshot never existed.
     Snapshot(Option<SharedSnapshot>),
+    /// [`Timestamp::MAX`] if there is none.
+    OldestWriter(Timestamp),
+}
+
+/// The SERIALIZABLE transactions of clients in `database` that have written to one of `tables`, and those that began at `since` or
+/// later and still may.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Writers {
+    pub database: Oid,
+    pub since: Timestamp,
+    pub tables: Vec<TableId>,
 }
 
 /// `owner`, of a session on `node`, locks `table` or is about to.

@@ -20,7 +20,7 @@ use crate::owner::login;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_PER_RECONCILE: u32 = 10;
 
-/// The age of a timestamp when it is read. A writer that is still open then has to commit at a later one.
+/// The age of a timestamp when it is read. By then the transactions below it have ended, or their sessions list them.
 const SETTLE: Duration = Duration::from_millis(50);
 
 /// The pauses after a round with changes, and after one without.
@@ -132,6 +132,7 @@ impl JobKind for ViewJobs {
         Box::pin(async move {
             let (env, store) = (&self.server.config.env, &self.service.jobs);
             let mut maintainer = Maintainer::new(&self.server, view_of(job), None);
+            maintainer.spares_writers = true;
             let (mut protected, mut reported) = (Timestamp::ZERO, job.error.clone());
             loop {
                 let began = env.now();

@@ -32,7 +32,12 @@ const INTERVAL_MS_MIN: u64 = 250;
 /// From this lag on, the search for changes may take long, and the job may not have protected their history yet.
 const LONG_LAG_MS: u64 = 5000;
 
+/// How long a view waits for a transaction that has not written to its sources, but still may.
+const WRITER_GRACE_MS: u64 = 10_000;
+
 pub(super) struct Maintainer {
+    /// Rounds stay below the timestamps of open writers, which their reads would otherwise push.
+    pub spares_writers: bool,
     server: Arc<Server>,
     view: Oid,
     lock_timeout: Duration,
@@ -57,7 +62,8 @@ pub(super) enum Round {
 impl Maintainer {
     pub fn new(server: &Arc<Server>, view: Oid, lock_timeout: Option<Duration>) -> Maintainer {
         let lock_timeout = lock_timeout.unwrap_or(LOCK_TIMEOUT);
-        Maintainer { server: server.clone(), view, lock_timeout, session: None, plan: None, interval_ms: u64::MAX }
+        let (server, interval_ms) = (server.clone(), u64::MAX);
+        Maintainer { spares_writers: false, server, view, lock_timeout, session: None, plan: None, interval_ms }
     }
 
     /// The relations that the last round has read.
@@ -125,7 +131,7 @@ impl Maintainer {
     async fn apply_changes(
         &mut self,
         session: &JobSession,
-        until: CatalogTimestamp,
+        mut until: CatalogTimestamp,
         idle_lag: Duration,
     ) -> SqlResult<Round> {
         let (ctx, server) = (session.executor().await?, self.server.clone());
@@ -141,11 +147,20 @@ impl Maintainer {
         if after >= until.at {
             return Ok(Round::Done { progress, had_changes: false });
         }
+        let old = self.plan_at(&ctx, &view, after, until).await?;
+        if self.spares_writers {
+            let since = Timestamp::new(until.at.unix_ms().saturating_sub(WRITER_GRACE_MS), 0);
+            let tables = old.circuit.sources.iter().filter_map(|source| source.storage()).collect();
+            let oldest = gateway::requests::oldest_writer(&server, view.database, since, tables).await;
+            until.at = until.at.min(Timestamp(oldest.0.saturating_sub(1)));
+            if until.at <= after {
+                return Ok(Round::Done { progress, had_changes: false });
+            }
+        }
         let lag_ms = until.at.unix_ms() - after.unix_ms();
         let at =
             if lag_ms > self.interval_ms { Timestamp::new(after.unix_ms() + self.interval_ms, 0) } else { until.at };
         let limit_ms = self.interval_ms;
-        let old = self.plan_at(&ctx, &view, after, until).await?;
         let new = self.plan_at(&ctx, &view, at, until).await?;
         if !progress.fits(&old.circuit)
             || old.circuit.signature != new.circuit.signature
