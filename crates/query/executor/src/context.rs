@@ -241,6 +241,14 @@ impl Context {
         context
     }
 
+    /// The same statement, in which the input `now` or `today` fails.
+    pub(crate) fn without_clock(&self) -> Context {
+        let mut context = self.with_catalog(self.shared.catalog.clone());
+        let shared = Arc::get_mut(&mut context.shared).expect("the context is new");
+        (shared.transaction_time, shared.is_schema_change) = (types::NO_CLOCK, self.shared.is_schema_change);
+        context
+    }
+
     /// The name of a table's schema, for errors.
     pub fn schema_of(&self, table: &TableDescriptor) -> &str {
         self.shared.catalog.schema_by_oid(table.schema).map_or("", |schema| &schema.name)

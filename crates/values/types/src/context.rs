@@ -11,6 +11,9 @@ use crate::{
 };
 use sqlstate::{SqlError, SqlResult};
 
+/// The transaction time of a computation whose result must not depend on the clock. The input `now` or `today` then fails.
+pub const NO_CLOCK: i64 = -1;
+
 /// All parts are borrowed, so it is cheap to create.
 #[derive(Clone, Copy)]
 pub struct EvalContext<'a> {

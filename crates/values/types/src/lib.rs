@@ -71,7 +71,9 @@ pub use builtin::{aggregates, casts, extensions, operators, procs, text_search};
 pub use capabilities::Capabilities;
 pub use compare::{compare, compare_floats, compare_timetz, same_group, without_padding};
 pub use composite_layout::CompositeLayout;
-pub use context::{ByteaOutput, Environment, EvalContext, NoEnvironment, PushedDown, Settings, WithDefinitions};
+pub use context::{
+    ByteaOutput, Environment, EvalContext, NO_CLOCK, NoEnvironment, PushedDown, Settings, WithDefinitions,
+};
 pub use custom::CustomValue;
 pub use datetime::arithmetic::timestamptz_plus_interval;
 pub use datetime::{

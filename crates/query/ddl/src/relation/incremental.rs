@@ -1,6 +1,7 @@
 //! The parameter `refresh` of a materialized view, and the computation of a view for which it is `incremental`.
 
 use catalog::{RelationKind, Table, TableUse, TableUses};
+use keyspace::cluster_version::V9;
 use keyspace::table_span;
 use planner::optimise::incremental::Circuit;
 use sqlstate::{Notice, SqlError, SqlResult};
@@ -26,7 +27,12 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
             // A restore defines a view before its sources are populated and its owner has privileges.
             let bound = planner::bind::bind_stored_definition(query, editor.binder().environment())?;
             let cancellation = || editor.cx.check_cancellation();
-            Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
+            let circuit = Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
+            if circuit.needs_version_9 && editor.cx.txn.cluster_version() < V9 {
+                let message = format!("maintaining this query incrementally requires cluster version {V9}");
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                    .with_hint("Upgrade all nodes first, or use refresh = 'manual'."));
+            }
         }
     }
     Ok(())

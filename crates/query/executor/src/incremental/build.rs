@@ -3,6 +3,7 @@
 use catalog::Table;
 use env::BoxFuture;
 use keyspace::Timestamp;
+use keyspace::cluster_version::V9;
 use planner::optimise::incremental::{Circuit, Grouping, Mapping, Step, StepKind};
 use sqlstate::SqlResult;
 use txn::Isolation;
@@ -24,7 +25,7 @@ pub fn build<'a>(
 ) -> BoxFuture<'a, SqlResult<u64>> {
     Box::pin(async move {
         let at = read_timestamp(ctx);
-        let count = fill(&Build { ctx, view, circuit }, &circuit.root, &Consumer::View).await?;
+        let count = fill(&Build { ctx: &ctx.without_clock(), view, circuit }, &circuit.root, &Consumer::View).await?;
         let has_private_rows = circuit
             .sources
             .iter()
@@ -65,7 +66,9 @@ fn fill<'a>(build: &'a Build<'a>, step: &'a Step, consumer: &'a Consumer<'a>) ->
         let (is_wanted, mut count) = (!matches!(consumer, Consumer::Nothing), 0);
         match &step.kind {
             StepKind::Group(grouping) => {
-                fill(build, &step.inputs[0], &Consumer::Groups(grouping)).await?;
+                if !build.load_groups(step, grouping).await? {
+                    fill(build, &step.inputs[0], &Consumer::Groups(grouping)).await?;
+                }
                 if is_wanted {
                     count = build.pass_groups(grouping, consumer).await?;
                 }
@@ -78,7 +81,12 @@ fn fill<'a>(build: &'a Build<'a>, step: &'a Step, consumer: &'a Consumer<'a>) ->
                     count += fill(build, input, consumer).await?;
                 }
             }
-            StepKind::Source(_) | StepKind::Map(_) | StepKind::Union | StepKind::Join(_) => {
+            StepKind::Source(_)
+            | StepKind::Map(_)
+            | StepKind::Union
+            | StepKind::Join(_)
+            | StepKind::PerGroup
+            | StepKind::PerRow(_) => {
                 for input in &step.inputs {
                     fill(build, input, &Consumer::Nothing).await?;
                 }
@@ -100,6 +108,17 @@ impl Build<'_> {
             count += self.pass(rows, consumer).await?;
         }
         Ok(count)
+    }
+
+    /// Fills the state of a grouping from a query that aggregates, and returns true, if there is one.
+    async fn load_groups(&self, step: &Step, grouping: &Grouping) -> SqlResult<bool> {
+        let is_allowed = self.ctx.fast_paths().are_enabled() && self.ctx.txn().cluster_version() >= V9;
+        let Some(query) = self.circuit.partial_groups(step, grouping).filter(|_| is_allowed) else { return Ok(false) };
+        let mut cursor = Cursor::open(self.ctx, query)?;
+        while let Some(parts) = cursor.next_rows().await? {
+            Groups::new(self.ctx, self.view, grouping).load(parts).await?;
+        }
+        Ok(true)
     }
 
     async fn pass_groups(&self, grouping: &Grouping, consumer: &Consumer<'_>) -> SqlResult<u64> {

@@ -31,6 +31,15 @@ pub(super) struct FoldState {
 impl FoldState {
     /// Adds so many copies of a value that is not NULL to a count, sum or average.
     pub fn add(&mut self, kind: FoldKind, value: &Datum, weight: i64) -> SqlResult<()> {
+        self.add_multiple(kind, value, weight, weight)
+    }
+
+    /// Adds `count` values of one class, given their sum.
+    pub fn add_sum(&mut self, kind: FoldKind, sum: &Datum, count: i64) -> SqlResult<()> {
+        self.add_multiple(kind, sum, 1, count)
+    }
+
+    fn add_multiple(&mut self, kind: FoldKind, value: &Datum, factor: i64, weight: i64) -> SqlResult<()> {
         let (class, parts) = if kind == FoldKind::Count { (0, Vec::new()) } else { classify(value)? };
         let count = self.counts.entry(class).or_default();
         *count += weight;
@@ -40,7 +49,7 @@ impl FoldState {
         }
         self.totals.resize(self.totals.len().max(parts.len()), Numeric::ZERO);
         for (total, part) in self.totals.iter_mut().zip(parts) {
-            *total = total.add(&part.mul(&Numeric::from(weight))?)?;
+            *total = total.add(&part.mul(&Numeric::from(factor))?)?;
         }
         Ok(())
     }

@@ -2,7 +2,8 @@
 //!
 //! A change costs one read and one write of its group, whatever the group's size. For `min`, `max` and DISTINCT aggregates the
 //! group also counts each value under a key of its own. Those of `min` and `max` are in the order of the values, so the
-//! successor of a removed extreme is one short scan away.
+//! successor of a removed extreme is one short scan away. Storing those would be most of the work of a build, so a built group counts
+//! them only from the round in which it first loses an extreme. That round reads the group's rows.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,8 @@ use types::{Datum, Row, SqlType, stored};
 
 use super::bag::{Bag, ENTRY_BYTES, identity};
 use super::fold::FoldState;
+use super::reader::{Cursor, Reader};
+use super::recompute::key_values;
 use super::spellings::Spellings;
 use super::state::{self, HASH_BYTES, Section, group_hash, take_value, with_hash};
 use crate::Context;
@@ -45,6 +48,8 @@ struct Group {
     folds: Vec<FoldState>,
     /// The counted values that have several spellings, and whose spelling a result may show.
     ambiguous_values: i64,
+    /// The values of its `min` and `max` are stored. Only cluster version 9 has groups without them.
+    has_values: bool,
 }
 
 /// A change of the number of times that a group has a value.
@@ -63,9 +68,40 @@ impl<'a> Groups<'a> {
         Groups { ctx, grouping, key_types, groups, values, ambiguous: Key::from(ambiguous), held: ctx.reservation() }
     }
 
-    /// Applies a delta of the input, and adds that of the result to `output`.
-    pub async fn update(&mut self, input: &Bag, mut output: Option<&mut Bag>) -> SqlResult<()> {
+    /// Adds the rows of [`Circuit::partial_groups`](planner::optimise::incremental::Circuit::partial_groups) to the groups.
+    pub async fn load(&self, parts: Vec<Row>) -> SqlResult<()> {
+        let (width, folds) = (self.key_types.len(), &self.grouping.folds);
+        let count_of = |count: &Datum| if let Datum::Int8(count) = count { *count } else { 0 };
+        let mut by_group: BTreeMap<Key, Vec<Row>> = BTreeMap::new();
+        for part in parts.into_iter().filter(|part| count_of(&part[width]) > 0) {
+            let key = with_hash(&self.groups, group_hash(&part[..width], &self.key_types));
+            by_group.entry(key).or_default().push(part);
+        }
+        let keys: Vec<Key> = by_group.keys().cloned().collect();
+        let found = state::get(self.ctx, &keys).await?;
+        for ((key, parts), stored) in by_group.into_iter().zip(found) {
+            self.ctx.step().await?;
+            let mut group = self.decode(stored.as_deref())?;
+            group.has_values = !folds.iter().any(|fold| fold.kind.is_extreme());
+            for part in parts {
+                group.spellings.add(identity(&part[..width]), count_of(&part[width]));
+                for ((fold, folded), pair) in folds.iter().zip(&mut group.folds).zip(part[width + 1..].chunks(2)) {
+                    match count_of(&pair[0]) {
+                        0 => {}
+                        _ if fold.kind.is_extreme() => keep_extreme(&mut folded.extreme, pair[1].clone(), fold),
+                        count => folded.add_sum(fold.kind, &pair[1], count)?,
+                    }
+                }
+            }
+            state::put(self.ctx, key, group.encode())?;
+        }
+        Ok(())
+    }
+
+    /// Applies a delta of the input. A round passes the operator at the new timestamp, and a bag for the delta of the result.
+    pub async fn update(&mut self, input: &Bag, round: Option<(&Reader<'_>, &Step, &mut Bag)>) -> SqlResult<()> {
         let (ctx, grouping) = (self.ctx, self.grouping);
+        let (source, mut output) = round.map(|(reader, step, output)| ((reader, step), output)).unzip();
         let mut members: BTreeMap<u128, Vec<(Vec<u8>, &Row, i64)>> = BTreeMap::new();
         for (row, weight) in input.entries() {
             ctx.step().await?;
@@ -77,22 +113,45 @@ impl<'a> Groups<'a> {
         let keys: Vec<Key> = members.keys().map(|hash| with_hash(&self.groups, *hash)).collect();
         let found = state::get(ctx, &keys).await?;
         let (mut changed, mut values) = (Vec::with_capacity(keys.len()), BTreeMap::new());
-        for ((hash, rows), stored) in members.into_iter().zip(found) {
+        let mut stale: Vec<(usize, &Row)> = Vec::new();
+        for ((hash, mut rows), stored) in members.into_iter().zip(found) {
             self.held.grow(ENTRY_BYTES * (1 + grouping.folds.len()) + stored.as_ref().map_or(0, |it| it.len()))?;
             let mut group = self.decode(stored.as_deref())?;
             if let Some(output) = &mut output {
                 self.require_certain(&group)?;
                 self.add_result(&group, -1, output)?;
             }
-            let mut delta = Spellings::default();
+            // Removals go first, so that an added value can replace a lost extreme.
+            rows.sort_by_key(|(_, _, weight)| *weight > 0);
+            let (mut delta, mut lost, member) = (Spellings::default(), BTreeSet::new(), rows[0].1);
             for (spelling, row, weight) in rows {
                 delta.add(spelling, weight);
-                self.add_row((changed.len(), hash), &mut group, row, weight, &mut values).await?;
+                for (number, value) in self.arguments(row, false).await? {
+                    let (fold, folded) = (&grouping.folds[number], &mut group.folds[number]);
+                    if fold.is_distinct || fold.kind.is_extreme() && group.has_values {
+                        self.note_value((changed.len(), hash), number, value, weight, &mut values)?;
+                    } else if !fold.kind.is_extreme() {
+                        folded.add(fold.kind, &value, weight)?;
+                    } else if weight > 0 && is_as_extreme(&value, &folded.extreme, fold) {
+                        folded.extreme = value;
+                        lost.remove(&number);
+                    } else if is_as_extreme(&value, &folded.extreme, fold) {
+                        lost.insert(number);
+                    }
+                }
             }
             group.spellings.apply(delta)?;
+            if !lost.is_empty() {
+                group.folds.iter_mut().for_each(|folded| folded.extreme = Datum::Null);
+                group.has_values = true;
+                stale.extend((!group.spellings.is_empty()).then_some((changed.len(), member)));
+            }
             changed.push((hash, group));
         }
         self.update_values(&mut changed, values).await?;
+        if let Some((reader, step)) = source.filter(|_| !stale.is_empty()) {
+            self.read_values(reader, step, &mut changed, &stale).await?;
+        }
         let mut has_ambiguous = false;
         for (key, (_, group)) in keys.into_iter().zip(changed) {
             ctx.step().await?;
@@ -128,36 +187,69 @@ impl<'a> Groups<'a> {
         self.add_result(&self.decode(stored)?, 1, output)
     }
 
-    /// Passes a row to the aggregates of its group. For those that count their values, it only notes the change in `values`.
-    async fn add_row(
-        &mut self,
-        (position, hash): (usize, u128),
-        group: &mut Group,
-        row: &[Datum],
-        weight: i64,
-        values: &mut BTreeMap<Key, ValueChange>,
-    ) -> SqlResult<()> {
-        let (ctx, grouping) = (self.ctx, self.grouping);
+    /// The values that a row passes to the aggregates of its group, by their positions.
+    async fn arguments(&self, row: &[Datum], only_extremes: bool) -> SqlResult<Vec<(usize, Datum)>> {
+        let (ctx, mut arguments) = (self.ctx, Vec::new());
         ctx.step().await?;
-        for (number, fold) in grouping.folds.iter().enumerate() {
+        for (number, fold) in self.grouping.folds.iter().enumerate() {
+            if only_extremes && !fold.kind.is_extreme() {
+                continue;
+            }
             if let Some(filter) = &fold.filter
                 && !ctx.holds(filter, row).await?
             {
                 continue;
             }
             let value = ctx.value(&fold.argument, row).await?;
-            if value.is_null() {
-                continue;
+            if !value.is_null() {
+                arguments.push((number, value));
             }
-            if fold.is_distinct || fold.kind.is_extreme() {
-                let key = value_key(self.values_of(hash, number), fold, &value);
-                let spelling = identity(&[value]);
-                self.held.grow(NODE_BYTES + ENTRY_BYTES + key.len() + spelling.len())?;
-                let unchanged = ValueChange { group: position, fold: number, delta: Spellings::default() };
-                values.entry(key).or_insert(unchanged).delta.add(spelling, weight);
-            } else {
-                group.folds[number].add(fold.kind, &value, weight)?;
+        }
+        Ok(arguments)
+    }
+
+    /// Notes a change of the count of a value for [`Groups::update_values`].
+    fn note_value(
+        &mut self,
+        (position, hash): (usize, u128),
+        number: usize,
+        value: Datum,
+        weight: i64,
+        values: &mut BTreeMap<Key, ValueChange>,
+    ) -> SqlResult<()> {
+        let key = value_key(self.values_of(hash, number), &self.grouping.folds[number], &value);
+        let spelling = identity(&[value]);
+        self.held.grow(NODE_BYTES + ENTRY_BYTES + key.len() + spelling.len())?;
+        let unchanged = ValueChange { group: position, fold: number, delta: Spellings::default() };
+        values.entry(key).or_insert(unchanged).delta.add(spelling, weight);
+        Ok(())
+    }
+
+    /// Counts the values of `min` and `max` in the `stale` groups, of which it gets the positions and one row each.
+    async fn read_values(
+        &mut self,
+        reader: &Reader<'_>,
+        step: &Step,
+        groups: &mut [(u128, Group)],
+        stale: &[(usize, &Row)],
+    ) -> SqlResult<()> {
+        let (ctx, grouping) = (self.ctx, self.grouping);
+        let (positions, members): (BTreeMap<u128, usize>, Vec<&Row>) =
+            stale.iter().map(|(position, row)| ((groups[*position].0, *position), *row)).unzip();
+        let wanted = key_values(ctx, &step.group_keys(), &members).await?;
+        let mut cursor = Cursor::open(&reader.ctx, reader.circuit.group_members(step, &wanted))?;
+        while let Some(rows) = cursor.next_rows().await? {
+            let (held_before, mut values) = (self.held.bytes(), BTreeMap::new());
+            for row in rows {
+                let hash = group_hash(&ctx.compute(&grouping.keys, &row).await?, &self.key_types);
+                let Some(position) = positions.get(&hash).copied() else { continue };
+                for (number, value) in self.arguments(&row, true).await? {
+                    self.note_value((position, hash), number, value, 1, &mut values)?;
+                }
             }
+            self.update_values(groups, values).await?;
+            let batch_bytes = self.held.bytes() - held_before;
+            self.held.shrink(batch_bytes);
         }
         Ok(())
     }
@@ -253,6 +345,7 @@ impl<'a> Groups<'a> {
                 spellings: Spellings::default(),
                 folds: vec![FoldState::default(); folds.len()],
                 ambiguous_values: 0,
+                has_values: true,
             });
         };
         let spellings = Spellings::take(&mut input)?;
@@ -260,7 +353,8 @@ impl<'a> Groups<'a> {
             .iter()
             .map(|fold| FoldState::take(&mut input, |input| take_value(self.ctx, input, fold.ty)))
             .collect::<SqlResult<_>>()?;
-        Ok(Group { spellings, folds, ambiguous_values: stored::take_int(&mut input)? })
+        let ambiguous_values = stored::take_int(&mut input)?;
+        Ok(Group { spellings, folds, ambiguous_values, has_values: input.is_empty() })
     }
 
     fn decode_value(&self, mut input: &[u8], fold: &Fold) -> SqlResult<Datum> {
@@ -279,11 +373,14 @@ impl Group {
         let mut out = self.spellings.encode()?;
         self.folds.iter().for_each(|fold| fold.put(&mut out));
         stored::put_int(&mut out, self.ambiguous_values);
+        if !self.has_values {
+            out.push(1);
+        }
         Some(out)
     }
 }
 
-/// Fails if a query of `input`, which is an input of a join, may return an ambiguous group.
+/// Fails if a query of `input`, whose rows an operator looks up, may return an ambiguous group.
 pub(super) async fn require_certain_lookups(ctx: &Context, view: &TableDescriptor, input: &Step) -> SqlResult<()> {
     let (mut pending, mut keys) = (vec![input], Vec::new());
     while let Some(step) = pending.pop() {
@@ -318,8 +415,12 @@ fn value_key(mut prefix: Vec<u8>, fold: &Fold, value: &Datum) -> Key {
 
 /// An equal value replaces the extreme, whose own spelling may be gone.
 fn keep_extreme(extreme: &mut Datum, value: Datum, fold: &Fold) {
-    let worse = if fold.kind == FoldKind::Min { Ordering::Greater } else { Ordering::Less };
-    if extreme.is_null() || types::compare(&value, extreme, fold.argument.ty()) != worse {
+    if is_as_extreme(&value, extreme, fold) {
         *extreme = value;
     }
+}
+
+fn is_as_extreme(value: &Datum, extreme: &Datum, fold: &Fold) -> bool {
+    let worse = if fold.kind == FoldKind::Min { Ordering::Greater } else { Ordering::Less };
+    extreme.is_null() || types::compare(value, extreme, fold.argument.ty()) != worse
 }

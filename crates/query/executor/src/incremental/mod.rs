@@ -14,6 +14,9 @@
 //! in memory. With triggers, writers would conflict on groups. Stored inputs of joins would copy each source for each
 //! view.
 //!
+//! Any other operator, such as `array_agg`, a window or a subquery, runs at both timestamps for the groups or rows that a change
+//! concerns.
+//!
 //! The job runs the whole query again after:
 //!
 //! * a truncation or rewrite of a source, or a change of its partitions or children, if that concerns more than 100,000
@@ -40,6 +43,7 @@ mod groups;
 mod join;
 mod progress;
 mod reader;
+mod recompute;
 mod round;
 mod row_changes;
 mod rows;

@@ -43,7 +43,7 @@ impl ViewPlan {
         let fast_paths = ctx.fast_paths().clone();
         let txn =
             client.begin(TxnOptions { as_of: Some(at), read_only: true, fast_paths, ..TxnOptions::default() }).await?;
-        Ok(Reader { ctx: ctx.reading_through(txn, self.catalog.clone()), circuit: &self.circuit })
+        Ok(Reader { ctx: ctx.without_clock().reading_through(txn, self.catalog.clone()), circuit: &self.circuit })
     }
 }
 

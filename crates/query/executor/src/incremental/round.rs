@@ -8,7 +8,8 @@ use sqlstate::SqlResult;
 use super::bag::Bag;
 use super::groups::{Groups, require_certain_lookups};
 use super::join::{self, JoinAt};
-use super::reader::Reader;
+use super::reader::{Reader, SIGNS};
+use super::recompute::StepAt;
 use super::row_changes::RowChanges;
 use super::{rows, source};
 use crate::Context;
@@ -23,7 +24,7 @@ pub fn apply<'a>(
     Box::pin(async move {
         let (old, new) = (readers[0].circuit, readers[1].circuit);
         assert!(old.signature == new.signature, "both timestamps have the same operators");
-        let round = Round { ctx, view, readers, changes };
+        let round = Round { ctx: &ctx.without_clock(), view, readers, changes };
         let delta = delta_of(&round, &old.root, &new.root).await?;
         rows::store(ctx, view, new.key.as_deref(), &delta, false).await
     })
@@ -53,7 +54,17 @@ fn delta_of<'a>(round: &'a Round<'a>, old: &'a Step, new: &'a Step) -> BoxFuture
             (_, StepKind::Map(mapping)) => delta = inputs[0].map(ctx, mapping).await?,
             (_, StepKind::Union) => inputs.iter().try_for_each(|input| delta.add_all(input, 1))?,
             (_, StepKind::Group(grouping)) => {
-                Groups::new(ctx, round.view, grouping).update(&inputs[0], Some(&mut delta)).await?;
+                Groups::new(ctx, round.view, grouping).update(&inputs[0], Some((now, new, &mut delta))).await?;
+            }
+            (_, StepKind::PerGroup | StepKind::PerRow(_)) => {
+                require_certain_lookups(ctx, round.view, new).await?;
+                for (reader, step, sign) in [(then, old, SIGNS[0]), (now, new, SIGNS[1])] {
+                    let at = StepAt { reader, step, sign };
+                    match &step.kind {
+                        StepKind::PerRow(links) => at.add_rows(links, &inputs, &mut delta).await?,
+                        _ => at.add_groups(&inputs[0], &mut delta).await?,
+                    }
+                }
             }
             (StepKind::Join(old_join), StepKind::Join(new_join)) => {
                 let joins = [

@@ -135,7 +135,7 @@ impl Node {
         in_from.iter().chain(in_select.iter().filter_map(SetExpr::call))
     }
 
-    pub(super) fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
+    pub(crate) fn aggregates(&self) -> impl Iterator<Item = &Aggregate> {
         let (grouped, windowed) = match self {
             Node::Aggregate { aggregates, .. } => (&aggregates[..], &[][..]),
             Node::Window { calls, .. } => (&[][..], &calls[..]),

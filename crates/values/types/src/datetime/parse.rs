@@ -8,7 +8,7 @@ use super::calendar::{days_in_month, is_leap};
 use super::iso::{iso_date, iso_timestamp};
 use super::tokens::{Word, date_word};
 use super::*;
-use crate::EvalContext;
+use crate::{EvalContext, NO_CLOCK};
 use sqlstate::SqlResult;
 
 /// One piece of the text.
@@ -541,6 +541,10 @@ impl<'a> Reader<'a> {
                 self.mark(part::DAYLIGHT)?;
                 let offset = self.offset.as_mut().ok_or(Fault::Format)?;
                 *offset += 3600;
+            }
+            Word::Now | Word::Today | Word::Tomorrow | Word::Yesterday if self.ctx.transaction_time == NO_CLOCK => {
+                let message = format!("date/time value \"{text}\" cannot be used in an incremental materialized view");
+                return Err(Trouble::Error(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)));
             }
             Word::Now => {
                 self.mark(part::DATE | part::TIME | part::ZONE)?;

@@ -1,6 +1,6 @@
 //! Facts that passes derive from logical plans and their expressions.
 
-mod datetimes;
+pub mod datetimes;
 mod distribution;
 pub mod estimate;
 pub mod fit;

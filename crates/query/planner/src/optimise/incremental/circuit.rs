@@ -25,6 +25,8 @@ pub struct Circuit {
     pub is_approximate: bool,
     /// The definitions of the row types whose values its operators pass on.
     pub row_types: BTreeSet<String>,
+    /// Nodes of cluster version 8 cannot maintain it.
+    pub needs_version_9: bool,
     pub(super) definitions: UsedDefinitions,
     pub(super) slots: usize,
     /// No plan of the circuit has a column id from this one on.
@@ -48,9 +50,24 @@ pub enum StepKind {
     Union,
     Join(JoinStep),
     Group(Grouping),
+    /// An operator without a state that treats [groups](Step::group_keys) of rows independently: a window, DISTINCT ON, LIMIT, or
+    /// an aggregation that is no [`Grouping`].
+    PerGroup,
+    /// A subquery or a set-returning function, which is computed for each row of the first input. Each other input has a link.
+    PerRow(Vec<SubqueryLink>),
 }
 
-/// A table, a partition or a list of constant rows, with the filters and projections above it.
+/// Tells which outer rows can see a row of a part of their subquery.
+pub struct SubqueryLink {
+    /// The columns of the part that the condition reads.
+    pub keys: Vec<usize>,
+    /// The columns that stand for these in the condition, without rows.
+    pub(super) list: Plan,
+    /// It refers to columns by id. Without it, all outer rows see all rows.
+    pub(super) condition: Option<Expr>,
+}
+
+/// A table, a partition or constant rows, with the filters and projections above it.
 pub struct Member {
     /// `None` for constant rows.
     pub read: Option<TableRead>,
@@ -93,7 +110,7 @@ pub struct Grouping {
     pub folds: Vec<Fold>,
     /// There is one group, even for an empty input.
     pub is_global: bool,
-    /// It is below a join, which also computes its rows by queries.
+    /// It is below a join or another operator that also computes its rows by queries.
     pub is_joined: bool,
 }
 
@@ -121,6 +138,12 @@ impl Step {
     /// Whether this operator or one below it stores groups.
     pub fn has_state(&self) -> bool {
         matches!(self.kind, StepKind::Group(_)) || self.inputs.iter().any(Step::has_state)
+    }
+}
+
+impl SubqueryLink {
+    pub fn concerns_all_rows(&self) -> bool {
+        self.condition.is_none()
     }
 }
 

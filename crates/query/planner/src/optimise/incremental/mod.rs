@@ -6,13 +6,19 @@
 
 mod circuit;
 mod compile;
+mod constancy;
 mod cross_joins;
 mod definitions;
+mod folds;
+mod groups;
 mod normal_form;
 mod query;
 mod refusal;
 mod string_bodies;
+mod ties;
 
-pub use self::circuit::{Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, TableRead};
+pub use self::circuit::{
+    Circuit, Fold, FoldKind, Grouping, JoinStep, Mapping, Member, Step, StepKind, SubqueryLink, TableRead,
+};
 pub use self::definitions::UsedDefinitions;
 pub use self::query::Query;

@@ -4,28 +4,31 @@ use sqlstate::SqlResult;
 
 use super::cross_joins::avoid_cross_joins;
 use super::refusal::refuse;
+use super::ties::{break_ties, may_observe_order};
 use crate::optimise::logical::{ColumnSet, PassContext};
 use crate::optimise::rewrites::REWRITES;
 use crate::plan::{Append, Node, Plan, SetKind};
 
 pub(super) fn normalise(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     cx.requires_joins = true;
-    prepare(plan, cx)?;
+    let keeps_sorts = plan.nodes().any(may_observe_order);
+    prepare(plan, keeps_sorts, cx)?;
     for (_, pass) in REWRITES {
         pass(plan, cx)?;
     }
     avoid_cross_joins(plan, cx)?;
     let result = plan.output_set();
-    narrow_joins(plan, &result, cx)
+    narrow_joins(plan, &result, cx)?;
+    break_ties(plan, false, false, cx)
 }
 
-/// Removes sorts, splits UNION into its two operators, and lets all CTEs be inlined.
-fn prepare(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    cx.each_input(plan, prepare)?;
+/// Removes needless sorts, splits UNION into its two operators, and lets all CTEs be inlined.
+fn prepare(plan: &mut Plan, keeps_sorts: bool, cx: &mut PassContext<'_>) -> SqlResult<()> {
+    cx.each_input(plan, |input, cx| prepare(input, keeps_sorts, cx))?;
     match &mut plan.node {
         // The rewrites would remove the barrier, and a circuit evaluates conditions in an order of its own.
         Node::Barrier { .. } => return Err(refuse("row-level security or a security barrier")),
-        Node::Sort { input, limit: None, .. } => *plan = input.take(),
+        Node::Sort { input, limit: None, .. } if !keeps_sorts => *plan = input.take(),
         Node::With { ctes, .. } => ctes.iter_mut().for_each(|cte| cte.materialized = Some(false)),
         Node::SetOperation { kind: SetKind::Union, all, left, right } => {
             let (is_distinct, inputs) = (!*all, vec![left.take(), right.take()]);

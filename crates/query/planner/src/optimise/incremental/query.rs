@@ -5,7 +5,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Datum, Row, SqlType};
 
-use super::circuit::{Circuit, JoinStep, Member, Step};
+use super::circuit::{Circuit, JoinStep, Member, Step, SubqueryLink};
 use crate::optimise::hints::Hints;
 use crate::optimise::logical::Column;
 use crate::optimise::partitions::{Partitions, StatisticsOf};
@@ -42,12 +42,12 @@ impl Query {
 impl Circuit {
     /// All rows of an operator.
     pub fn rows(&self, step: &Step) -> Query {
-        Query { plan: step.plan.clone().forwarding(|_| true), slots: self.slots, prefers_indexes: false }
+        self.query(step.plan.clone().forwarding(|_| true), false)
     }
 
     /// All rows of a member, before its mappings.
     pub fn member_rows(&self, member: &Member) -> Query {
-        Query { plan: member.plan.clone().forwarding(|_| true), slots: self.slots, prefers_indexes: false }
+        self.query(member.plan.clone().forwarding(|_| true), false)
     }
 
     /// For each key of one side and each row of the other side that it matches: the key's number, and then the row.
@@ -71,8 +71,34 @@ impl Circuit {
         self.lookup(left.joined(JoinKind::Inner, right, join.condition.clone()).forwarding(|id| id >= self.free_column))
     }
 
+    /// The rows of an operator for the outer rows that see one of the `changed` keys of the last link, and none of the others.
+    pub fn affected(&self, step: &Step, changed: &[(&SubqueryLink, Vec<Row>)]) -> Query {
+        let ((link, keys), earlier) = changed.split_last().expect("a part of the subquery has changed");
+        let outer = Plan::clone(step.plan.node.inputs()[0]);
+        let seeing = outer.joined(JoinKind::Semi, with_rows(&link.list, keys), link.condition.clone());
+        self.for_outer_rows(step, seeing, earlier)
+    }
+
+    /// The rows of an operator for those of the given outer rows that see none of the `changed` keys.
+    pub fn unaffected(&self, step: &Step, rows: &[Row], changed: &[(&SubqueryLink, Vec<Row>)]) -> Query {
+        self.for_outer_rows(step, with_rows(step.plan.node.inputs()[0], rows), changed)
+    }
+
+    fn for_outer_rows(&self, step: &Step, mut outer: Plan, excluded: &[(&SubqueryLink, Vec<Row>)]) -> Query {
+        for (link, keys) in excluded {
+            outer = outer.joined(JoinKind::Anti, with_rows(&link.list, keys), link.condition.clone());
+        }
+        let mut plan = step.plan.clone();
+        *plan.node.inputs_mut().swap_remove(0) = outer;
+        self.lookup(plan.forwarding(|_| true))
+    }
+
     fn lookup(&self, plan: Plan) -> Query {
-        Query { plan, slots: self.slots, prefers_indexes: true }
+        self.query(plan, true)
+    }
+
+    pub(super) fn query(&self, plan: Plan, prefers_indexes: bool) -> Query {
+        Query { plan, slots: self.slots, prefers_indexes }
     }
 
     /// A list of numbered keys, which stands in for one input of a join.
@@ -88,4 +114,14 @@ impl Circuit {
         }
         Plan::defining(Node::Values { rows }, columns)
     }
+}
+
+/// A list of rows with the columns of `plan`.
+fn with_rows(plan: &Plan, rows: &[Row]) -> Plan {
+    let columns = plan.outputs();
+    let constants = |row: &Row| -> Vec<Expr> {
+        row.iter().zip(&columns).map(|(value, column)| constant(value.clone(), column.field.ty)).collect()
+    };
+    let rows = rows.iter().map(constants).collect();
+    Plan::defining(Node::Values { rows }, columns)
 }

@@ -25,7 +25,7 @@ pub struct PassContext<'a> {
     pub joined: ColumnSet,
     /// The statement calls `set_config` repeatedly, so a stable expression may have another value for each row.
     pub changes_settings: bool,
-    /// The plan is that of an incremental view, which can maintain a subquery only as a join.
+    /// The plan is that of an incremental view, which maintains a subquery best as a join, and has no init plans.
     pub requires_joins: bool,
     /// The slots of the conditions that are tested once. All later slots are the optimiser's own.
     pub one_time_slots: Range<usize>,

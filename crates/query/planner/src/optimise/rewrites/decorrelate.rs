@@ -24,6 +24,7 @@ use types::{Datum, SqlType, operators};
 use self::derived_tables::tests_derived_table;
 use self::existence::{join_nested_subqueries, keep_existence, keep_values};
 pub(super) use self::pull::may_run_once;
+pub use self::pull::without_correlation;
 use self::pull::{is_stable_between_rows, pull_join_conditions};
 pub use self::uncorrelated::{Link, uncorrelated_form};
 use crate::optimise::analysis::nulls::is_never_null;

@@ -48,7 +48,7 @@ impl Context {
 }
 
 pub fn hoist_subqueries(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
-    if !plan.nodes().any(|node| matches!(node, Node::Apply(_))) {
+    if cx.requires_joins || !plan.nodes().any(|node| matches!(node, Node::Apply(_))) {
         return Ok(());
     }
     let defines_volatile_cte =

@@ -34,7 +34,7 @@ mod window_limits;
 use sqlstate::SqlResult;
 
 pub use self::cross_products::has_one_time_condition;
-pub use self::decorrelate::{Link, uncorrelated_form};
+pub use self::decorrelate::{Link, uncorrelated_form, without_correlation};
 pub use self::init_plans::has_valid_result;
 pub use self::invariant_subqueries::{share_invariant_subqueries, share_volatile_subqueries};
 pub use self::one_time_conditions::place_one_time_conditions;
