@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test is its own host")]
 
 mod allocations;
+mod branch_backups;
 mod branch_lifecycle;
 mod branches;
 mod catalog_cache;
