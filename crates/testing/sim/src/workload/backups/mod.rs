@@ -2,7 +2,7 @@
 //!
 //! Each write moves an amount between two rows of a ledger and records the new digest of the ledger in a table of its
 //! own. A restore to any time must give a database in which the two agree, and which passes `CHECK TABLE`. A job may be
-//! delayed by any fault, but must not fail.
+//! delayed by any fault, but must not fail. The ledger has [`BRANCHES`], which are written, restored, reset and dropped too.
 //!
 //! Two [`schedules`] write to another destination, which has outages. No chain there may ever be broken, and each backup that
 //! is listed at the end is restored.
@@ -38,6 +38,10 @@ const AUDIT: &str = "
 /// The hold is short, because the run ends by waiting for dropped tables to be cleared.
 const BACKUP: &str = "BACKUP TO 'file:sim' WITH (hold = '20s', full_every = '30s')";
 
+/// The database of the ledger, and the names of its branches, each of which may be made from any other.
+const BOOKS: &str = "books";
+const BRANCHES: [&str; 2] = ["draft1", "draft2"];
+
 /// Several clients create the schema, and a restore may ask for a time that no backup covers.
 const ERRORS: PermittedErrors = PermittedErrors::new(
     "backups",
@@ -47,6 +51,19 @@ const ERRORS: PermittedErrors = PermittedErrors::new(
         sqlstate::DUPLICATE_OBJECT,
         sqlstate::INVALID_CATALOG_NAME,
         sqlstate::INVALID_PARAMETER_VALUE,
+    ],
+);
+
+/// A branch may exist already, or be missing, in use, detached or without its parent.
+const BRANCHING_ERRORS: PermittedErrors = PermittedErrors::new(
+    "backups",
+    &[
+        sqlstate::DEADLOCK_DETECTED,
+        sqlstate::DUPLICATE_DATABASE,
+        sqlstate::INVALID_CATALOG_NAME,
+        sqlstate::OBJECT_IN_USE,
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        sqlstate::WRONG_OBJECT_TYPE,
     ],
 );
 
@@ -85,6 +102,20 @@ fn next_write(random: &mut Random) -> String {
     format!("{write}; UPDATE expected SET rows = (TABLE digest)")
 }
 
+fn any_database(random: &mut Random) -> &'static str {
+    BRANCHES.get(random.below(3) as usize).copied().unwrap_or(BOOKS)
+}
+
+fn next_branching(random: &mut Random) -> String {
+    let branch = BRANCHES[random.below(2) as usize];
+    match random.below(7) {
+        0 => format!("DROP DATABASE {branch}"),
+        1 => format!("CALL cairn.detach_branch('{branch}')"),
+        2 => format!("ALTER DATABASE {branch} RESET FROM PARENT"),
+        _ => format!("CREATE DATABASE {branch} TEMPLATE {}", any_database(random)),
+    }
+}
+
 impl Backups {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         let state = State { unscheduled: schedules::OPTIONS.into(), ..State::default() };
@@ -102,17 +133,21 @@ impl Backups {
         matches!(self.run(gateways, node, database, text).await, Some(Ok(())))
     }
 
+    async fn change_branches(&self, gateways: &Gateways, node: usize, text: &str) -> bool {
+        matches!(run_once(&self.world, BRANCHING_ERRORS, gateways, node, "cairn", text).await, Some(Ok(())))
+    }
+
     async fn create_schema(&self, gateways: &Gateways, node: usize) -> Option<()> {
         reserve_raw_table_ids(gateways, node).await?;
-        self.run(gateways, node, "cairn", "CREATE DATABASE books").await;
-        let created = self.run(gateways, node, "books", SCHEMA).await?;
+        self.run(gateways, node, "cairn", &format!("CREATE DATABASE {BOOKS}")).await;
+        let created = self.run(gateways, node, BOOKS, SCHEMA).await?;
         // An earlier attempt with an unknown outcome may have created it.
         self.state.lock().has_schema |= created.err().is_none_or(|error| error.state() == sqlstate::DUPLICATE_OBJECT);
         Some(())
     }
 
-    async fn write(&self, gateways: &Gateways, node: usize, text: &str) -> Option<()> {
-        self.run(gateways, node, "books", text).await?.ok()?;
+    async fn write(&self, gateways: &Gateways, node: usize, database: &str, text: &str) -> Option<()> {
+        self.run(gateways, node, database, text).await?.ok()?;
         let (gateway, _) = gateways.get_sql(node)?;
         let client = gateway.txn.clone();
         let timestamp = gateway.run(async move { client.timestamp().await }).await?.ok()?;
@@ -123,18 +158,25 @@ impl Backups {
     /// A time that no backup covers is refused, which is not a violation.
     async fn restore(&self, gateways: &Gateways, node: usize, random: &mut Random) {
         let moment = random.pick(&self.state.lock().moments).copied().filter(|_| random.chance(0.7));
-        self.restore_from(gateways, node, "file:sim", moment).await;
+        self.restore_from(gateways, node, any_database(random), "file:sim", moment).await;
     }
 
     /// `None` unless it has succeeded.
-    async fn restore_from(&self, gateways: &Gateways, node: usize, url: &str, at: Option<Timestamp>) -> Option<()> {
+    async fn restore_from(
+        &self,
+        gateways: &Gateways,
+        node: usize,
+        database: &str,
+        url: &str,
+        at: Option<Timestamp>,
+    ) -> Option<()> {
         let name = {
             let mut state = self.state.lock();
             state.restores_begun += 1;
             format!("copy{}", state.restores_begun)
         };
         let as_of = at.map(|at| format!("AS OF SYSTEM TIME '{}'", at.0)).unwrap_or_default();
-        let text = format!("RESTORE DATABASE books AS {name} FROM '{url}' {as_of}");
+        let text = format!("RESTORE DATABASE {database} AS {name} FROM '{url}' {as_of}");
         self.run(gateways, node, "cairn", &text).await?.ok()?;
         self.state.lock().unaudited.push(name);
         Some(())
@@ -183,7 +225,7 @@ impl Backups {
             }
         }
         for at in self.scheduled_backups(gateways, node).await? {
-            self.restore_from(gateways, node, schedules::URL, Some(at)).await?;
+            self.restore_from(gateways, node, BOOKS, schedules::URL, Some(at)).await?;
         }
         Some(())
     }
@@ -206,8 +248,10 @@ impl Backups {
             let node = random.below(gateways.len() as u64) as usize;
             if !has_schema {
                 self.create_schema(&gateways, node).await;
+            } else if random.chance(0.15) {
+                self.change_branches(&gateways, node, &next_branching(&mut random)).await;
             } else if random.chance(0.8) {
-                self.write(&gateways, node, &next_write(&mut random)).await;
+                self.write(&gateways, node, any_database(&mut random), &next_write(&mut random)).await;
             } else if self.succeeds(&gateways, node, "cairn", BACKUP).await && random.chance(0.5) {
                 self.restore(&gateways, node, &mut random).await;
                 self.audit(&gateways, node).await;
@@ -235,8 +279,13 @@ impl Recorded for Backups {
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let Some(gateways) = self.state.lock().gateways.clone() else { return true };
+            // Branches keep the dropped spans that they read, so they go before all must be cleared.
+            let drop_branches = format!("DROP DATABASE IF EXISTS {}", BRANCHES.join(", "));
             for node in 0..gateways.len() {
-                if self.restore_scheduled(&gateways, node).await.is_some() && self.audit(&gateways, node).await {
+                if self.restore_scheduled(&gateways, node).await.is_some()
+                    && self.audit(&gateways, node).await
+                    && self.change_branches(&gateways, node, &drop_branches).await
+                {
                     return true;
                 }
             }
