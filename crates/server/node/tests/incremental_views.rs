@@ -6,8 +6,12 @@ use std::time::Duration;
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use node::Cluster;
+use placement::version::VERSIONS;
+use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
+use crate::cluster::{options, until};
+use crate::host::TestHost;
 use crate::sql_client::{connect, connect_as, connect_to, execute, run, start_cluster};
 
 const CREATE: &str = "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS";
@@ -192,7 +196,7 @@ async fn a_restored_view_and_that_of_a_branch_follow_their_own_tables() {
 
 #[tokio::test(start_paused = true)]
 async fn only_refresh_computes_a_view_that_can_no_longer_be_maintained() {
-    let (_cluster, client) = start(1, "SELECT DISTINCT ON (id) id, n FROM t").await;
+    let (_cluster, client) = start(1, "SELECT id, last_value(n) OVER (ORDER BY id) FROM t").await;
     let owner = "CREATE ROLE ann; GRANT SELECT ON t TO ann; ALTER MATERIALIZED VIEW v OWNER TO ann";
     execute(&client, &[owner, "CREATE POLICY second ON t USING (id = 2)"]).await;
     let (error, rows) = ("SELECT error LIKE 'cannot maintain%' FROM cairn.incremental_views", "TABLE v ORDER BY id");
@@ -332,17 +336,18 @@ async fn a_refusal_names_its_reason() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     execute(&client, &["DROP MATERIALIZED VIEW v"]).await;
     for (query, reason) in [
-        ("SELECT n FROM t LIMIT 1", "LIMIT"),
-        ("SELECT rank() OVER (ORDER BY n) FROM t", "window function"),
+        ("SELECT last_value(s) OVER (ORDER BY n) FROM t", "window function"),
         ("SELECT n, now() FROM t", "now, which is not immutable"),
-        ("SELECT t::text FROM t", "a cast from type t to type text"),
-        ("SELECT string_agg(s, ',') FROM t", "string_agg"),
-        ("SELECT n FROM t GROUP BY ROLLUP (n)", "ROLLUP"),
+        ("SELECT (SELECT count(*) FROM t WHERE n < random() AND id = o.id) FROM t o", "random"),
+        ("SELECT age(s::date) FROM t", "age"),
+        ("SELECT current_date - n FROM t", "not immutable"),
+        ("SELECT current_setting(s) FROM t", "current_setting"),
+        ("SELECT n::regclass::text FROM t", "a cast from type regclass to type text"),
+        ("SELECT json_agg(n::regclass) FROM t", "names of objects"),
         ("SELECT n FROM t EXCEPT SELECT id FROM t", "EXCEPT"),
-        ("SELECT DISTINCT ON (n) s FROM t", "DISTINCT ON"),
         ("SELECT xmin AS writer FROM t", "xmin"),
         ("SELECT relname FROM pg_class", "system view"),
-        ("SELECT generate_series(1, n) FROM t", "set-returning"),
+        ("SELECT pg_listening_channels() FROM t", "pg_listening_channels"),
     ] {
         for data in ["WITH DATA", "WITH NO DATA"] {
             let error = client.batch_execute(&format!("{CREATE} {query} {data}")).await.unwrap_err();
@@ -501,4 +506,119 @@ async fn array_nulls_does_not_matter() {
         CREATE FUNCTION head(text) RETURNS text IMMUTABLE RETURN ($1::text[])[1]";
     execute(&client, &[function, "SET array_nulls = off", &format!("{CREATE} SELECT count(head(s)) FROM t")]).await;
     assert_eq!(run(&client, "TABLE v").await, "0");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_view_follows_the_labels_that_it_prints() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    execute(&client, &["CREATE TYPE mood AS ENUM ('sad'); ALTER TABLE t ADD mood mood DEFAULT 'sad'"]).await;
+    for printed in ["mood::text", "concat(ARRAY[mood])", "to_jsonb(t)::text", "(SELECT json_agg(mood) FROM t)::text"] {
+        let create = format!("{CREATE} SELECT {printed} AS label FROM t");
+        let rename = "ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'";
+        execute(&client, &["DROP MATERIALIZED VIEW v", &create, rename, REFRESH]).await;
+        assert_eq!(run(&client, "SELECT count(*) FROM v WHERE label LIKE '%blue%'").await, "2", "{printed}");
+        execute(&client, &["ALTER TYPE mood RENAME VALUE 'blue' TO 'sad'"]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_text_that_reads_the_clock_stalls_the_view() {
+    let (_cluster, client) = start(1, "SELECT s::date FROM t WHERE id > 2").await;
+    execute(&client, &["INSERT INTO t VALUES (3, 3, 'today')"]).await;
+    assert_eq!(run(&client, REFRESH).await, "0A000");
+    execute(&client, &["UPDATE t SET s = '1/2/2025'", "SET datestyle = 'ISO, DMY'", REFRESH]).await;
+    assert_eq!(run(&client, "TABLE v").await, "2025-01-02");
+}
+
+/// The index changes the order in which the queries of a round find the rows.
+#[tokio::test(start_paused = true)]
+async fn ties_are_broken_alike_by_every_plan() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let fill = "DROP MATERIALIZED VIEW v; DROP INDEX IF EXISTS back; DELETE FROM t;
+        INSERT INTO t SELECT i, i % 2, chr(97 + i * 5 % 7) FROM generate_series(1, 8) i";
+    for query in [
+        "SELECT array_agg(s) AS letters, json_agg(id)::text FROM t GROUP BY n",
+        "SELECT DISTINCT ON (n) s FROM t",
+        "SELECT s FROM t ORDER BY n LIMIT 2",
+        "SELECT s, row_number() OVER (PARTITION BY n) FROM t",
+        "SELECT ARRAY(SELECT s FROM t WHERE n = o.n) FROM t o",
+        "SELECT s, total FROM t JOIN (SELECT n, sum(1 / id::float8) AS total FROM t GROUP BY n) g USING (n)",
+    ] {
+        execute(&client, &[fill, &format!("{CREATE} {query}"), "CREATE INDEX back ON t (n, id DESC)"]).await;
+        let computed = run(&client, COMPUTED).await;
+        for change in ["DELETE FROM t WHERE id = 2", "UPDATE t SET n = 1 - n WHERE id > 5"] {
+            execute(&client, &[change, REFRESH, "CHECK TABLE v"]).await;
+        }
+        assert_eq!(run(&client, COMPUTED).await, computed, "{query}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_aggregate_follows_the_order_of_its_subquery() {
+    let (_cluster, client) = start(1, "SELECT string_agg(s, '') FROM (SELECT s FROM t ORDER BY n DESC) sorted").await;
+    execute(&client, &["INSERT INTO t VALUES (3, 0, 'c')", REFRESH]).await;
+    assert_eq!(run(&client, "TABLE v").await, "bac");
+}
+
+#[tokio::test(start_paused = true)]
+async fn built_groups_lose_their_extremes_like_others() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let fill = "DROP MATERIALIZED VIEW v; DELETE FROM t;
+        INSERT INTO t SELECT i, nullif(i % 3, 0) FROM generate_series(1, 9) i";
+    let create = format!("{CREATE} SELECT n, min(id), max(id), sum(round(id, id % 2)) FROM t GROUP BY n");
+    for fast_paths in ["on", "off"] {
+        execute(&client, &[&format!("SET cairn.fast_paths = {fast_paths}"), fill, &create]).await;
+        let computed = run(&client, COMPUTED).await;
+        for change in
+            ["UPDATE t SET id = 10 WHERE id = 7", "DELETE FROM t WHERE id IN (1, 9)", "DELETE FROM t WHERE id < 6"]
+        {
+            execute(&client, &[change, REFRESH, "CHECK TABLE v"]).await;
+        }
+        assert_eq!(run(&client, "TABLE v ORDER BY n").await, "1 10 10 10 2 8 8 8 NULL 6 6 6");
+        assert_eq!(run(&client, COMPUTED).await, computed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_job_does_not_make_a_writer_fail() {
+    let (cluster, client) = start(3, "SELECT count(*) FROM t").await;
+    // The first automatic ANALYZE would push the writers, as any query does.
+    execute(&client, &["CREATE TABLE rate AS SELECT 1 AS r", "ANALYZE"]).await;
+    wait_for(&client, STATE, "running").await;
+    for (node, before, after) in [(0, 0, 1), (1, 3, 0), (2, 0, 30)] {
+        let writer = connect(cluster.node(node)).await;
+        execute(&writer, &["BEGIN", "TABLE rate"]).await;
+        execute(&client, &["UPDATE rate SET r = r + 1"]).await;
+        tokio::time::sleep(Duration::from_secs(before)).await;
+        execute(&writer, &[&format!("INSERT INTO t VALUES (3 + {node})")]).await;
+        tokio::time::sleep(Duration::from_secs(after)).await;
+        execute(&writer, &["COMMIT"]).await;
+    }
+    wait_for(&client, "TABLE v", "5").await;
+    let reader = connect(cluster.node(1)).await;
+    execute(&reader, &["BEGIN", "TABLE rate"]).await;
+    execute(&client, &["DELETE FROM t"]).await;
+    wait_for(&client, "TABLE v", "0").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_version_8_has_only_the_views_that_its_nodes_can_maintain() {
+    let mut cluster = Cluster::without_nodes(Arc::new(TestHost::new(1)), options(1));
+    cluster.set_versions(Versions { max: VERSIONS.min, ..VERSIONS });
+    cluster.grow().await.unwrap();
+    let client = connect(cluster.node(0)).await;
+    let table = "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2), (3)";
+    execute(&client, &[table, &format!("{CREATE} SELECT max(n) FROM t")]).await;
+    let creates = ["array_agg(n)", "concat(n)"]
+        .map(|value| format!("CREATE MATERIALIZED VIEW w WITH (refresh = 'incremental') AS SELECT {value} FROM t"));
+    assert_eq!([run(&client, &creates[0]).await, run(&client, &creates[1]).await], ["0A000", "0A000"]);
+    let computed = run(&client, COMPUTED).await;
+    cluster.set_versions(VERSIONS);
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    until("raising the version", || cluster.node(0).cluster_version() == VERSIONS.max).await;
+    let client = connect(cluster.node(0)).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    execute(&client, &[&creates[0], "DELETE FROM t WHERE n = 3", REFRESH]).await;
+    assert_eq!([run(&client, "TABLE v").await, run(&client, COMPUTED).await], ["2", computed.as_str()]);
 }

@@ -45,7 +45,7 @@ impl Generator {
         }
         let other_depth = self.below(depth);
         let (x, y) = (self.query(depth - 1), self.query(other_depth));
-        match self.below(15) {
+        match self.below(23) {
             0 => format!("SELECT * FROM ({x}) x WHERE {}", self.condition()),
             1 => format!("SELECT coalesce(b, 0) AS a, shifted(a + b) AS b, -c AS c FROM ({x}) x"),
             2 => format!("SELECT DISTINCT a % 2 AS a, b, c FROM ({x}) x"),
@@ -59,6 +59,8 @@ impl Generator {
                 format!("SELECT * FROM ({x}) x WHERE ({key}) NOT IN (SELECT {key} FROM {table} WHERE {condition})")
             }
             6..9 => self.aggregation(&x),
+            15..19 => self.per_group(&x),
+            19.. => self.per_row(&x, &y),
             9 => {
                 let table = self.pick(&TABLES);
                 format!("SELECT y.a, x.b, z.c FROM ({x}) x, ({y}) y, {table} z WHERE x.a = z.a AND y.b = z.b")
@@ -71,6 +73,45 @@ impl Generator {
                 format!("SELECT {a}.a, {b}.b, {c}.c FROM ({x}) x {kind} JOIN ({y}) y ON {on} {and}")
             }
         }
+    }
+
+    /// An operator that computes the changed groups again. Rows tie only if they are equal.
+    fn per_group(&mut self, input: &str) -> String {
+        let key = self.pick(&["a", "b", "b % 2", "c", "a, b"]);
+        match self.below(6) {
+            0 => format!("SELECT DISTINCT ON ({key}) * FROM ({input}) x ORDER BY {key}, c DESC, b, a"),
+            1 => format!("SELECT * FROM ({input}) x ORDER BY b, c, a LIMIT 3 OFFSET {}", self.below(2)),
+            2 => {
+                let call = self.pick(&["rank()", "row_number()", "lag(b)", "count(b)", "first_value(b)"]);
+                format!("SELECT a, ({call} OVER (PARTITION BY {key} ORDER BY a, b, c))::int AS b, c FROM ({input}) x")
+            }
+            _ => {
+                let b =
+                    self.pick(&["(array_agg(b ORDER BY c, b))[2]", "bit_or(b)", "length(string_agg(b::text, '-'))"]);
+                let c = self.pick(&["percentile_disc(0.5) WITHIN GROUP (ORDER BY c)", "var_pop(b)", "sum(c)"]);
+                let groups = [key, key, "ROLLUP (a, b)", "a, CUBE (b)", "()"][self.below(5)];
+                format!("SELECT min(a) AS a, {b} AS b, trim_scale({c}) AS c FROM ({input}) x GROUP BY {groups}")
+            }
+        }
+    }
+
+    /// A subquery or a function for each row of `outer`.
+    fn per_row(&mut self, outer: &str, inner: &str) -> String {
+        let on =
+            self.pick(&["y.a = x.a", "y.b = x.a", "y.a = x.b + 1", "y.a = x.a AND y.c > x.c", "y.b < x.b", "true"]);
+        let (rows, table) = (format!("FROM ({inner}) y WHERE {on}"), self.pick(&TABLES));
+        let (b, lateral) = match self.below(9) {
+            0 | 1 => (format!("(SELECT {} {rows})::int", self.pick(&["count(*)", "max(b)", "sum(y.b + x.a)"])), None),
+            2 => (format!("(SELECT b {rows} ORDER BY c, b LIMIT 1)"), None),
+            3 => (format!("(x.b IN (SELECT b {rows}) OR EXISTS (SELECT FROM {table} WHERE b = x.a))::int"), None),
+            4 => (format!("(ARRAY(SELECT b {rows} ORDER BY b DESC))[2]"), None),
+            5 => (format!("(SELECT sum((SELECT count(*) FROM {table} WHERE a = y.b AND b <> x.b)) {rows})::int"), None),
+            6 => ("l.b".to_owned(), Some(format!("(SELECT b {rows} ORDER BY c, b LIMIT 2)"))),
+            7 => ("l.b".to_owned(), Some("generate_series(2, x.b)".to_owned())),
+            _ => ("unnest(ARRAY[b, length(concat(a, c))])".to_owned(), None),
+        };
+        let join = lateral.map_or(String::new(), |item| format!("LEFT JOIN LATERAL {item} l (b) ON true"));
+        format!("SELECT x.a, {b} AS b, x.c FROM ({outer}) x {join}")
     }
 
     /// Equal numbers get equal texts, so that the result does not depend on which of them a group shows.

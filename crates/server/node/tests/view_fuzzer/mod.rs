@@ -3,6 +3,7 @@
 //! Each view must equal its query at its timestamp. It must also get there without running its whole query, because that
 //! would hide any error of a round. Odd seeds run in a branch. A failure prints the seed and its statements.
 
+mod dashboards;
 mod generate;
 
 use std::time::Duration;
