@@ -193,11 +193,130 @@ async fn a_search_reads_the_table_beyond_its_bounds() {
         ("SET ivfflat.max_probes = 2", 100, true),
     ] {
         run(&session, change).await;
-        let search = |test: &str| format!("SELECT n FROM line WHERE {test} > {skipped} ORDER BY v <-> '[0]' LIMIT 1");
+        // A volatile query has no exact plan, which would take over sooner.
+        let rest = "ORDER BY v <-> '[0]' LIMIT 1";
+        let search = |test: &str| format!("SELECT n + 0 * random() FROM line WHERE {test} > {skipped} {rest}");
         assert_eq!(run(&session, &search("n")).await, [(skipped + 1).to_string()], "{change}");
         // Only a pass over the table meets the last row, which divides by zero.
         assert_eq!(session.simple_query(&search("n * n / n")).await.is_err(), reads_table, "{change}");
     }
+}
+
+/// No statistics show that only the passages of one document have their mark, or that the user may read no others.
+const PASSAGES: &str = "
+    RESET enable_seqscan;
+    CREATE TABLE passage (id int PRIMARY KEY, document int, meta jsonb, v vector(4));
+    INSERT INTO passage SELECT n, n % 1000, jsonb_build_object('mark', n % 1000), point_of(n)
+        FROM generate_series(1, 3000) n;
+    CREATE TABLE document AS SELECT n AS id, n AS owner FROM generate_series(0, 999) n;
+    ALTER TABLE document ADD PRIMARY KEY (id);
+    CREATE INDEX ON passage USING hnsw (v vector_l2_ops) WITH (m = 4, ef_construction = 16);
+    CREATE INDEX ON passage USING hnsw (v vector_cosine_ops) WITH (m = 4, ef_construction = 16);
+    CREATE INDEX ON passage USING hnsw (v vector_ip_ops) WITH (m = 4, ef_construction = 16);
+    ANALYZE; CREATE ROLE reader; GRANT SELECT ON passage, document TO reader;
+    ALTER TABLE passage ENABLE ROW LEVEL SECURITY";
+
+/// The rows of a statement, the entries that it reads, and its plan.
+async fn measured(session: &Client, query: &str) -> (Vec<String>, u64, String) {
+    let plan = run(session, &format!("EXPLAIN (ANALYZE, BUFFERS) {query}")).await.join("\n");
+    let total = plan.lines().find(|line| line.contains("Range Reads")).unwrap();
+    (run(session, query).await, total.rsplit('=').next().unwrap().parse().unwrap(), plan)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bound_on_the_distance_ends_the_search() {
+    const ROUTINE: &str = "
+        CREATE POLICY most ON passage USING (id > 0);
+        CREATE FUNCTION matches(q vector, threshold float) RETURNS SETOF int STABLE LANGUAGE plpgsql AS
+            'BEGIN RETURN QUERY SELECT id FROM passage WHERE 1 - (v <=> q) > threshold ORDER BY v <=> q LIMIT 10; END';
+        PREPARE search(vector, real, vector) AS SELECT id FROM passage WHERE v <-> $1 < $2 ORDER BY v <-> $3 LIMIT 10";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {PASSAGES}; {ROUTINE}")).await;
+    let target = format!("'{}'", run(&session, "SELECT point_of(77)").await[0]);
+    let search = |test: &str, operator: &str| {
+        let query = format!("SELECT id FROM passage WHERE {test} ORDER BY D LIMIT 10");
+        query.replace(" D ", &format!(" (v {operator} {target}) "))
+    };
+    for role in ["NONE", "reader"] {
+        for query in [
+            search("D < 0.15", "<->"),
+            search("0.15 >= D", "<->"),
+            search("D BETWEEN 0 AND (SELECT 0.15 FROM document LIMIT 1) AND id > 5", "<->"),
+            search("1 - D > 0.999", "<=>"),
+            search("round((1 - D )::numeric * 100, 2) >= 99.9", "<=>"),
+            search("D * -1 > 9", "<#>"),
+            format!(
+                "SELECT id FROM (SELECT id, {target} <-> v AS d FROM passage) p WHERE d < 0.15 ORDER BY d LIMIT 10"
+            ),
+            format!("SELECT * FROM matches({target}, 0.999)"),
+            format!("EXECUTE search({target}, 0.15, {target})"),
+        ] {
+            run(&session, &format!("SET ROLE {role}")).await;
+            let (rows, entries, plan) = measured(&session, &query).await;
+            assert!(rows.len() < 10 && entries < 300, "{role}: {query}: {rows:?}\n{plan}");
+            run(&session, "SET cairn.fast_paths = off").await;
+            assert_eq!(run(&session, &query).await, rows, "{role}: {query}");
+            run(&session, "RESET cairn.fast_paths").await;
+        }
+    }
+    for test in ["D > 1.5", "abs( D - 2) < 0.002", "D < 0.01 OR id = 5", "v <-> '[1,1,1,1]' < 0.5"] {
+        let found = run(&session, &search(test, "<->")).await;
+        let exact = run(&session, &search(test, "<->").replace("LIMIT", "+ 1 LIMIT")).await;
+        assert!(!found.is_empty() && found.len() == exact.len(), "{test}: {found:?} {exact:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_that_finds_few_rows_soon_runs_the_exact_plan() {
+    const POLICY: &str = "
+        CREATE POLICY own ON passage
+            USING (EXISTS (SELECT FROM document d WHERE d.id = document AND (d.owner + d.id) / 2 < 1))";
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; {PASSAGES}; {POLICY}")).await;
+    let search = |rest: &str| format!("SELECT p.id FROM passage p {rest} ORDER BY v <-> '[1,0,0,1]' LIMIT 5");
+    for (role, rest, runs_exact_plan) in [
+        ("NONE", "WHERE document = 7", false),
+        ("NONE", "WHERE (meta->>'mark')::int + document < 1", true),
+        ("NONE", "JOIN document d ON d.id = document WHERE (d.owner + d.id) / 2 < 1", true),
+        ("reader", "", true),
+    ] {
+        run(&session, &format!("SET ROLE {role}; SET enable_indexscan = off")).await;
+        let (exact, exact_entries, _) = measured(&session, &search(rest)).await;
+        run(&session, "RESET enable_indexscan").await;
+        let (rows, entries, plan) = measured(&session, &search(rest)).await;
+        assert_eq!((rows.len(), &rows), (3, &exact), "{rest}");
+        assert_eq!(plan.contains("Exact Search"), runs_exact_plan, "{plan}");
+        assert!(entries <= exact_entries + if runs_exact_plan { 400 } else { 0 }, "{exact_entries}: {plan}");
+    }
+    run(&session, "RESET ROLE").await;
+    for rest in ["WHERE document % 2 = 0", "JOIN document d ON d.id = document WHERE (d.owner + d.id) / 2 < 700"] {
+        let (rows, _, plan) = measured(&session, &search(rest)).await;
+        assert!(rows.len() == 5 && plan.contains("Nearest") && !plan.contains("Exact Search"), "{plan}");
+    }
+
+    const ROUTINE: &str = "
+        CREATE INDEX ON passage USING gin (meta jsonb_path_ops); ANALYZE passage;
+        CREATE FUNCTION marked(filter jsonb) RETURNS SETOF int LANGUAGE plpgsql AS
+            $$BEGIN RETURN QUERY SELECT id FROM passage WHERE meta @> filter ORDER BY v <-> '[1,0,0,1]' LIMIT 5; END$$";
+    run(&session, ROUTINE).await;
+    for (filter, count, entries_max) in [("{}", 5, 300), (r#"{"mark": 7}"#, 3, 20), ("{}", 5, 300)] {
+        let (rows, entries, _) = measured(&session, &format!("SELECT * FROM marked('{filter}')")).await;
+        assert!(rows.len() == count && entries <= entries_max, "{filter}: {entries}");
+    }
+}
+
+/// The tree has more deleted rows near the target than a search keeps at first.
+#[tokio::test(start_paused = true)]
+async fn a_search_starts_again_if_its_candidates_run_out() {
+    let cluster = single_node(Knobs::default()).await;
+    let session = connect(&cluster, 1).await.remove(0);
+    run(&session, &format!("{SCHEMA}; INSERT INTO item SELECT n, ARRAY[n, 0, 0, 0] FROM generate_series(1, 900) n"))
+        .await;
+    run(&session, "VACUUM item").await;
+    run(&session, "BEGIN; DELETE FROM item WHERE id <= 700").await;
+    assert_eq!(run(&session, "SELECT id FROM item ORDER BY v <-> '[0,0,0,0]' LIMIT 2").await, ["701", "702"]);
 }
 
 #[tokio::test(start_paused = true)]
