@@ -13,11 +13,12 @@ from pathlib import Path
 from typing import Any
 
 import embeddings
+import filters
 import numpy as np
 import psycopg
 
 NEIGHBOURS = 10
-BREADTHS = (20, 30, 40, 60, 80, 100, 120, 160, 240, 320)
+BREADTHS = (10, 20, 25, 30, 35, 40, 50, 60, 80, 120, 240)
 EXACT_QUERIES = 30
 REPLACED_TOGETHER = 500
 SEARCH = f"SELECT id FROM bench_vectors ORDER BY embedding <=> %s::vector LIMIT {NEIGHBOURS}"
@@ -95,6 +96,11 @@ def replace_half(connection: Any, queries: Any, vectors: Any, rows: int) -> Iter
     yield from sweep("search after replacing", connection, queries, neighbours(queries, vectors, range(half, rows + half)))
 
 
+def measure_filters(connection: Any, queries: Any, vectors: Any, rows: int) -> Iterator[dict[str, object]]:
+    insert(connection, range(rows), vectors)
+    yield from filters.measure(connection, [literal(query) for query in queries[:EXACT_QUERIES]])
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="bench-vectors", description=__doc__)
     parser.add_argument("--cairn", metavar="URL")
@@ -104,8 +110,11 @@ def main() -> None:
     parser.add_argument("--cache", type=Path, required=True, help="the folder of the embeddings")
     parser.add_argument("--synthetic", action="store_true", help="use random clusters, which need no model")
     parser.add_argument("--replace-in-postgres", action="store_true", help="also replace rows there, which is slow")
+    parser.add_argument("--no-replace", action="store_true", help="replace no rows in Cairn")
+    parser.add_argument("--filters", action="store_true", help="instead compare selective searches with exact ones")
     options = parser.parse_args()
-    count = options.queries + options.rows * 3 // 2
+    replaces_any = options.replace_in_postgres or not (options.no_replace or options.filters)
+    count = options.queries + (options.rows * 3 // 2 if replaces_any else options.rows)
     loaded = synthetic(count) if options.synthetic else embeddings.load(options.cache, count)
     queries, vectors = loaded[: options.queries], loaded[options.queries :]
     for server, url in (("cairn", options.cairn), ("pgvector", options.postgres)):
@@ -115,8 +124,8 @@ def main() -> None:
             connection.execute("CREATE EXTENSION IF NOT EXISTS vector")
             connection.execute(f"CREATE TABLE bench_vectors (id int PRIMARY KEY, embedding vector({embeddings.DIMENSIONS}))")
             try:
-                replaces = server == "cairn" or options.replace_in_postgres
-                for step in [measure, replace_half] if replaces else [measure]:
+                replaces = options.replace_in_postgres if server == "pgvector" else not options.no_replace
+                for step in [measure_filters] if options.filters else [measure, replace_half] if replaces else [measure]:
                     for result in step(connection, queries, vectors, options.rows):
                         print(json.dumps({"server": server, **result}), flush=True)
             finally:
