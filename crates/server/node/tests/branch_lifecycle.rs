@@ -41,6 +41,20 @@ async fn a_branch_has_the_settings_that_its_creator_may_take() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_open_writer_commits_into_a_new_branch() {
+    let (cluster, root) = start(1).await;
+    let writer = connect(cluster.node(0)).await;
+    execute(&writer, &["BEGIN; SELECT n FROM t WHERE id = 1"]).await;
+    execute(&root, &["UPDATE t SET n = 0 WHERE id = 1"]).await;
+    let commit = async {
+        sleep(Duration::from_millis(800)).await;
+        execute(&writer, &["INSERT INTO t VALUES (11, 11)", "COMMIT"]).await;
+    };
+    tokio::join!(commit, execute(&root, &["CREATE DATABASE b TEMPLATE cairn"]));
+    assert_eq!(run(&connect_to(cluster.node(0), "b").await, "SELECT sum(n) FROM t").await, "65");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_reset_replaces_the_contents_and_keeps_the_properties() {
     let (cluster, root) = start(1).await;
     let properties = "CREATE USER ann; ALTER DATABASE b OWNER TO ann; REVOKE CONNECT ON DATABASE b FROM PUBLIC;

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::{DatabaseCopy, RowTtl};
 use executor::incremental::Progress;
-use keyspace::IndexId;
+use gateway::requests::oldest_writer;
+use keyspace::{IndexId, TableId, Timestamp};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Call, DatabaseChange, Ddl, Name};
 use txn::{Transaction, TxnClient, TxnOptions};
@@ -16,9 +18,14 @@ use types::{Datum, SqlType};
 use super::online_index::in_transaction;
 use super::schema_change::{self, Change};
 use super::{branch_privileges, prepare};
+use crate::statement::retry::sleep;
 use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
 
 const DETACH_TAG: &str = "CALL cairn.detach_branch";
+
+/// How long a new branch waits for the open writers of its parent.
+const WRITER_GRACE: Duration = Duration::from_secs(2);
+const WRITER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// See [`ddl::services::Cluster::copy_database`].
 pub async fn copy_database(
@@ -32,6 +39,9 @@ pub async fn copy_database(
     let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
     let present = Template { reader: txn, catalog, database: copy.template };
     let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {
+        if copy.may_branch {
+            Box::pin(wait_for_writers(cx, present)).await?;
+        }
         let descriptors = backup::copy_database(client, txn, catalog, present, copy.name, branches).await?;
         // Otherwise the definitions in the branch may differ from those at its snapshot.
         hide_view_progress(client, txn, &descriptors, !txn.changes_catalog()).await?;
@@ -49,6 +59,20 @@ pub async fn copy_database(
     hide_view_progress(client, txn, &descriptors, true).await?;
     pause_row_ttl(cx, txn, catalog, &descriptors).await?;
     Ok(descriptors)
+}
+
+/// Lets the open SERIALIZABLE transactions of the template commit below the snapshot. The branch pushes the remaining ones above
+/// it, and they fail if their reads have changed. It cannot spare them, because it must include all commits that follow theirs.
+async fn wait_for_writers(cx: &StatementContext, template: Template<'_>) -> SqlResult<()> {
+    let (database, at, began) = (template.database.oid, template.reader.timestamp().at, cx.env().now());
+    let since = Timestamp::new(at.unix_ms().saturating_sub(WRITER_GRACE.as_millis() as u64), 0);
+    let tables: Vec<TableId> = template.catalog.relations(database).into_iter().filter_map(|it| it.storage()).collect();
+    while oldest_writer(cx.server(), database, since, tables.clone()).await < at
+        && cx.env().now().since(began) < WRITER_GRACE
+    {
+        sleep(cx, WRITER_POLL_INTERVAL).await?;
+    }
+    Ok(())
 }
 
 /// Calls [`Progress::hide_inherited`] for the views of `copy` that inherit a state.
