@@ -34,6 +34,7 @@ SEARCHES = {
     "column, 1%": SEARCH.format("WHERE document < 10"),
     "misestimated filter": SEARCH.format("WHERE (meta->>'source')::int + document < 1"),
     "join": SEARCH.format("JOIN document d ON d.id = document WHERE d.owner = 7"),
+    "join, 1%": SEARCH.format("JOIN document d ON d.id = document WHERE d.owner < 10"),
     "misestimated join": SEARCH.format("JOIN document d ON d.id = document WHERE d.owner + d.id < 1"),
     "policy": SEARCH.format(""),
 }

@@ -278,6 +278,7 @@ async fn a_search_that_finds_few_rows_soon_runs_the_exact_plan() {
     let search = |rest: &str| format!("SELECT p.id FROM passage p {rest} ORDER BY v <-> '[1,0,0,1]' LIMIT 5");
     for (role, rest, runs_exact_plan) in [
         ("NONE", "WHERE document = 7", false),
+        ("NONE", "JOIN document d ON d.id = document WHERE d.owner = (SELECT 7 FROM document LIMIT 1)", false),
         ("NONE", "WHERE (meta->>'mark')::int + document < 1", true),
         ("NONE", "JOIN document d ON d.id = document WHERE (d.owner + d.id) / 2 < 1", true),
         ("reader", "", true),

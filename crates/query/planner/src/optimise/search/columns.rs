@@ -1,7 +1,7 @@
 //! The price of a scan that the ranges run as a fragment, in columns, and whether it may replace the search of an index.
 
 use catalog::SystemColumn;
-use functions::{Expr, Volatility};
+use functions::Expr;
 use types::{Datum, operators};
 
 use super::access::Access;
@@ -10,7 +10,7 @@ use super::dispatch::Search;
 use crate::optimise::analysis::indexes::TableScan;
 use crate::optimise::analysis::range_size::COLUMNAR_ROWS_MIN;
 use crate::optimise::analysis::sargs::plain_column;
-use crate::optimise::analysis::selectivity::{Estimator, table_rows};
+use crate::optimise::analysis::selectivity::Estimator;
 use crate::plan::expression::is_row_free;
 use crate::plan::write::Operation;
 use crate::plan::{KeyRanges, Node, Plan};
@@ -34,10 +34,6 @@ const ROWS_MAX: f64 = 30_000_000.0;
 const WIDTH_MAX: f64 = 64.0;
 const LIST_MAX: usize = 32;
 
-/// A vector index would fetch twenty rows or more for each that passes, while the distances of all those cost little.
-const FEW_ROWS_MAX: f64 = 2000.0;
-const FEW_ROWS_SHARE_MAX: f64 = 0.05;
-
 /// The cost of an access in columns, at `price` for each row. The first rows keep their price. `None` unless it is large enough,
 /// and its entries have all columns.
 pub fn cost_in_columns(table: TableScan<'_>, access: &Access, cost: Cost, price: f64) -> Option<Cost> {
@@ -57,17 +53,6 @@ impl Search<'_> {
         cost_in_columns(table, access, cost, COMPETING_ROW).filter(|_| self.columns_compete(table)).unwrap_or(cost)
     }
 
-    /// Whether conditions that are cheap in columns, and that the statistics estimate well, leave too few rows for a vector index.
-    pub fn selects_few_in_columns(&self, table: TableScan<'_>) -> bool {
-        let estimator = self.cx.estimator();
-        let simple = table.conditions().iter().filter(|it| !is_row_free(it) && is_simple(it, estimator));
-        let (known, stable): (Vec<&Expr>, Vec<&Expr>) = simple.partition(|it| it.volatility() == Volatility::Immutable);
-        // A plan serves all values of a setting, such as the tenant of a policy.
-        let highest = |condition: &Expr| estimator.possible_selectivities(condition)?.into_iter().reduce(f64::max);
-        let share = estimator.of_all(known) * stable.into_iter().filter_map(highest).product::<f64>();
-        table.scan.statistics.is_some() && share <= FEW_ROWS_SHARE_MAX.min(FEW_ROWS_MAX / table_rows(table.scan))
-    }
-
     /// Whether the scan is sure to run in columns, and to be cheap there. A wrong choice against an index costs the whole table.
     fn columns_compete(&self, table: TableScan<'_>) -> bool {
         let TableScan { scan, .. } = table;
@@ -82,7 +67,7 @@ impl Search<'_> {
 }
 
 /// Whether an expression only compares columns with known values. With an unknown one the size of an index's range is a guess.
-fn is_simple(expr: &Expr, estimator: Estimator<'_>) -> bool {
+pub fn is_simple(expr: &Expr, estimator: Estimator<'_>) -> bool {
     let is_simple_node = match expr {
         _ if plain_column(expr).is_some() => return true,
         _ if is_row_free(expr) => {

@@ -63,6 +63,7 @@ mod relation_set;
 mod scans;
 mod subquery_conditions;
 mod system_views;
+mod vector_searches;
 mod view_cost;
 
 use sqlstate::SqlResult;

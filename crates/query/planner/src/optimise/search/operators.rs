@@ -13,7 +13,7 @@ use super::parameters::may_see_more_rows;
 use super::path::{Path, Paths, Step};
 use crate::optimise::logical::Definitions;
 use crate::plan::failure::is_leakproof;
-use crate::plan::{Apply, ApplyKind, Node, deeper};
+use crate::plan::{Apply, ApplyKind, Node};
 
 /// The assumed number of iterations of a recursive query.
 const ITERATIONS: f64 = 10.0;
@@ -136,31 +136,23 @@ impl<'m> Search<'m> {
             Goal { order: goal.order.clone(), conditions: Vec::new(), may_stop: goal.may_stop || wanted.is_some() };
         for input in self.paths(group.inputs[0], &below).iter() {
             let read = wanted.map_or(input.rows, |wanted| (skipped + wanted).max(1.0));
-            let cost = input.cost.truncated(read / input.rows).delayed(skipped / read);
-            let limited = |input: &Rc<Path>, cost: Cost| Path {
-                rows: group.rows,
-                ..Path::above(input, Step::Node { group: id, ordered: false }, cost)
+            let limited = |below: &Rc<Path>| {
+                let cost = below.cost.truncated(read / below.rows).delayed(skipped / read);
+                let path = Path::above(below, Step::Node { group: id, ordered: false }, cost);
+                Path { rows: group.rows, sorted: input.sorted, ..path }
             };
-            let mut path = limited(input, cost);
-            if limit.is_some() && self.is_approximate(input) {
+            let mut path = limited(input);
+            if limit.is_some() && self.searched_rows(input) > 0.0 {
                 // No vector index is used for a consumer that reads all rows.
-                let exact = self.cheapest(group.inputs[0], &[]);
-                path.inputs.push(Rc::new(limited(&exact, exact.cost.truncated(read / exact.rows))));
+                let exact = limited(&self.cheapest(group.inputs[0], &[]));
+                match self.keeps_few_searched_rows(input) {
+                    true => path = exact,
+                    false => path.inputs.push(Rc::new(exact)),
+                }
             }
             paths.offer(path);
         }
         self.filtered(paths, &goal.conditions, goal)
-    }
-
-    /// Whether the path searches a vector index, other than below a LIMIT of its own.
-    fn is_approximate(&self, path: &Path) -> bool {
-        match &path.step {
-            Step::Scan { access, .. } => access.ranges.is_approximate(),
-            Step::Node { group, .. } if matches!(self.memo.nodes[*group].node, Node::Limit { limit: Some(_), .. }) => {
-                false
-            }
-            _ => path.inputs.iter().any(|input| deeper(|| self.is_approximate(input))),
-        }
     }
 
     fn is_sort(&self, mut id: GroupId) -> bool {

@@ -64,7 +64,6 @@ impl<'m> Search<'m> {
             && !self.cx.hints.avoids_vector_indexes
             && !table.conditions().iter().any(is_volatile)
             && self.memo.nodes.iter().any(|plan| matches!(plan.node, Node::Limit { limit: Some(_), .. }))
-            && (self.cx.hints.avoids_seq_scans || !self.selects_few_in_columns(table))
     }
 
     fn scan_cost(&self, table: TableScan<'_>, access: &Access, goal: &Goal) -> Cost {
