@@ -122,6 +122,12 @@ impl SqlError {
         SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
     }
 
+    /// 0A000 for something that the nodes of the previous release would not understand.
+    pub fn needs_cluster_version(what: impl std::fmt::Display, version: u32) -> SqlError {
+        SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("{what} requires cluster version {version}"))
+            .with_hint("Finish the upgrade of all nodes.")
+    }
+
     /// 0A000 for something whose Cargo feature is off.
     pub fn missing_feature(feature: &str) -> SqlError {
         SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("this build lacks the feature \"{feature}\""))

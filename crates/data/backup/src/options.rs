@@ -59,11 +59,7 @@ impl BackupOptions {
 
 /// Refuses an option that the nodes of the previous release would ignore.
 pub(crate) fn require_v9(cluster_version: u32, feature: &str) -> SqlResult<()> {
-    if cluster_version >= V9 {
-        return Ok(());
-    }
-    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{feature} needs cluster version {V9}"))
-        .with_hint("Upgrade all nodes."))
+    if cluster_version >= V9 { Ok(()) } else { Err(SqlError::needs_cluster_version(feature, V9)) }
 }
 
 /// True if `name` matches a pattern of [`BackupOptions::exclude`].

@@ -35,10 +35,7 @@ pub fn inherit_settings(editor: &Editor<'_>, parent: &DatabaseDescriptor, branch
 /// The value of the option EXPIRES: a point in time, or an interval from now.
 pub fn expiry_time(editor: &Editor<'_>, text: &str) -> SqlResult<i64> {
     if editor.cx.txn.cluster_version() < V9 {
-        let message = format!("option \"expires\" requires cluster version {V9}");
-        return Err(
-            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Finish the upgrade of all nodes.")
-        );
+        return Err(SqlError::needs_cluster_version("option \"expires\"", V9));
     }
     let (eval, now) = (editor.cx.executor.eval(), from_unix_ms(editor.cx.txn.timestamp().at.unix_ms()));
     // A bare number would count as seconds, and drop the branch sooner than its author may expect.

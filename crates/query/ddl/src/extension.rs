@@ -37,9 +37,7 @@ impl ExtensionStep {
         }
         // The previous release lacks its function, and could not run the triggers.
         if extension.name == "moddatetime" && editor.cx.txn.cluster_version() < V9 {
-            let message = format!("extension \"{}\" requires cluster version {V9}", extension.name);
-            let error = SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message);
-            return Err(error.with_hint("Finish the upgrade of all nodes."));
+            return Err(SqlError::needs_cluster_version(format!("extension \"{}\"", extension.name), V9));
         }
         if self.previous.is_none() {
             check_names_free(editor, &extension.name, extension.schema)?;

@@ -26,10 +26,7 @@ fn find(settings: &[Setting]) -> Option<&Setting> {
 pub fn declare(editor: &Editor<'_>, table: &mut TableDescriptor, settings: &[Setting]) -> SqlResult<()> {
     let Some(setting) = find(settings) else { return Ok(()) };
     if editor.cx.txn.cluster_version() < V9 {
-        let message = format!("parameter \"{PARAMETER}\" requires cluster version {V9}");
-        return Err(
-            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Finish the upgrade of all nodes.")
-        );
+        return Err(SqlError::needs_cluster_version(format!("parameter \"{PARAMETER}\""), V9));
     }
     let names: Vec<Name> = split_name(&value_of(setting))?.into_iter().map(|part| Name::new(part, 0)).collect();
     if !(1..=3).contains(&names.len()) {

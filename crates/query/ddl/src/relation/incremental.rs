@@ -29,9 +29,7 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
             let cancellation = || editor.cx.check_cancellation();
             let circuit = Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
             if circuit.needs_version_9 && editor.cx.txn.cluster_version() < V9 {
-                let message = format!("maintaining this query incrementally requires cluster version {V9}");
-                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
-                    .with_hint("Upgrade all nodes first, or use refresh = 'manual'."));
+                return Err(SqlError::needs_cluster_version("maintaining this query incrementally", V9));
             }
         }
     }

@@ -131,10 +131,7 @@ fn warn_of_missing_children(cx: &StatementContext, catalog: &Catalog, feed: &Fee
 /// Fails unless the destination works.
 async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
     if feed.destination.sasl_extensions.is_some() && cx.server().config.txn.cluster_version() < V9 {
-        let message = format!("option \"sasl_extensions\" requires cluster version {V9}");
-        return Err(
-            SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint("Finish the upgrade of all nodes.")
-        );
+        return Err(SqlError::needs_cluster_version("option \"sasl_extensions\"", V9));
     }
     if options.skips_probe {
         return Ok(());
