@@ -19,6 +19,7 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS loaded (id int PRIMARY KEY, batch int, amount int, padding text);
     CREATE INDEX IF NOT EXISTS loaded_batch ON loaded (batch);
     CREATE UNIQUE INDEX IF NOT EXISTS loaded_place ON loaded (batch, id);
+    CREATE INDEX IF NOT EXISTS loaded_wide ON loaded (amount) INCLUDE (padding);
     CREATE TABLE IF NOT EXISTS token (id int PRIMARY KEY, code int UNIQUE);
     CREATE TABLE IF NOT EXISTS copied (LIKE loaded)";
 
