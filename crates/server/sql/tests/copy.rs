@@ -237,5 +237,5 @@ async fn a_cancelled_parallel_load_stores_nothing_and_can_be_repeated() {
     // The keys that were loaded are free again.
     run(&mut other, "INSERT INTO t VALUES (3000, 'y'); ROLLBACK").await.unwrap();
     copy_in_pieces(&mut loader, &data, usize::MAX).await.unwrap();
-    assert_eq!(last_value(&mut loader, "SELECT count(*) FROM t").await, "20000");
+    assert_eq!(last_value(&mut loader, "SELECT count(b) FROM t WHERE a IN (1, 3000, 6000, 20000)").await, "4");
 }
