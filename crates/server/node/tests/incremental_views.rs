@@ -554,6 +554,17 @@ async fn ties_are_broken_alike_by_every_plan() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_key_is_computed_only_for_the_rows_that_a_join_keeps() {
+    let (_cluster, client) = start(1, "SELECT 1").await;
+    let kinds = "DROP MATERIALIZED VIEW v; CREATE TABLE numeric_kind AS SELECT generate_series(3, 500) AS n; ANALYZE";
+    let create = format!("{CREATE} SELECT s::int, array_agg(id) FROM t JOIN numeric_kind USING (n) GROUP BY 1");
+    execute(&client, &[kinds, &create, REFRESH]).await;
+    let computed = run(&client, COMPUTED).await;
+    execute(&client, &["INSERT INTO t VALUES (3, 3, '7')", REFRESH]).await;
+    assert_eq!([run(&client, "TABLE v").await, run(&client, COMPUTED).await], ["7 {3}", computed.as_str()]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_aggregate_follows_the_order_of_its_subquery() {
     let (_cluster, client) = start(1, "SELECT string_agg(s, '') FROM (SELECT s FROM t ORDER BY n DESC) sorted").await;
     execute(&client, &["INSERT INTO t VALUES (3, 0, 'c')", REFRESH]).await;

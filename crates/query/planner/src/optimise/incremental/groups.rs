@@ -1,7 +1,7 @@
 //! The queries that read some groups of an operator, or all of them at once.
 
 use functions::{Aggregate, Expr};
-use types::{CastMethod, Collation, FunctionId, Row, SqlType, keys};
+use types::{CastMethod, Collation, FunctionId, Row, SqlType, TypeCategory, keys};
 
 use super::circuit::{Circuit, FoldKind, Grouping, Step};
 use super::query::Query;
@@ -9,6 +9,7 @@ use crate::optimise::analysis::datetimes::comparison_of;
 use crate::optimise::analysis::nulls::only_if;
 use crate::optimise::logical::Column;
 use crate::plan::expression::{constant, map_columns};
+use crate::plan::failure::can_fail;
 use crate::plan::{Field, Node, Plan};
 
 impl Step {
@@ -103,7 +104,8 @@ fn comparable_keys(node: &Node) -> Vec<(&Expr, FunctionId)> {
     keys.into_iter().filter_map(|key| Some((key, equality(key.ty())?))).collect()
 }
 
-/// Plain conditions reach the scans through all operators between, and select partitions.
+/// Plain conditions reach the scans through all operators between, and select partitions. One that can fail stays above the joins,
+/// which may discard the rows for which it does. A function of times alone is safe, and may select a range of an index.
 fn restricted_input(step: &Step, values: &[Row]) -> Plan {
     let mut conditions = Vec::new();
     for ((key, equals), values) in comparable_keys(&step.plan.node).into_iter().zip(values) {
@@ -118,7 +120,14 @@ fn restricted_input(step: &Step, values: &[Row]) -> Plan {
             _ => Expr::Or(vec![is_listed, is_null]),
         });
     }
-    Plan::clone(step.plan.node.inputs()[0]).filtered(conditions)
+    let input = step.plan.node.inputs()[0];
+    let has_join = input.nodes().any(|node| matches!(node, Node::Join(_)));
+    let is_other_column =
+        |part: &Expr| matches!(part, Expr::Column { ty, .. } if ty.category() != TypeCategory::DateTime);
+    let (guarded, plain): (Vec<Expr>, Vec<Expr>) =
+        conditions.into_iter().partition(|it| has_join && can_fail(it) && it.any(&mut |part| is_other_column(part)));
+    let input = Plan::clone(input).filtered(plain);
+    if guarded.is_empty() { input } else { Plan::passing(Node::Barrier { input: Box::new(input) }).filtered(guarded) }
 }
 
 /// The text of a value, which tells `1.0` from `1.00`.
