@@ -31,6 +31,13 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
             if circuit.needs_version_9 && editor.cx.txn.cluster_version() < V9 {
                 return Err(SqlError::needs_cluster_version("maintaining this query incrementally", V9));
             }
+            if circuit.reads_time_zone && !editor.cx.executor.eval().settings.time_zone.is_utc() {
+                let message =
+                    format!("materialized view \"{}\" uses the time zone UTC, not that of the session", view.name);
+                let error =
+                    SqlError::new(sqlstate::WARNING, message).with_hint("Name a zone in its query with AT TIME ZONE.");
+                editor.cx.client.notice(Notice { severity: "WARNING", error });
+            }
         }
     }
     Ok(())

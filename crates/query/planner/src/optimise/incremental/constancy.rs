@@ -36,6 +36,12 @@ pub(super) fn is_constant_function(function: FunctionId) -> bool {
     })
 }
 
+/// Whether this is the `date_trunc` that takes a time zone.
+pub(super) fn names_its_zone(node: &Expr) -> bool {
+    let entry = node.builtin_function().and_then(functions::by_id);
+    entry.is_some_and(|entry| entry.name == "date_trunc") && node.children().len() == 3
+}
+
 /// These types, and those of their elements, fields and bounds at any depth.
 pub(super) fn types_within(mut pending: Vec<SqlType>, definitions: &dyn Definitions) -> Vec<SqlType> {
     let mut found = Vec::new();
