@@ -74,7 +74,10 @@ async fn drop_in(session: &mut JobSession, name: &str) -> SqlResult<()> {
         return Ok(());
     }
     drop(txn);
-    session.run(&format!("DROP DATABASE {quoted} WITH (FORCE); COMMIT")).await?;
+    // The drop would wait for an open schema change before it ends any session.
+    let terminate = format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = {}", branch.oid.0);
+    let remove = format!("ALTER DATABASE {quoted} IS_TEMPLATE false; DROP DATABASE {quoted} WITH (FORCE)");
+    session.run(&format!("{terminate}; {remove}; COMMIT")).await?;
     tracing::info!(branch = name, "dropped an expired branch");
     Ok(())
 }

@@ -85,9 +85,10 @@ async fn only_a_branch_that_is_still_due_is_dropped() {
     for name in ["due", "extended", "kept", "detached"] {
         execute(&root, &[&format!("CREATE DATABASE {name} TEMPLATE cairn EXPIRES '20s'")]).await;
     }
-    let (other, _in_use) = (connect(cluster.node(1)).await, connect_to(cluster.node(2), "due").await);
+    let (other, hung) = (connect(cluster.node(1)).await, connect_to(cluster.node(2), "due").await);
     execute(&root, &["CREATE DATABASE child TEMPLATE due", "ALTER DATABASE kept EXPIRES DEFAULT"]).await;
-    execute(&root, &["CALL cairn.detach_branch('detached')"]).await;
+    execute(&root, &["CALL cairn.detach_branch('detached')", "ALTER DATABASE due IS_TEMPLATE true"]).await;
+    execute(&hung, &["BEGIN; ALTER TABLE t ADD note text"]).await;
     execute(&other, &["BEGIN; ALTER DATABASE extended EXPIRES '1 hour'"]).await;
     sleep(Duration::from_secs(30)).await;
     execute(&other, &["COMMIT"]).await;
