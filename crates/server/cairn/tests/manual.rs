@@ -50,6 +50,9 @@ fn the_schema_of_a_branch_is_compared_with_that_of_its_parent() {
       OWNER root
 ";
     operator.prints(&format!("cairn sql -d b -c \"{migration}\"\ncairn branch diff b"), expected);
+    let grant = "cairn sql -d b -c 'ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO PUBLIC'";
+    let expected = "+ default privileges of root in public on tables\n+     PRIVILEGES =r/root\n";
+    operator.prints(&format!("{grant}\ncairn branch diff b"), expected);
     operator.prints("cairn branch reset b\ncairn branch diff b --format json", "[]");
 }
 

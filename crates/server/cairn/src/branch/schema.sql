@@ -93,6 +93,12 @@ WITH schemas AS (
         format('ON %s TAGS %s EXECUTE %s ENABLED %s', evtevent, evttags, evtfoid::regprocedure, evtenabled),
         evtowner, NULL, 'pg_event_trigger', oid, 0
     FROM pg_event_trigger
+    UNION ALL
+    SELECT 'default privileges', concat_ws(' ', 'of', defaclrole::regrole, 'in ' || nullif(defaclnamespace, 0)::regnamespace, 'on',
+            CASE defaclobjtype WHEN 'r' THEN 'tables' WHEN 'S' THEN 'sequences' WHEN 'f' THEN 'functions' WHEN 'T' THEN 'types'
+                ELSE 'schemas' END),
+        '', NULL, defaclacl, NULL, NULL, 0
+    FROM pg_default_acl
 )
 SELECT kind || ' ' || name, concat_ws(E'\n',
     nullif(rtrim(definition, E'\n'), ''),
