@@ -30,13 +30,16 @@ pub(crate) fn read_sheet(source: &Source, options: &Options) -> Result<Sheet, Er
     check_shared_parts(source)?;
     let mut workbook: Workbook = Xlsx::new(BufReader::new(source.open()?)).map_err(damaged)?;
     let name = choose_sheet(&mut workbook, options.sheet.as_deref())?;
-    let mut decoder = Decoder { percent: options.percent, columns: None, has_blanks: false, notes: BTreeMap::new() };
+    let mut decoder = Decoder { percent: options.percent, ..Decoder::default() };
     let rows = Source::temporary(|folder| {
         let path = folder.join("rows");
         decoder.write_rows(&mut workbook, &name, &path).map(|()| path)
     })?;
-    if decoder.has_blanks {
-        check_formulas(&mut workbook, &name)?;
+    let has_placeholders = decoder.has_zeros && needs_recalculation(source)?;
+    if (decoder.has_blanks || has_placeholders)
+        && let Some(position) = check_formulas(&mut workbook, &name, has_placeholders)?
+    {
+        decoder.note(position, "0", "but its formula may not have been computed");
     }
     let (columns, notes) = (decoder.columns.unwrap_or_default(), decoder.notes.into_values().collect());
     Ok(Sheet { workbook: source.clone(), rows, columns, notes })
@@ -89,16 +92,47 @@ fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String,
     Err(Error::Unreadable(problem))
 }
 
-/// Fails for a formula without a result, which would be read as NULL. Libraries write formulas without computing them.
-fn check_formulas(workbook: &mut Workbook, sheet: &str) -> Result<(), Error> {
+/// True if the workbook's writer asks a spreadsheet to compute all formulas when it opens the file.
+fn needs_recalculation(source: &Source) -> Result<bool, Error> {
+    let mut archive = ZipArchive::new(BufReader::new(source.open()?)).map_err(damaged)?;
+    let Ok(part) = archive.by_name("xl/workbook.xml") else { return Ok(false) };
+    let mut bytes = Vec::new();
+    part.take(SHARED_BYTES_MAX).read_to_end(&mut bytes)?;
+    let xml = String::from_utf8_lossy(&bytes);
+    Ok(xml.contains(r#"fullCalcOnLoad="1""#) || xml.contains(r#"fullCalcOnLoad="true""#))
+}
+
+/// Fails for a formula without a result. Libraries write formulas without computing them, and store nothing or 0.
+///
+/// With `has_placeholders`, 0 counts as a result only if another formula has a real one. The first such 0 is returned.
+fn check_formulas(workbook: &mut Workbook, sheet: &str, has_placeholders: bool) -> Result<Option<(u32, u32)>, Error> {
+    let refusal = |position: (u32, u32)| {
+        let advice = "has a formula without a result; open the workbook in a spreadsheet, recalculate it, and save it";
+        Error::Unreadable(format!("cell {} {advice}", cell_name(position)))
+    };
     let mut cells = workbook.worksheet_cells_reader(sheet).map_err(damaged)?;
+    let (mut first_zero, mut has_result) = (None::<(u32, u32)>, false);
     while let Some(cell) = cells.next_cell_with_formula().map_err(damaged)? {
-        if cell.formula.is_some() && cell.value == DataRef::Empty {
-            let advice = "has a formula without a result; open the workbook in a spreadsheet, and save it";
-            return Err(Error::Unreadable(format!("cell {} {advice}", cell_name(cell.pos))));
+        match &cell.value {
+            _ if cell.formula.is_none() => {}
+            DataRef::Empty => return Err(refusal(cell.pos)),
+            DataRef::String(text) if text.is_empty() => {}
+            value if has_placeholders && is_zero(value) => first_zero = first_zero.or(Some(cell.pos)),
+            _ => has_result = true,
         }
     }
-    Ok(())
+    match first_zero {
+        Some(position) if !has_result => Err(refusal(position)),
+        _ => Ok(first_zero),
+    }
+}
+
+fn is_zero(value: &DataRef<'_>) -> bool {
+    match value {
+        DataRef::Float(number) => *number == 0.0,
+        DataRef::DateTime(moment) => moment.as_f64() == 0.0,
+        _ => false,
+    }
 }
 
 /// As in `AB12`.
@@ -108,12 +142,14 @@ fn cell_name((row, column): (u32, u32)) -> String {
     format!("{}{}", String::from_iter(letters.into_iter().rev()), u64::from(row) + 1)
 }
 
+#[derive(Default)]
 struct Decoder {
     percent: Option<Percent>,
     /// Those that have values.
     columns: Option<Range<usize>>,
     /// Some cell is stored without a value.
     has_blanks: bool,
+    has_zeros: bool,
     /// The first note of each kind in each column.
     notes: BTreeMap<(u32, &'static str), String>,
 }
@@ -153,6 +189,7 @@ impl Decoder {
 
     /// The text of a value, and whether it is a number or a truth value.
     fn text(&mut self, value: &DataRef<'_>, format: &str, position: (u32, u32)) -> (String, bool) {
+        self.has_zeros |= is_zero(value);
         match value {
             DataRef::Empty => {
                 self.has_blanks = true;
@@ -186,11 +223,15 @@ impl Decoder {
             () => None,
         };
         if let Some(doubt) = doubt {
-            let note = || format!("cell {} was read as {text}, {doubt}", cell_name(position));
-            self.notes.entry((position.1, doubt)).or_insert_with(note);
+            self.note(position, &text, doubt);
         }
         let is_padded = is_integer && number >= 0.0 && format.len() > text.len() && format.bytes().all(|it| it == b'0');
         if is_padded { (format!("{text:0>width$}", width = format.len()), false) } else { (text, number.is_finite()) }
+    }
+
+    fn note(&mut self, position: (u32, u32), text: &str, doubt: &'static str) {
+        let note = || format!("cell {} was read as {text}, {doubt}", cell_name(position));
+        self.notes.entry((position.1, doubt)).or_insert_with(note);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::archive::tests::zipped;
 use crate::tests::{read, read_with, with_source};
-use crate::{Options, Percent, Plan, Totals};
+use crate::{Options, Percent, Plan, TableColumn, Totals};
 
 const RELATION: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
@@ -12,17 +12,22 @@ const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="
 
 /// A workbook with the sheets One and Two.
 fn workbook(one: &str, two: &str) -> Vec<u8> {
+    workbook_with(one, two, "")
+}
+
+/// The XML `extra` follows both the list of sheets and the rows of each sheet.
+fn workbook_with(one: &str, two: &str, extra: &str) -> Vec<u8> {
     let relation =
         |id, kind, target| format!(r#"<Relationship Id="{id}" Type="{RELATION}/{kind}" Target="{target}"/>"#);
     let package = format!("<Relationships>{}</Relationships>", relation("w", "officeDocument", "xl/workbook.xml"));
     let parts = relation("a", "worksheet", "worksheets/a.xml") + &relation("b", "worksheet", "worksheets/b.xml");
     let sheets = r#"<sheet name="One" sheetId="1" r:id="a"/><sheet name="Two" sheetId="2" r:id="b"/>"#;
-    let sheet = |rows: &str| format!("<worksheet><sheetData>{rows}</sheetData></worksheet>");
+    let sheet = |rows: &str| format!("<worksheet><sheetData>{rows}</sheetData>{extra}</worksheet>");
     zipped(&[
         ("[Content_Types].xml", "<Types/>"),
         ("_rels/.rels", &package),
         ("xl/_rels/workbook.xml.rels", &format!("<Relationships>{parts}</Relationships>")),
-        ("xl/workbook.xml", &format!(r#"<workbook xmlns:r="{RELATION}"><sheets>{sheets}</sheets></workbook>"#)),
+        ("xl/workbook.xml", &format!(r#"<workbook xmlns:r="{RELATION}"><sheets>{sheets}</sheets>{extra}</workbook>"#)),
         ("xl/styles.xml", STYLES),
         ("xl/worksheets/a.xml", &sheet(one)),
         ("xl/worksheets/b.xml", &sheet(two)),
@@ -37,6 +42,10 @@ fn row(number: u32, cells: &[&str]) -> String {
         None => format!(r#"<c t="inlineStr"><is><t>{cell}</t></is></c>"#),
     };
     format!(r#"<row r="{number}">{}</row>"#, cells.iter().map(cell).collect::<String>())
+}
+
+fn notes(file: &[u8], table: Option<&[TableColumn]>) -> Vec<String> {
+    with_source(file, |source| Plan::of(source, &Options::default(), table).unwrap().notes)
 }
 
 #[test]
@@ -74,4 +83,21 @@ fn a_workbook_that_leaves_a_doubt_is_refused() {
     ] {
         assert!(read(workbook(&sheet(cell), "")).contains(problem), "{cell}");
     }
+}
+
+#[test]
+fn a_placeholder_is_not_the_result_of_a_formula() {
+    const RECALCULATE: &str = r#"<calcPr calcId="124519" fullCalcOnLoad="1"/>"#;
+    const ZERO: &str = "<c><f>1+1</f><v>0</v></c>";
+    let file = |cells: [&str; 2], extra: &str| {
+        workbook_with(&[row(1, &["n"]), row(2, &cells[..1]), row(3, &cells[1..])].concat(), "", extra)
+    };
+    for cell in [ZERO, r#"<c s="1"><f>TODAY()</f><v>0</v></c>"#] {
+        assert!(read(file(["0:7", cell], RECALCULATE)).starts_with("cell A3 has a formula without a result"), "{cell}");
+    }
+    assert_eq!(read(file(["0:7", ZERO], "")), "n bigint\n7\n0");
+    assert_eq!(read(file(["0:7", "0:0"], RECALCULATE)), "n bigint\n7\n0");
+    let mixed = file(["<c><f>3+4</f><v>7</v></c>", ZERO], RECALCULATE);
+    assert_eq!(read(&mixed), "n bigint\n7\n0");
+    assert_eq!(notes(&mixed, None), ["cell A3 was read as 0, but its formula may not have been computed"]);
 }
