@@ -1,4 +1,4 @@
-//! Decodes one sheet of an Excel workbook. Its cells are streamed, but the workbook's strings and styles are in memory.
+//! Decodes one sheet of an Excel workbook. Its cells are streamed, but strings, styles and merged ranges are in memory.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -30,7 +30,9 @@ pub(crate) fn read_sheet(source: &Source, options: &Options) -> Result<Sheet, Er
     check_shared_parts(source)?;
     let mut workbook: Workbook = Xlsx::new(BufReader::new(source.open()?)).map_err(damaged)?;
     let name = choose_sheet(&mut workbook, options.sheet.as_deref())?;
-    let mut decoder = Decoder { percent: options.percent, ..Decoder::default() };
+    let merged = workbook.merge_cells_by_sheet_name(&name).map_err(damaged)?;
+    let merged = merged.into_iter().filter(|it| it.end.0 > it.start.0).map(|it| (it.start, it.end.0)).collect();
+    let mut decoder = Decoder { percent: options.percent, merged, ..Decoder::default() };
     let rows = Source::temporary(|folder| {
         let path = folder.join("rows");
         decoder.write_rows(&mut workbook, &name, &path).map(|()| path)
@@ -150,6 +152,10 @@ struct Decoder {
     /// Some cell is stored without a value.
     has_blanks: bool,
     has_zeros: bool,
+    /// The last row of each merged range of several rows, by its first cell.
+    merged: BTreeMap<(u32, u32), u32>,
+    /// The first cell and the last row of the merged ranges that reach the current row, by column index.
+    spanning: BTreeMap<usize, (SheetCell, u32)>,
     /// The first note of each kind in each column.
     notes: BTreeMap<(u32, &'static str), String>,
 }
@@ -176,15 +182,35 @@ impl Decoder {
                 return Err(Error::Unreadable(format!("cell {} is out of order or range", cell_name(position))));
             }
             while written < position.0 {
-                end_row(std::mem::take(&mut row))?;
+                end_row(self.with_merged_cells(std::mem::take(&mut row), written))?;
                 written += 1;
             }
             let known = self.columns.take().unwrap_or(column..column + 1);
             self.columns = Some(known.start.min(column)..known.end.max(column + 1));
             row.push((column, text, is_typed));
         }
-        end_row(row)?;
+        end_row(self.with_merged_cells(row, written))?;
         Ok(file.flush()?)
+    }
+
+    /// Repeats the value of a merged range down its first column. An empty row stays empty, so a range adds no rows.
+    fn with_merged_cells(&mut self, mut row: Vec<SheetCell>, index: u32) -> Vec<SheetCell> {
+        if row.is_empty() {
+            return row;
+        }
+        self.spanning.retain(|_, (_, last_row)| *last_row >= index);
+        for cell in &row {
+            if let Some(last_row) = self.merged.get(&(index, cell.0 as u32)) {
+                self.spanning.insert(cell.0, (cell.clone(), *last_row));
+            }
+        }
+        let is_missing = |cell: &&SheetCell| row.binary_search_by_key(&cell.0, |own| own.0).is_err();
+        let repeated: Vec<SheetCell> = self.spanning.values().map(|it| &it.0).filter(is_missing).cloned().collect();
+        for (column, text, _) in &repeated {
+            self.note((index, *column as u32), &shown(text), "as it is merged with the cell above");
+        }
+        row.extend(repeated);
+        row
     }
 
     /// The text of a value, and whether it is a number or a truth value.

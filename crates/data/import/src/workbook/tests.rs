@@ -101,3 +101,19 @@ fn a_placeholder_is_not_the_result_of_a_formula() {
     assert_eq!(read(&mixed), "n bigint\n7\n0");
     assert_eq!(notes(&mixed, None), ["cell A3 was read as 0, but its formula may not have been computed"]);
 }
+
+#[test]
+fn a_merged_cell_fills_the_rows_that_it_spans() {
+    let rows = [
+        row(1, &["region", "city", "n"]),
+        row(2, &["N", "a", "0:1"]),
+        row(3, &["<c/>", "b"]),
+        row(4, &["<c/>", "c", "0:3"]),
+        row(6, &["<c/>", "d"]),
+    ];
+    let merged = r#"<mergeCells><mergeCell ref="A2:A3"/><mergeCell ref="C4:XFD1048576"/></mergeCells>"#;
+    let file = workbook_with(&rows.concat(), "", merged);
+    assert_eq!(read(&file), "region text|city text|n bigint\nN|a|1\nN|b|NULL\nNULL|c|3\nNULL|d|3");
+    let notes = notes(&file, None).join("\n");
+    assert!(notes.contains("cell A3 was read as \"N\", as it is merged with the cell above"), "{notes}");
+}
