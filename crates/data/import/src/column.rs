@@ -16,6 +16,8 @@ pub enum Kind {
     Date,
     Timestamp,
     TimestampTz,
+    /// In a sheet, its numbers count days. In other formats, it counts as text.
+    Interval,
     Json,
     Array,
     Binary,
@@ -33,6 +35,7 @@ impl Kind {
             Kind::Date => "date",
             Kind::Timestamp => "timestamp",
             Kind::TimestampTz => "timestamptz",
+            Kind::Interval => "interval",
             Kind::Json => "jsonb",
             Kind::Array => "text[]",
             Kind::Binary => "bytea",
@@ -112,7 +115,10 @@ impl Column {
             (_, Origin::Unquoted) if cell.text.is_empty() => return Ok(None),
             (Kind::Integer, Origin::Typed) => Some(number::without_zero_fraction(text).to_owned()),
             (kind, Origin::Typed) if kind.is_date() && date::is_number(text) => None,
-            (Kind::Text | Kind::Binary, _) | (_, Origin::Typed) => return Ok(Some(cell.text)),
+            (Kind::Interval, _) if text.parse::<f64>().is_ok_and(f64::is_finite) => {
+                text.parse().ok().map(date::days_text)
+            }
+            (Kind::Text | Kind::Interval | Kind::Binary, _) | (_, Origin::Typed) => return Ok(Some(cell.text)),
             _ if text.is_empty() => return Ok(None),
             (Kind::Json, _) => return Ok(Some(cell.text)),
             (Kind::Array | Kind::Boolean, _) => Some(text.to_owned()),

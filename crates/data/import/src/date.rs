@@ -109,6 +109,11 @@ pub(crate) fn duration_text(ticks: i64, per_second: i64) -> String {
     format!("{sign}{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
+/// A spreadsheet's number of days as a length of time. Spreadsheets keep milliseconds.
+pub(crate) fn days_text(days: f64) -> String {
+    duration_text((days * 86_400_000.0).round() as i64, 1_000)
+}
+
 /// True if the text can be left to the server, because its reading depends neither on `DateStyle` nor on today's date.
 fn has_one_reading(text: &str) -> bool {
     let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());

@@ -8,7 +8,7 @@ use crate::error::shown;
 use crate::layout::Layout;
 use crate::profile::Profile;
 use crate::records::{Format, Records};
-use crate::spelling::{Spelling, assumed_zone, named_offset, rounded_time};
+use crate::spelling::{Spelling, assumed_zone, counted_days, named_offset, rounded_time};
 use crate::targets::{Fields, Target};
 use crate::totals::Tail;
 use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Percent, Record, Source, Totals, json_array};
@@ -89,6 +89,7 @@ impl Plan {
             plan.notes.extend(spelling.decide(column, profile, values_decide)?);
             plan.notes.extend(assumed_zone(column, profile));
             plan.notes.extend(named_offset(column, profile));
+            plan.notes.extend(counted_days(column, profile));
             plan.notes.extend(rounded_time(column, profile));
             // The mark decides whether 1.250 is an integer.
             if values_decide && column.kind.is_number() {
@@ -143,7 +144,8 @@ impl Plan {
         let Target { position, name, existing, is_literal } = target;
         let (kind, sql_type) = match (existing, &self.format) {
             _ if is_literal => (Kind::Text, None),
-            (Some(column), _) => (column.kind, None),
+            (Some(column), Format::Sheet(..)) => (column.kind, None),
+            (Some(column), _) => (if column.kind == Kind::Interval { Kind::Text } else { column.kind }, None),
             (None, Format::Parquet { types, .. }) => (types[position].0, Some(types[position].1.clone())),
             (None, _) => (self.kind_of_values(&name, &profiles[position]), None),
         };

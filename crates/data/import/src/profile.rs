@@ -66,6 +66,8 @@ pub(crate) struct Profile {
     not_booleans: Tally,
     not_numbers: Tally,
     not_dates: Tally,
+    /// The numbers that have digits and no unit.
+    pub numbers: Tally,
     /// `None` without any date.
     pub precision: Option<Precision>,
     pub without_zone: Tally,
@@ -160,6 +162,7 @@ impl Profile {
         if readings == [None, None] {
             return false;
         }
+        self.numbers.add_if(!is_special, line, text);
         self.has_code |= origin != Origin::Json && number::is_code(text);
         self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
         self.bracketed += u64::from(text.starts_with('('));

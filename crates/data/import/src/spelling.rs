@@ -169,6 +169,12 @@ pub(crate) fn named_offset(column: &Column, profile: &Profile) -> Option<String>
     was_read(&profile.named_offsets, column, "--text").filter(|_| column.kind == Kind::TimestampTz)
 }
 
+/// A note for a number of a sheet that has become an interval.
+pub(crate) fn counted_days(column: &Column, profile: &Profile) -> Option<String> {
+    was_read(&profile.numbers, column, "--text, which counts seconds instead of days")
+        .filter(|_| column.kind == Kind::Interval)
+}
+
 /// A note if a column of timestamps cannot keep all digits of its values.
 pub(crate) fn rounded_time(column: &Column, profile: &Profile) -> Option<String> {
     let (line, text) = profile.with_nanoseconds.first.as_ref().filter(|_| column.kind.is_timestamp())?;

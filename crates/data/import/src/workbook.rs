@@ -23,6 +23,8 @@ const ROWS_MAX: u32 = 1 << 20;
 const COLUMNS_MAX: u32 = 1 << 14;
 /// The days from the start of 1900 to the end of 9999.
 const DAYS_MAX: f64 = 2_958_466.0;
+/// A larger number in the format of a time of day is a timestamp whose date is hidden.
+const DURATION_DAYS_MAX: f64 = 3_650.0;
 /// A spreadsheet keeps 15 digits of a number.
 const EXACT_INTEGER_MAX: f64 = 1e15;
 
@@ -224,10 +226,7 @@ impl Decoder {
             DataRef::Int(number) => self.number(*number as f64, format, position),
             DataRef::Float(number) => self.number(*number, format, position),
             DataRef::Bool(value) => (value.to_string(), true),
-            DataRef::DateTime(moment) => match moment_text(moment) {
-                Some(text) => (text, false),
-                None => self.number(moment.as_f64(), "", position),
-            },
+            DataRef::DateTime(moment) => self.moment(moment, format, position),
             DataRef::SharedString(text) => ((*text).to_owned(), false),
             DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), false),
             DataRef::Error(error) => (error.to_string(), false),
@@ -255,28 +254,46 @@ impl Decoder {
         if is_padded { (format!("{text:0>width$}", width = format.len()), false) } else { (text, number.is_finite()) }
     }
 
+    /// A value that has the format of a date, a time or a duration. Outside the calendar, it is a number.
+    fn moment(&mut self, moment: &ExcelDateTime, format: &str, position: (u32, u32)) -> (String, bool) {
+        let days = moment.as_f64();
+        if moment.is_duration() && days.abs() < DAYS_MAX || (0.0..1.0).contains(&days) {
+            return (date::days_text(days), false);
+        }
+        let is_time = shows_only_time(format);
+        let text = match () {
+            () if is_time && days.abs() < DURATION_DAYS_MAX => date::days_text(days),
+            () if (1.0..DAYS_MAX).contains(&days) => timestamp_text(moment),
+            () => return self.number(days, "", position),
+        };
+        if is_time {
+            self.note(position, &text, "although its format shows only a time of day");
+        } else if days.fract() > 0.5 && !text.contains(':') {
+            self.note(position, &text, "as its time was rounded up to midnight");
+        }
+        (text, false)
+    }
+
     fn note(&mut self, position: (u32, u32), text: &str, doubt: &'static str) {
         let note = || format!("cell {} was read as {text}, {doubt}", cell_name(position));
         self.notes.entry((position.1, doubt)).or_insert_with(note);
     }
 }
 
-/// `None` for a number that has the format of a date, but is outside the calendar.
-fn moment_text(moment: &ExcelDateTime) -> Option<String> {
-    let days = moment.as_f64();
-    if moment.is_duration() && days.abs() < DAYS_MAX || (0.0..1.0).contains(&days) {
-        return Some(date::duration_text((days * 86_400_000.0).round() as i64, 1_000));
-    }
-    if !(1.0..DAYS_MAX).contains(&days) {
-        return None;
-    }
+/// True for a format such as `h:mm`. Text within quotes or brackets is no part of a date.
+fn shows_only_time(format: &str) -> bool {
+    let codes = || format.split(['"', '[', ']']).step_by(2);
+    codes().any(|it| it.contains(['h', 'H', 's', 'S'])) && !codes().any(|it| it.contains(['d', 'D', 'y', 'Y']))
+}
+
+fn timestamp_text(moment: &ExcelDateTime) -> String {
     let (year, month, day, hour, minute, second, milli) = moment.to_ymd_hms_milli();
     let seconds = (i64::from(hour) * 60 + i64::from(minute)) * 60 + i64::from(second);
     let date = format!("{year:04}-{month:02}-{day:02}");
-    Some(match seconds * 1_000 + i64::from(milli) {
+    match seconds * 1_000 + i64::from(milli) {
         0 => date,
         millis => format!("{date} {}", date::duration_text(millis, 1_000)),
-    })
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,15 @@
 //! Workbooks that are written here as XML, and what is read from each.
 
 use crate::archive::tests::zipped;
-use crate::tests::{read, read_with, with_source};
-use crate::{Options, Percent, Plan, TableColumn, Totals};
+use crate::tests::{column, read, read_with, with_source};
+use crate::{Kind, Options, Percent, Plan, TableColumn, Totals};
 
 const RELATION: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
-/// The styles 1 to 4 are a date, a percentage, a postal code and a duration.
+/// The styles 1 to 5 are a date, a percentage, a postal code, a duration and a time of day.
 const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/></numFmts><cellXfs>
-    <xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="46"/></cellXfs></styleSheet>"#;
+    <xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="46"/>
+    <xf numFmtId="20"/></cellXfs></styleSheet>"#;
 
 /// A workbook with the sheets One and Two.
 fn workbook(one: &str, two: &str) -> Vec<u8> {
@@ -116,4 +117,27 @@ fn a_merged_cell_fills_the_rows_that_it_spans() {
     assert_eq!(read(&file), "region text|city text|n bigint\nN|a|1\nN|b|NULL\nNULL|c|3\nNULL|d|3");
     let notes = notes(&file, None).join("\n");
     assert!(notes.contains("cell A3 was read as \"N\", as it is merged with the cell above"), "{notes}");
+}
+
+#[test]
+fn a_number_of_a_sheet_counts_days_in_an_interval() {
+    let table = [column("took", Kind::Interval)];
+    let rows = [row(1, &["took"]), row(2, &["0:1.083333333333333"]), row(3, &["4:1.5"]), row(4, &["2 hours"])];
+    let file = workbook(&rows.concat(), "");
+    assert_eq!(read_with(&file, &Options::default(), Some(&table)), "took interval\n26:00:00\n36:00:00\n2 hours");
+    assert!(notes(&file, Some(&table)).concat().contains("\"1.08333333333333\" was read as 26:00:00"));
+    assert_eq!(read_with(b"{\"took\":90}\n", &Options::default(), Some(&table)), "took text\n90");
+}
+
+#[test]
+fn a_time_that_differs_from_its_format_gets_a_note() {
+    for (cell, value, doubt) in [
+        ("5:1.25", "30:00:00", "although its format shows only a time of day"),
+        ("5:45705.75", "2025-02-17 18:00:00", "although its format shows only a time of day"),
+        ("1:46022.99999999884", "2026-01-01", "as its time was rounded up to midnight"),
+    ] {
+        let file = workbook(&[row(1, &["at"]), row(2, &[cell])].concat(), "");
+        assert_eq!(read(&file).lines().nth(1), Some(value));
+        assert_eq!(notes(&file, None), [format!("cell A2 was read as {value}, {doubt}")]);
+    }
 }

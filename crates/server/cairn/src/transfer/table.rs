@@ -95,6 +95,7 @@ fn kind_of(type_name: &str) -> Kind {
         "date" => Kind::Date,
         "timestamp" => Kind::Timestamp,
         "timestamptz" => Kind::TimestampTz,
+        "interval" => Kind::Interval,
         "json" | "jsonb" => Kind::Json,
         "bytea" => Kind::Binary,
         _ => Kind::Text,
