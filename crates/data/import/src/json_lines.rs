@@ -115,7 +115,7 @@ pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) 
     const TITLES_MAX: usize = 20;
     let mut titles = 0;
     while let Some(line) = lines.next()?.map(str::trim).filter(|_| titles <= TITLES_MAX) {
-        if titles == 0 && matches!(line, "{" | "[") {
+        if titles == 0 && (matches!(line, "{" | "[") || begins_array(line) && !is_header(line)) {
             let advice = "it is one JSON document, but no array of objects; extract its rows, as `jq '.rows'` does";
             return Err(Error::Unreadable(advice.to_owned()));
         } else if titles == 0 && line.starts_with('{') || json::members(line).is_some_and(|it| !it.is_empty()) {
@@ -126,4 +126,9 @@ pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) 
         titles += usize::from(!line.is_empty() && !is_comment(line));
     }
     Ok(false)
+}
+
+/// True for a JSON array, and for the first line of one.
+fn begins_array(line: &str) -> bool {
+    line.starts_with('[') && json::validate(line).err().is_none_or(|error| error.is_eof())
 }

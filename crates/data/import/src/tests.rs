@@ -463,3 +463,12 @@ fn an_offset_after_gmt_is_east_of_greenwich() {
     assert!(read("2025-02-17 13:05 CET+1").contains("is not a date"));
     assert!(notes("at\n2025-02-17 13:05 GMT+1\n", None).contains("was read as 2025-02-17 13:05 +1"));
 }
+
+#[test]
+fn a_json_array_without_objects_is_not_a_header() {
+    for text in [r#"[["a","b"],["x",2]]"#, "[[\"a\",\"b\"],\n[\"x\",2]]\n", "[1,2,3]\n"] {
+        assert!(read(text).contains("no array of objects"), "{text}: {}", read(text));
+    }
+    let options = Options { header: Header::Absent, ..Options::default() };
+    assert_eq!(read_with(b"[1]\n[2]\n", &options, None), "column1 text\n[1]\n[2]");
+}
