@@ -71,6 +71,8 @@ pub struct TableColumn {
     pub name: String,
     pub kind: Kind,
     pub shape: Shape,
+    /// Its type is `timetz` or `timestamptz`, or an array or a range of those.
+    pub has_zone: bool,
     pub has_default: bool,
     /// The sequence that its default takes values from, as SQL.
     pub sequence: Option<String>,
@@ -91,6 +93,8 @@ pub struct Column {
     pub sql_type: String,
     pub(crate) kind: Kind,
     pub(crate) shape: Shape,
+    /// Its values have times with a zone, but are not parsed as dates.
+    pub(crate) has_zone: bool,
     pub(crate) has_default: bool,
     /// The position of its cell in a record.
     pub(crate) position: usize,
@@ -104,6 +108,16 @@ pub struct Column {
 impl Column {
     /// The value as COPY takes it, or what is wrong with it.
     pub(crate) fn convert(&self, cell: Cell) -> Result<Option<String>, String> {
+        match self.text_form(cell)? {
+            Some(text) if self.has_zone => {
+                let problem = || format!("{} has an offset that can be read in two ways", shown(&text));
+                date::with_plain_offsets(&text).map(Some).ok_or_else(problem)
+            }
+            value => Ok(value),
+        }
+    }
+
+    fn text_form(&self, cell: Cell) -> Result<Option<String>, String> {
         let text = cell.text.trim();
         let converted = match (self.kind, cell.origin) {
             _ if cell.exact.as_deref().is_some_and(|exact| self.takes_exact(exact)) => cell.exact,

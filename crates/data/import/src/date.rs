@@ -96,6 +96,11 @@ fn with_plain_offset(text: &str) -> Option<Cow<'_, str>> {
     is_utc(name).then(|| Cow::Owned(format!("{} {}", before.trim_end(), offset.replace('−', "-"))))
 }
 
+/// Applies [`with_plain_offset`] to a time, or to each time in the text form of an array or a range.
+pub(crate) fn with_plain_offsets(text: &str) -> Option<String> {
+    text.split_inclusive(',').map(with_plain_offset).collect()
+}
+
 /// The value for the server, for a spelling that [`parse`] does not know.
 pub(crate) fn for_server(text: &str) -> Option<String> {
     with_plain_offset(text).filter(|text| has_one_reading(text)).map(Cow::into_owned)

@@ -154,6 +154,7 @@ impl Plan {
             sql_type: sql_type.unwrap_or_else(|| kind.sql_type().to_owned()),
             kind,
             shape: existing.filter(|_| !is_literal).map_or_else(|| kind.shape(), |column| column.shape.clone()),
+            has_zone: !is_literal && !kind.is_date() && existing.is_some_and(|column| column.has_zone),
             has_default: existing.is_some_and(|column| column.has_default),
             position,
             mark: DecimalMark::Point,

@@ -166,7 +166,7 @@ pub(crate) fn assumed_zone(column: &Column, profile: &Profile) -> Option<String>
 
 /// A note for an offset such as `GMT+1`, whose sign the server would read in the other way.
 pub(crate) fn named_offset(column: &Column, profile: &Profile) -> Option<String> {
-    was_read(&profile.named_offsets, column, "--text").filter(|_| column.kind == Kind::TimestampTz)
+    was_read(&profile.named_offsets, column, "--text").filter(|_| column.kind == Kind::TimestampTz || column.has_zone)
 }
 
 /// A note for a number of a sheet that has become an interval.

@@ -21,6 +21,7 @@ pub fn column(name: &str, kind: Kind) -> TableColumn {
         name: name.into(),
         kind,
         shape: kind.shape(),
+        has_zone: false,
         has_default: false,
         sequence: None,
         is_generated: false,
@@ -471,4 +472,20 @@ fn a_json_array_without_objects_is_not_a_header() {
     }
     let options = Options { header: Header::Absent, ..Options::default() };
     assert_eq!(read_with(b"[1]\n[2]\n", &options, None), "column1 text\n[1]\n[2]");
+}
+
+#[test]
+fn an_offset_after_gmt_is_east_within_other_types() {
+    let table = [TableColumn { has_zone: true, ..column("at", Kind::Text) }];
+    let file = |text: &str| format!("at\n\"{text}\"\n");
+    let read = |text: &str| read_with(file(text).as_bytes(), &Options::default(), Some(&table));
+    for (text, value) in [
+        ("10:00 GMT+1", "10:00 +1"),
+        ("[2025-03-04 10:00 GMT+1,2025-03-05 10:00 UTC-2)", "[2025-03-04 10:00 +1,2025-03-05 10:00 -2)"),
+        ("{10:00+01,10:00 Etc/GMT+1,10:00 GMT+1}", "{10:00+01,10:00 Etc/GMT+1,10:00 +1}"),
+    ] {
+        assert_eq!(read(text), format!("at text\n{value}"));
+        assert!(notes(&file(text), Some(&table)).contains(&format!("was read as {value} ")), "{text}");
+    }
+    assert!(read("10:00 CET+1").contains("can be read in two ways"));
 }

@@ -165,3 +165,11 @@ fn a_role_under_row_security_loads_the_rows_that_its_policy_allows() {
     operator.fails_with("PGUSER=ann cairn import doc.csv", "line 3: new row violates row-level security policy");
     operator.prints("PGUSER=ann cairn import doc.csv --skip-bad-rows bad.csv", "imported 2 rows");
 }
+
+#[test]
+fn an_offset_after_gmt_is_east_in_times_arrays_and_ranges() {
+    let script = r#"psql -Xq -c "CREATE TABLE t (tt timetz, l timestamptz[], r tstzrange, s text[])"
+        echo '{"tt":"10:00 GMT+1","l":["2025-03-04 10:00 GMT+1"],"r":"[2025-03-04 10:00 GMT+1,)","s":["GMT+1"]}' > t.jsonl
+        cairn import t.jsonl; psql -XAtq -c "SET TIME ZONE 'UTC'" -c 'SELECT tt, l[1], lower(r), s FROM t'"#;
+    Operator::new().prints(script, "10:00:00+01|2025-03-04 09:00:00+00|2025-03-04 09:00:00+00|{GMT+1}");
+}

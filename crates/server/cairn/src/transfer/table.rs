@@ -48,19 +48,28 @@ pub async fn find(client: &Client, table: &str) -> Result<Option<Table>, Error> 
 
 async fn column(client: &Client, row: &tokio_postgres::Row) -> Result<TableColumn, Error> {
     let (type_name, oid): (&str, u32) = (row.get(1), row.get(2));
-    let shape = match Type::from_oid(oid) {
-        Some(ty) => shape_of(&ty),
+    let ty = match Type::from_oid(oid) {
+        Some(ty) => Some(ty),
         None => {
             // The client library looks up the structure of a parameter's type.
             let ty = Type::new(type_name.to_owned(), oid, types::Kind::Simple, String::new());
-            client.prepare_typed("SELECT $1", &[ty]).await?.params().first().map(shape_of).unwrap_or_default()
+            client.prepare_typed("SELECT $1", &[ty]).await?.params().first().cloned()
         }
     };
+    let shape = ty.as_ref().map(shape_of).unwrap_or_default();
     // The text forms of int2vector and oidvector are not those of arrays.
     let kind =
         if matches!(shape, Shape::Array(_)) && type_name.starts_with('_') { Kind::Array } else { kind_of(type_name) };
     let sequence = row.get::<_, Option<String>>(6).or_else(|| sequence_of(row.get::<_, Option<&str>>(7)?));
-    Ok(TableColumn { name: row.get(0), kind, shape, has_default: row.get(4), is_generated: row.get(5), sequence })
+    Ok(TableColumn {
+        name: row.get(0),
+        kind,
+        shape,
+        has_zone: ty.as_ref().is_some_and(has_zone),
+        has_default: row.get(4),
+        is_generated: row.get(5),
+        sequence,
+    })
 }
 
 /// The sequence of a default that is only a call of `nextval`.
@@ -83,6 +92,14 @@ pub fn shape_of(ty: &Type) -> Shape {
         (types::Kind::Simple, "hstore") => Shape::Hstore,
         (types::Kind::Simple, "box") => Shape::Box,
         _ => Shape::Scalar,
+    }
+}
+
+fn has_zone(ty: &Type) -> bool {
+    use types::Kind::{Array, Domain, Multirange, Range};
+    match ty.kind() {
+        Array(inner) | Domain(inner) | Multirange(inner) | Range(inner) => has_zone(inner),
+        _ => *ty == Type::TIMETZ || *ty == Type::TIMESTAMPTZ,
     }
 }
 
