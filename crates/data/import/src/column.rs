@@ -73,6 +73,8 @@ pub struct TableColumn {
     pub shape: Shape,
     /// Its type is `timetz` or `timestamptz`, or an array or a range of those.
     pub has_zone: bool,
+    /// The digits that it keeps after the decimal point, if its type limits them.
+    pub scale: Option<usize>,
     pub has_default: bool,
     /// The sequence that its default takes values from, as SQL.
     pub sequence: Option<String>,
@@ -95,6 +97,7 @@ pub struct Column {
     pub(crate) shape: Shape,
     /// Its values have times with a zone, but are not parsed as dates.
     pub(crate) has_zone: bool,
+    pub(crate) scale: Option<usize>,
     pub(crate) has_default: bool,
     /// The position of its cell in a record.
     pub(crate) position: usize,

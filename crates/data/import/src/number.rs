@@ -132,6 +132,11 @@ pub(crate) fn hundredth(number: &str) -> Option<String> {
     (!number.contains(['e', 'E'])).then(|| format!("{sign}{whole}.{moved}{fraction}"))
 }
 
+/// How many digits a number in PostgreSQL's spelling needs after its point.
+pub(crate) fn scale(number: &str) -> usize {
+    number.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len())
+}
+
 /// The digits of a whole number that a spreadsheet has written as `12.0`.
 pub(crate) fn without_zero_fraction(number: &str) -> &str {
     number.split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0')).map_or(number, |it| it.0)

@@ -155,6 +155,7 @@ impl Plan {
             kind,
             shape: existing.filter(|_| !is_literal).map_or_else(|| kind.shape(), |column| column.shape.clone()),
             has_zone: !is_literal && !kind.is_date() && existing.is_some_and(|column| column.has_zone),
+            scale: existing.and_then(|column| column.scale),
             has_default: existing.is_some_and(|column| column.has_default),
             position,
             mark: DecimalMark::Point,

@@ -97,6 +97,8 @@ pub(crate) struct Profile {
     pub maybe_words: Tally,
     /// The numbers with a currency or a percent sign. They reveal the mark, but make a new column text.
     pub with_unit: Tally,
+    /// The most digits after the point that a percentage needs as a fraction, and the first that needs them.
+    pub percent_scales: [(usize, Tally); 2],
     /// The times with an offset such as `GMT+1`.
     pub named_offsets: Tally,
 }
@@ -149,6 +151,7 @@ impl Profile {
         if let Some(readings) = number::split_unit(text).map(|(_, amount)| number::readings(&amount)) {
             if readings != [None, None] {
                 self.with_unit.add_if(true, line, text);
+                self.note_percent_scales(&readings, text, line);
                 self.note_marks(&readings, text, origin, line);
             }
             return false;
@@ -172,6 +175,16 @@ impl Profile {
         }
         self.note_marks(&readings, text, origin, line);
         true
+    }
+
+    fn note_percent_scales(&mut self, readings: &[Option<String>; 2], text: &str, line: u64) {
+        for (largest, reading) in self.percent_scales.iter_mut().zip(readings) {
+            let fraction = reading.as_deref().filter(|_| text.contains(number::PERCENT)).and_then(number::hundredth);
+            let scale = fraction.as_deref().map_or(0, number::scale);
+            if scale > largest.0 {
+                *largest = (scale, Tally { count: 1, first: Some((line, text.to_owned())) });
+            }
+        }
     }
 
     fn note_marks(&mut self, readings: &[Option<String>; 2], text: &str, origin: Origin, line: u64) {

@@ -12,6 +12,7 @@ use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, Options, Origin, 
 
 const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
+const PERCENT_FLAGS: &str = "--percent fraction or --percent number";
 
 pub(crate) struct Spelling<'a> {
     options: &'a Options,
@@ -43,7 +44,9 @@ impl<'a> Spelling<'a> {
             if !is_new {
                 self.decide_unit(column, profile)?;
             }
-            self.decide_mark(column, profile, is_new)?
+            let note = self.decide_mark(column, profile, is_new)?;
+            self.check_percent_scale(column, profile)?;
+            note
         } else if column.kind.is_date() {
             self.decide_order(column, profile)?
         } else {
@@ -66,9 +69,19 @@ impl<'a> Spelling<'a> {
         let unit = if column.kind == Kind::Money { Some("$") } else { profile.unit() };
         let is_unclear = column.kind == Kind::Integer || profile.has_plain_numbers();
         if unit == Some(PERCENT) && self.options.percent.is_none() && is_unclear {
-            return Err(refusal(&profile.with_unit, column, "--percent fraction or --percent number"));
+            return Err(refusal(&profile.with_unit, column, PERCENT_FLAGS));
         }
         column.unit = unit.map(str::to_owned);
+        Ok(())
+    }
+
+    /// A column that would round the fraction may be meant for the number before the percent sign.
+    fn check_percent_scale(&self, column: &Column, profile: &Profile) -> Result<(), Error> {
+        let (needed, values) = &profile.percent_scales[column.mark as usize];
+        let is_fraction = column.unit.as_deref() == Some(PERCENT) && self.options.percent.is_none();
+        if is_fraction && column.scale.is_some_and(|scale| scale < *needed) {
+            return Err(refusal(values, column, PERCENT_FLAGS));
+        }
         Ok(())
     }
 

@@ -22,6 +22,7 @@ pub fn column(name: &str, kind: Kind) -> TableColumn {
         kind,
         shape: kind.shape(),
         has_zone: false,
+        scale: None,
         has_default: false,
         sequence: None,
         is_generated: false,

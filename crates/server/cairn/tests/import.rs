@@ -173,3 +173,16 @@ fn an_offset_after_gmt_is_east_in_times_arrays_and_ranges() {
         cairn import t.jsonl; psql -XAtq -c "SET TIME ZONE 'UTC'" -c 'SELECT tt, l[1], lower(r), s FROM t'"#;
     Operator::new().prints(script, "10:00:00+01|2025-03-04 09:00:00+00|2025-03-04 09:00:00+00|{GMT+1}");
 }
+
+#[test]
+fn a_percentage_that_its_column_would_round_needs_a_flag() {
+    let operator = Operator::new();
+    let setup = r#"cairn sql -c 'CREATE DOMAIN rate AS numeric(5,2); CREATE TABLE t (a numeric(5,2), b rate)'
+        printf 'a,b\n12.0%%,50%%\n' | cairn import - --table t; psql -XAtc 'TABLE t'"#;
+    operator.prints(setup, "0.12|0.50");
+    for column in ["a", "b"] {
+        let import = format!("printf '{column}\\n7%%\\n12.5%%\\n' | cairn import - --table t");
+        operator.fails_with(&import, "\"12.5%\" can be read in two ways; choose with --percent");
+        operator.prints(&format!("{import} --percent number; psql -XAtc 'SELECT max({column}) FROM t'"), "12.50");
+    }
+}

@@ -12,14 +12,14 @@ const FIND: &str = "SELECT pg_catalog.to_regclass($1)::pg_catalog.oid, pg_catalo
 
 /// A domain is read like its base type, which may be another domain.
 const COLUMNS: &str = "
-    WITH RECURSIVE base(attnum, ty) AS (
-        SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 AND NOT attisdropped
+    WITH RECURSIVE base(attnum, ty, typmod) AS (
+        SELECT attnum, atttypid, atttypmod FROM pg_attribute WHERE attrelid = $1::oid AND attnum > 0 AND NOT attisdropped
         UNION ALL
-        SELECT base.attnum, t.typbasetype FROM base JOIN pg_type t ON t.oid = base.ty WHERE t.typtype = 'd')
+        SELECT base.attnum, t.typbasetype, t.typtypmod FROM base JOIN pg_type t ON t.oid = base.ty WHERE t.typtype = 'd')
     SELECT a.attname::text, t.typname::text, t.oid, a.attrelid::regclass::text,
            a.atthasdef OR a.attidentity <> '' OR own.typdefault IS NOT NULL, a.attgenerated <> '',
            CASE WHEN a.attidentity <> '' THEN pg_get_serial_sequence(a.attrelid::regclass::text, a.attname::text) END,
-           pg_get_expr(d.adbin, d.adrelid)
+           pg_get_expr(d.adbin, d.adrelid), information_schema._pg_numeric_scale(t.oid, base.typmod)
     FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
     JOIN pg_attribute a ON a.attrelid = $1::oid AND a.attnum = base.attnum
     JOIN pg_type own ON own.oid = a.atttypid
@@ -61,11 +61,13 @@ async fn column(client: &Client, row: &tokio_postgres::Row) -> Result<TableColum
     let kind =
         if matches!(shape, Shape::Array(_)) && type_name.starts_with('_') { Kind::Array } else { kind_of(type_name) };
     let sequence = row.get::<_, Option<String>>(6).or_else(|| sequence_of(row.get::<_, Option<&str>>(7)?));
+    let scale = row.get::<_, Option<i32>>(8).map(|scale| usize::try_from(scale).unwrap_or(0));
     Ok(TableColumn {
         name: row.get(0),
         kind,
         shape,
         has_zone: ty.as_ref().is_some_and(has_zone),
+        scale,
         has_default: row.get(4),
         is_generated: row.get(5),
         sequence,
