@@ -91,9 +91,10 @@ async fn set_modification_time(ctx: &Context, call: &TriggerCall<'_>) -> SqlResu
     let table = &call.table.name;
     let found = call.table.visible_columns().enumerate().find(|(_, column)| column.name == *name);
     let (position, column) = found.ok_or_else(|| refusal(format!("\"{name}\" is not an attribute of \"{table}\"")))?;
-    let Some(ty) = [SqlType::TIMESTAMP, SqlType::TIMESTAMPTZ].into_iter().find(|ty| ty.oid == column.ty.oid) else {
+    let ty = column.ty;
+    if ![SqlType::TIMESTAMP.oid, SqlType::TIMESTAMPTZ.oid].contains(&ty.oid) {
         return Err(refusal(format!("attribute \"{name}\" of \"{table}\" must be type TIMESTAMP or TIMESTAMPTZ")));
-    };
+    }
     let mut row = new.to_vec();
     let now = Expr::Cast { arg: Box::new(text("now")), method: CastMethod::InOut, ty, explicit: true };
     let now = ctx.value(&now, &row).await?;
