@@ -134,6 +134,8 @@ async fn a_feed_without_its_privileges_pauses_and_keeps_its_history() {
     assert_eq!(site.sends(&["ALTER SYSTEM SET cairn.history_retention = '1s'"]).await, ["r {a:0}"]);
     let causes = [
         ("REVOKE SELECT ON t FROM ann", "GRANT SELECT ON t TO ann"),
+        ("REVOKE CONNECT ON DATABASE cairn FROM public", "GRANT CONNECT ON DATABASE cairn TO ann"),
+        ("REVOKE USAGE ON SCHEMA public FROM public", "GRANT USAGE ON SCHEMA public TO ann"),
         ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", "ALTER ROLE ann BYPASSRLS"),
     ];
     for (a, (cause, remedy)) in (1..).zip(causes) {
@@ -145,7 +147,16 @@ async fn a_feed_without_its_privileges_pauses_and_keeps_its_history() {
     // Dropping the table does not lift the revocation.
     assert!(site.sends(&["REVOKE SELECT ON t FROM ann", "DELETE FROM t"]).await.is_empty());
     assert!(site.sends(&["DROP TABLE t", "RESUME JOB 1"]).await.is_empty());
-    assert_eq!(site.sends(&["ALTER CHANGEFEED 1 OWNER TO root"]).await, ["d {a:2}"]);
+    assert_eq!(site.sends(&["ALTER CHANGEFEED 1 OWNER TO root"]).await, ["d {a:4}"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_in_a_closed_schema_is_not_sent() {
+    let mut site = Site::new("CREATE TABLE t (a int); CREATE SCHEMA vault", "FOR TABLE t INTO 'file:f'").await;
+    assert!(site.sends(&["ALTER TABLE t SET SCHEMA vault", "INSERT INTO vault.t VALUES (1)"]).await.is_empty());
+    check(&site.client, &[(STATE, "paused"), ("ALTER CHANGEFEED 1 OWNER TO bob", "42501")]).await;
+    assert!(site.sends(&["DROP TABLE vault.t", "RESUME JOB 1"]).await.is_empty());
+    assert_eq!(site.sends(&["ALTER CHANGEFEED 1 OWNER TO root"]).await, ["c {a:1}"]);
 }
 
 #[tokio::test(start_paused = true)]

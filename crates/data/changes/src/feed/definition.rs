@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use catalog::builtin::roles::{READ_ALL_DATA, WRITE_SERVER_FILES};
-use catalog::{Catalog, Privileges, Securable, Table};
+use catalog::{Catalog, Principal, Privileges, Securable, Table};
 use functions::Expr;
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
@@ -142,8 +142,8 @@ impl Feed {
     /// at the time of the change count.
     pub(super) fn check_dropped(&self, table: &Table, then: &Catalog, now: &Catalog) -> SqlResult<()> {
         let [then, now] = [then, now].map(|catalog| catalog.principal(table.database, Oid(self.owner)));
-        let may_read =
-            then.has(&Securable::Relation(table.oid), Privileges::SELECT) || now.has_privileges_of(READ_ALL_DATA);
+        let may_connect = now.has(&Securable::Database(table.database), Privileges::CONNECT);
+        let may_read = require_access(&then, table).is_ok() || may_connect && now.has_privileges_of(READ_ALL_DATA);
         if may_read && (!then.is_subject_to_policies(table) || now.has_attribute(|role| role.bypass_rls)) {
             return Ok(());
         }
@@ -158,7 +158,7 @@ impl FeedTable {
         let message = || format!("the table of topic \"{}\" does not exist", self.topic);
         let table = catalog.table(Oid(self.oid)).ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_TABLE, message()))?;
         let principal = catalog.principal(table.database, role);
-        principal.require(&Securable::Relation(table.oid), Privileges::SELECT)?;
+        require_access(&principal, table)?;
         if principal.is_subject_to_policies(table) {
             let message = format!("a change feed would bypass the row-level security of table \"{}\"", table.name);
             return Err(SqlError::permission_denied(message));
@@ -171,6 +171,13 @@ impl FeedTable {
         let encoded = self.columns.iter().map(|column| &column.expr).chain(&self.filter);
         encoded.filter_map(|bytes| Expr::decode(bytes).ok()).collect()
     }
+}
+
+/// Fails unless the role has the privileges that a session needs to select from the table.
+fn require_access(principal: &Principal<'_>, table: &Table) -> SqlResult<()> {
+    principal.require(&Securable::Database(table.database), Privileges::CONNECT)?;
+    principal.require(&Securable::Schema(table.schema), Privileges::USAGE)?;
+    principal.require(&Securable::Relation(table.oid), Privileges::SELECT)
 }
 
 pub(super) fn corrupt<E>(_: E) -> SqlError {

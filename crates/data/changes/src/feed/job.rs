@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catalog::{Catalog, Privileges, Securable};
+use catalog::Catalog;
 use env::{BoxFuture, Mono};
 use jobs::{Job, JobKind, JobState, Lease, NewJob, protection_owner};
 use keyspace::{Key, Span, Timestamp};
@@ -95,9 +95,7 @@ impl Feed {
         self.projections(&then, &now)?;
         // The statement has checked today's tables and schemas, which may differ from those at the start timestamp.
         for followed in &self.tables {
-            let table = followed.readable(&then, Oid(self.owner))?;
-            let principal = then.principal(table.database, Oid(self.owner));
-            principal.require(&Securable::Schema(table.schema), Privileges::USAGE)?;
+            followed.readable(&then, Oid(self.owner))?;
         }
         let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
