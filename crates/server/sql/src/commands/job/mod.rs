@@ -21,7 +21,12 @@ pub async fn run(cx: &StatementContext, statement: &JobStatement, command: Comma
     let tag = tag(statement);
     transaction::forbid_block(cx, tag)?;
     if !is_delegated(cx, statement).await {
-        cx.require_superuser(tag).await?;
+        cx.require_superuser(tag).await.map_err(|error| match (statement, error.state()) {
+            (JobStatement::Control { .. }, sqlstate::INSUFFICIENT_PRIVILEGE) => {
+                error.with_hint("Other roles can control only their own jobs, such as their change feeds.")
+            }
+            _ => error,
+        })?;
     }
     let service = cx.server().job_service()?;
     let rows = match statement {
