@@ -1,6 +1,6 @@
 //! A change feed follows changes of the schema and of roles. If it cannot, it pauses and later continues without a loss.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ struct Site {
     store: Store,
     /// The messages that [`Site::sends`] has returned.
     seen: BTreeSet<String>,
+    /// The values that those messages leave a consumer with, by key.
+    rows: BTreeMap<String, String>,
 }
 
 impl Site {
@@ -36,7 +38,8 @@ impl Site {
         let roles = "CREATE ROLE ann IN ROLE pg_write_server_files; CREATE ROLE bob IN ROLE pg_write_server_files;
             GRANT SELECT ON ALL TABLES IN SCHEMA public TO ann, bob; SET ROLE ann";
         execute(&client, &[tables, roles, format!("CREATE CHANGEFEED {feed}").as_str(), "RESET ROLE"]).await;
-        Site { cluster, client, store: Store::of_url("file:", Some(&files), false).unwrap(), seen: BTreeSet::new() }
+        let store = Store::of_url("file:", Some(&files), false).unwrap();
+        Site { cluster, client, store, seen: BTreeSet::new(), rows: BTreeMap::new() }
     }
 
     /// Runs the statements, and returns the new messages once the feed has had the time to restart and to catch up.
@@ -53,10 +56,22 @@ impl Site {
                 let text = format!("{} {row}", value["op"]).replace('"', "");
                 if self.seen.insert(format!("{text} {key} {}", value["source"]["lsn"])) {
                     messages.push(text);
+                    match &value["after"] {
+                        Value::Null => self.rows.remove(&key.to_string()),
+                        after => self.rows.insert(key.to_string(), after.to_string().replace('"', "")),
+                    };
                 }
             }
         }
         messages
+    }
+
+    fn keys(&self) -> Vec<&str> {
+        self.rows.keys().map(String::as_str).collect()
+    }
+
+    fn values(&self) -> Vec<&str> {
+        self.rows.values().map(String::as_str).collect()
     }
 
     async fn state(&self) -> String {
@@ -113,7 +128,7 @@ async fn a_feed_whose_filter_loses_a_column_waits_for_a_new_column_or_query() {
     assert_eq!(site.sends(&["INSERT INTO t VALUES (1, 1), (2, 0)", "ALTER TABLE t DROP b"]).await, ["c {a:1}"]);
     assert!(site.sends(&["INSERT INTO t VALUES (3)", "RESUME JOB 1"]).await.is_empty());
     assert_eq!(site.state().await, "paused");
-    assert_eq!(site.sends(&["ALTER TABLE t ADD b bigint DEFAULT 1", "RESUME JOB 1"]).await, ["c {a:3}"]);
+    assert_eq!(site.sends(&["ALTER TABLE t ADD b bigint DEFAULT 1", "RESUME JOB 1"]).await, ["c {a:2}", "c {a:3}"]);
     assert!(site.sends(&["ALTER TABLE t DROP b", "INSERT INTO t VALUES (4), (5)"]).await.is_empty());
     assert_eq!(site.sends(&["ALTER CHANGEFEED 1 AS SELECT a AS x FROM t WHERE a > 4"]).await, ["c {x:5}"]);
     check(&site.client, &[("CREATE TABLE u ()", "0 rows"), ("ALTER CHANGEFEED 1 AS SELECT * FROM u", "0A000")]).await;
@@ -125,6 +140,97 @@ async fn rows_that_get_a_new_key_are_sent_again() {
     assert_eq!(site.sends(&["ALTER TABLE CONCURRENTLY t ALTER a TYPE bigint"]).await, ["r {a:1}"]);
     for change in ["ALTER TABLE t ADD PRIMARY KEY (a)", "ALTER TABLE t DROP CONSTRAINT t_pkey"] {
         assert_eq!(site.sends(&[change]).await, ["d {a:1}", "c {a:1}"], "{change}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retyped_key_column_replaces_the_keys_whose_json_changes() {
+    let tables = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 7)";
+    let mut site = Site::new(tables, "INTO 'file:f' AS SELECT n FROM t").await;
+    let script = ["ALTER TABLE t ALTER id TYPE bigint", "ALTER TABLE t ALTER id TYPE numeric"];
+    assert_eq!(site.sends(&script).await, ["r {n:7}"]);
+    for (ty, key) in [
+        ("text", r#"{"id":"1"}"#),
+        ("uuid USING md5(id)::uuid", r#"{"id":"c4ca4238-a0b9-2382-0dcc-509a6f75849b"}"#),
+        ("timestamp USING '2020-01-01'", r#"{"id":"2020-01-01T00:00:00"}"#),
+        ("timestamptz", r#"{"id":"2020-01-01T00:00:00+00:00"}"#),
+    ] {
+        let change = format!("ALTER TABLE t ALTER id TYPE {ty}");
+        assert_eq!(site.sends(&[change.as_str()]).await, ["d {n:7}", "c {n:7}"], "{ty}");
+        assert_eq!(site.keys(), [key]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_key_column_keeps_its_name_in_the_keys_of_a_select_list() {
+    for (list, key) in [("n", r#"{"id":1}"#), ("*", r#"{"tid":1}"#)] {
+        let feed = format!("INTO 'file:f' AS SELECT {list} FROM t");
+        let mut site = Site::new("CREATE TABLE t (id int PRIMARY KEY, n int)", &feed).await;
+        site.sends(&["ALTER TABLE t RENAME id TO tid"]).await;
+        // The job restarts from a checkpoint that follows the rename.
+        site.sends(&[]).await;
+        let alter = format!("ALTER CHANGEFEED 1 AS SELECT {list} FROM t WHERE n > 0");
+        site.sends(&["PAUSE JOB 1", alter.as_str(), "RESUME JOB 1", "INSERT INTO t VALUES (1, 7)"]).await;
+        assert_eq!(site.keys(), [key]);
+        site.sends(&["ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (n)"]).await;
+        assert_eq!(site.keys(), [r#"{"n":7}"#]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_consumer_gets_the_values_of_a_column_that_replaces_another() {
+    let tables =
+        "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10), (2, 200), (3, 300), (4, 150)";
+    let (add, fill) = ("ALTER TABLE t ADD new bigint", "UPDATE t SET new = 400 - id * 100");
+    let (aside, swap) = ("ALTER TABLE t RENAME n TO old", "ALTER TABLE t RENAME new TO n");
+    let migrations: [&[&str]; 5] = [
+        &[add, fill, "ALTER TABLE t RENAME n TO old; ALTER TABLE t RENAME new TO n"],
+        &[add, fill, aside, swap, "ALTER TABLE t DROP old"],
+        &[add, fill, "ALTER TABLE t DROP n", swap],
+        &["ALTER TABLE t DROP n, ADD n bigint; UPDATE t SET n = 400 - id * 100"],
+        &[aside, add, fill, "ALTER TABLE t DROP old; ALTER TABLE t RENAME new TO old"],
+    ];
+    for migration in migrations {
+        let mut site = Site::new(tables, "INTO 'file:f' AS SELECT id, n FROM t WHERE n > 100").await;
+        assert_eq!(site.sends(&[]).await.len(), 3);
+        let mut sent = Vec::new();
+        for &statement in migration {
+            sent.extend(site.sends(&[statement]).await);
+            // The job restarts between the steps, and may have paused while the column was missing.
+            sent.extend(site.sends(&["PAUSE JOB 1", "RESUME JOB 1"]).await);
+        }
+        sent.sort();
+        assert_eq!(sent, ["c {id:1,n:300}", "d {id:3,n:300}", "d {id:4,n:150}"], "{migration:?}");
+        assert_eq!(site.values(), ["{id:1,n:300}", "{id:2,n:200}"], "{migration:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_follows_its_new_column_and_a_whole_row_has_both() {
+    let mut site =
+        Site::new("CREATE TABLE t AS SELECT 1 AS a, 2 AS b", "INTO 'file:f' AS SELECT a, t AS c FROM t").await;
+    let script = ["ALTER TABLE t RENAME a TO a0; ALTER TABLE t RENAME b TO a", "UPDATE t SET a = 3"];
+    assert_eq!(site.sends(&script).await.len(), 3);
+    let row: Value = serde_json::json!({"a": 3, "c": {"a0": 1, "a": 3}});
+    assert_eq!(site.values(), [row.to_string().replace('"', "")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_expression_of_a_virtual_column_is_sent() {
+    let tables = "CREATE TABLE t (a int, b int GENERATED ALWAYS AS (a * 2) VIRTUAL); INSERT INTO t VALUES (1)";
+    let mut site = Site::new(tables, "INTO 'file:f' AS SELECT b FROM t").await;
+    assert_eq!(site.sends(&["ALTER TABLE t ALTER b SET EXPRESSION AS (a * 3)"]).await, ["r {b:2}", "u {b:3}"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_owner_controls_a_feed() {
+    let site = Site::new("CREATE TABLE t (a int)", "FOR TABLE t INTO 'file:f'").await;
+    for (action, state) in [("PAUSE", "paused"), ("RESUME", "running")] {
+        let control = format!("{action} JOB 1");
+        execute(&site.client, &["SET ROLE bob"]).await;
+        assert_eq!(run(&site.client, &control).await, "42501");
+        execute(&site.client, &["SET ROLE ann", control.as_str(), "RESET ROLE"]).await;
+        assert_eq!(site.state().await, state);
     }
 }
 

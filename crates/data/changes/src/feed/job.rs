@@ -1,6 +1,6 @@
 //! The job of a change feed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,18 +8,20 @@ use bytes::Bytes;
 use catalog::Catalog;
 use env::{BoxFuture, Mono};
 use jobs::{Job, JobKind, JobState, Lease, NewJob, protection_owner};
+use keyspace::cluster_version::V9;
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
-use types::Oid;
+use types::{Oid, Row};
 
 use super::definition::{Feed, corrupt};
 use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
 use super::sink::{self, Message};
 use super::upgrade;
+use super::version::{FormerNames, Names, Version};
 use crate::service::Service;
-use crate::stream::{Change, ChangeStream, Event, Round, TableScan, TableSource, Truncated};
+use crate::stream::{Change, ChangeStream, Event, Round, RowPairs, TableScan, TableSource, Truncated};
 
 pub const JOB_KIND: &str = "changefeed";
 
@@ -36,6 +38,9 @@ struct Checkpoint {
     scanned: Vec<u8>,
     #[prost(message, optional, tag = "3")]
     skipped: Option<Skipped>,
+    /// The former names of columns at `position`, by the OIDs of their tables. Cluster version 9 adds it.
+    #[prost(btree_map = "uint32, message", tag = "4")]
+    names: BTreeMap<u32, FormerNames>,
 }
 
 /// The timestamp up to which the job of a feed has delivered all changes. `None` during its initial scan.
@@ -92,7 +97,7 @@ impl Feed {
         let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
         let then = service.catalog_at(Timestamp(self.start)).await?;
         let now = service.catalogs.latest(None).await?;
-        self.projections(&then, &now)?;
+        self.projections(&then, &Names::new(), &now)?;
         // The statement has checked today's tables and schemas, which may differ from those at the start timestamp.
         for followed in &self.tables {
             followed.readable(&then, Oid(self.owner))?;
@@ -131,6 +136,7 @@ impl FeedJobs {
         let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
         let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
         feed.protect(service, job.id, position).await?;
+        let keeps_names = service.txn.cluster_version() >= V9;
         let complete = upgrade::completed(&feed, service, job, position).await?;
         if complete != *feed {
             return complete.replace(service, job.id, &details).await;
@@ -141,11 +147,16 @@ impl FeedJobs {
         let interval =
             feed.resolved_ms.map_or(CHECKPOINT_INTERVAL, |ms| CHECKPOINT_INTERVAL.min(Duration::from_millis(ms)));
         let delivery = Delivery::new(service, lease, sink, &feed, checkpoint.skipped);
+        let current = Version { catalog: service.catalog_at(position).await?, names: checkpoint.names };
         let mut run = FeedRun {
             service,
             feed: feed.clone(),
             lease,
             delivery,
+            previous: current.clone(),
+            current,
+            keeps_names,
+            compared: BTreeSet::new(),
             catalog: None,
             projections: BTreeMap::new(),
             position,
@@ -197,6 +208,13 @@ struct FeedRun<'s> {
     feed: Arc<Feed>,
     lease: Lease,
     delivery: Delivery<'s>,
+    /// The last two versions of the catalog that the feed has reached.
+    previous: Version,
+    current: Version,
+    /// The cluster version at the start of the run allows names in the checkpoint.
+    keeps_names: bool,
+    /// The tables that were compared when `current` began, each as the table that the feed names and the one with the rows.
+    compared: BTreeSet<(Oid, Oid)>,
     /// The version that `projections` belongs to.
     catalog: Option<Arc<Catalog>>,
     projections: BTreeMap<Oid, Vec<Projection>>,
@@ -215,9 +233,9 @@ impl FeedRun<'_> {
     /// Sends the rows that existed at the start, from after the key `scanned`.
     async fn scan(&mut self, mut scanned: Vec<u8>) -> SqlResult<()> {
         let (txn, at) = (&self.service.txn, Timestamp(self.feed.start));
-        let catalog = self.service.catalog_at(at).await?;
-        let projections = self.feed.projections(&catalog, &self.latest)?;
-        let sources = projections.into_iter().filter_map(|it| TableSource::new(it.table, &catalog));
+        let catalog = self.current.catalog.clone();
+        let projections = self.feed.projections(&catalog, &self.current.names, &self.latest)?;
+        let sources = projections.into_iter().filter_map(|it| it.source());
         let sources: BTreeMap<_, TableSource> = sources.map(|source| (source.storage, source)).collect();
         for source in sources.values() {
             let (span, resume) = (source.span(), Key::from([&scanned[..], &[0]].concat()));
@@ -235,7 +253,7 @@ impl FeedRun<'_> {
         self.store(Some(at), Vec::new()).await
     }
 
-    /// Sends the changes until one of the tables is dropped, and returns the catalog at the checkpoint after that.
+    /// Sends the changes until a table is dropped or the feed can be upgraded, and returns the catalog at the next checkpoint.
     async fn follow(&mut self) -> SqlResult<Arc<Catalog>> {
         let owner = protection_owner(self.lease.job);
         let mut stream = ChangeStream::new(self.service, &owner, self.feed.clone(), self.position);
@@ -252,18 +270,18 @@ impl FeedRun<'_> {
             self.delivery.flush().await?;
             let (resolved, catalog) = (round.resolved(), round.catalog());
             let has_lost_table = self.feed.tables_in(&catalog).len() < self.feed.tables.len();
-            if !self.is_checkpoint_due() && !has_lost_table {
+            let must_restart = has_lost_table || !self.keeps_names && self.service.txn.cluster_version() >= V9;
+            if !self.is_checkpoint_due() && !must_restart {
                 continue;
             }
             self.store(Some(resolved), Vec::new()).await?;
             self.service.advance_protection(&owner, resolved).await?;
-            if self.feed.resolved_ms.is_some_and(|ms| has_lost_table || resolved.unix_ms() - announced.unix_ms() >= ms)
-            {
+            if self.feed.resolved_ms.is_some_and(|ms| must_restart || resolved.unix_ms() - announced.unix_ms() >= ms) {
                 announced = resolved;
                 self.delivery.add(|| Ok(vec![Message::resolved(resolved)])).await?;
                 self.delivery.flush().await?;
             }
-            if has_lost_table {
+            if must_restart {
                 return Ok(catalog);
             }
         }
@@ -275,18 +293,68 @@ impl FeedRun<'_> {
         self.now_ms = now.at.unix_ms();
         self.latest = self.service.catalogs.at(now, None).await?;
         self.feed.check_privileges(&self.latest)?;
+        let mut catalogs = round.new_catalogs().into_iter().peekable();
         while let Some(event) = round.next().await? {
-            self.position = event.at.before();
+            let at = event.at;
+            while let Some(catalog) = catalogs.next_if(|it| it.base() <= at) {
+                self.enter(catalog).await?;
+            }
+            self.position = at.before();
             self.add_event(event).await?;
+        }
+        for catalog in catalogs {
+            self.enter(catalog).await?;
         }
         self.position = round.resolved();
         self.project(&round.catalog())
     }
 
+    /// Moves to the next version of the catalog, and sends the rows whose messages it alters.
+    async fn enter(&mut self, catalog: Arc<Catalog>) -> SqlResult<()> {
+        let at = catalog.base();
+        let names = if self.keeps_names { self.current.names_under(&self.feed, &catalog) } else { Names::new() };
+        self.previous = std::mem::replace(&mut self.current, Version { catalog, names });
+        self.position = at.before();
+        self.compared.clear();
+        let comparisons = self.feed.comparisons(&self.previous, &self.current, &self.latest)?;
+        for [before, after] in comparisons {
+            self.compare(&before, &after, at).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the differences between all rows of a table before and after the commit at `at`.
+    async fn compare(&mut self, before: &Projection, after: &Projection, at: Timestamp) -> SqlResult<()> {
+        let (Some(old_source), Some(new_source)) = (before.source(), after.source()) else { return Ok(()) };
+        self.check_dropped(after, &self.current.catalog)?;
+        let (service, now_ms) = (self.service, self.now_ms);
+        let key_of = |side: usize, row: &Row| [before, after][side].key_of(row);
+        let mut pairs = RowPairs::read(&service.txn, [old_source, new_source], at, key_of).await?;
+        while let Some([old, new]) = pairs.next().await? {
+            let operation = Operation::Write { old: old.as_ref(), new: new.as_ref() };
+            self.delivery.add(|| after.messages_since(before, operation, at, now_ms)).await?;
+        }
+        self.compared.insert((after.named.oid, after.table.oid));
+        Ok(())
+    }
+
+    /// The former names at a timestamp within `previous` or `current`.
+    fn names_at(&self, at: Timestamp) -> &Names {
+        if at < self.current.catalog.base() { &self.previous.names } else { &self.current.names }
+    }
+
+    /// Fails if the table has been dropped since, and the owner may not send its changes under `catalog`.
+    fn check_dropped(&self, projection: &Projection, catalog: &Catalog) -> SqlResult<()> {
+        match self.latest.table(projection.named.oid) {
+            Some(_) => Ok(()),
+            None => self.feed.check_dropped(&projection.named, catalog, &self.latest),
+        }
+    }
+
     /// Makes `projections` those under `catalog`.
     fn project(&mut self, catalog: &Arc<Catalog>) -> SqlResult<()> {
         if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
-            let projections = self.feed.projections(catalog, &self.latest)?;
+            let projections = self.feed.projections(catalog, self.names_at(catalog.base()), &self.latest)?;
             self.projections.clear();
             for projection in projections {
                 self.projections.entry(projection.table.oid).or_default().push(projection);
@@ -320,9 +388,10 @@ impl FeedRun<'_> {
     ) -> SqlResult<()> {
         self.project(catalog)?;
         for projection in self.projections.get(&table).into_iter().flatten() {
-            if self.latest.table(projection.named.oid).is_none() {
-                self.feed.check_dropped(&projection.named, catalog, &self.latest)?;
+            if at == self.current.catalog.base() && self.compared.contains(&(projection.named.oid, table)) {
+                continue;
             }
+            self.check_dropped(projection, catalog)?;
             self.delivery.add(|| projection.messages(operation, at, self.now_ms)).await?;
         }
         Ok(())
@@ -334,8 +403,9 @@ impl FeedRun<'_> {
 
     async fn store(&mut self, position: Option<Timestamp>, scanned: Vec<u8>) -> SqlResult<()> {
         self.delivery.flush().await?;
-        let checkpoint =
-            Checkpoint { position: position.map(|at| at.0), scanned, skipped: self.delivery.skipped.clone() };
+        let (skipped, names) =
+            (self.delivery.skipped.clone(), self.names_at(position.unwrap_or(self.position)).clone());
+        let checkpoint = Checkpoint { position: position.map(|at| at.0), scanned, skipped, names };
         let mut result = position.map_or("initial scan".to_owned(), |at| format!("delivered up to {at}"));
         if let Some(Skipped { count, last }) = &checkpoint.skipped {
             result += &format!("; skipped rows: {count}; the last: {last}");

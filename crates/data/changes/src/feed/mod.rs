@@ -12,6 +12,7 @@
 //!
 //! A feed that cannot follow a change of the schema or of its privileges pauses its job, which keeps its history.
 
+mod comparison;
 mod definition;
 mod delivery;
 mod job;
@@ -22,6 +23,7 @@ mod query;
 mod row_types;
 mod sink;
 mod upgrade;
+mod version;
 
 pub use self::definition::{Destination, Feed, FeedColumn, FeedTable};
 pub use self::job::{FeedJobs, JOB_KIND, position};

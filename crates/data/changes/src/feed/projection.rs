@@ -7,12 +7,13 @@ use functions::Expr;
 use keyspace::Timestamp;
 use serde_json::Value;
 use sqlstate::SqlResult;
-use types::{EvalContext, FunctionId, Oid, Row, SqlType};
+use types::{EvalContext, FunctionId, Row, SqlType};
 
-use super::definition::{Feed, FeedTable};
+use super::definition::Feed;
 use super::query::Query;
 use super::sink::{Message, MessageKind, describe_row};
-use crate::stream::{Selection, TextStyle};
+use super::version::{Names, TableVersion};
+use crate::stream::{Selection, TableSource, TextStyle};
 
 const TO_JSON: FunctionId = FunctionId(3176);
 
@@ -65,16 +66,23 @@ struct Object(Vec<(String, Expr)>);
 
 impl Feed {
     /// `now` is the latest catalog. A table that `catalog` lacks has no projection.
-    pub(super) fn projections(&self, catalog: &Arc<Catalog>, now: &Catalog) -> SqlResult<Vec<Projection>> {
+    pub(super) fn projections(
+        &self,
+        catalog: &Arc<Catalog>,
+        names: &Names,
+        now: &Catalog,
+    ) -> SqlResult<Vec<Projection>> {
         let mut projections = Vec::new();
-        for followed in &self.tables {
-            let Some(named) = catalog.table(Oid(followed.oid)) else { continue };
-            let query = Query::new(followed, named, catalog, now)?;
-            for table in catalog.partition_tree(named).into_iter().filter(|table| table.stores_rows()) {
-                projections.push(Projection::new(catalog, followed, &query, named, table)?);
-            }
+        for version in self.tables.iter().filter_map(|followed| followed.under(catalog, names)) {
+            projections.extend(version.projections(&Query::new(version, now)?)?);
         }
         Ok(projections)
+    }
+}
+
+impl TableVersion<'_> {
+    pub fn projections(self, query: &Query) -> SqlResult<Vec<Projection>> {
+        self.leaves().into_iter().map(|table| Projection::new(self, query, table)).collect()
     }
 }
 
@@ -86,13 +94,8 @@ impl Selection for Feed {
 }
 
 impl Projection {
-    fn new(
-        catalog: &Arc<Catalog>,
-        followed: &FeedTable,
-        query: &Query,
-        named: &Table,
-        table: &Table,
-    ) -> SqlResult<Projection> {
+    fn new(version: TableVersion<'_>, query: &Query, table: &Table) -> SqlResult<Projection> {
+        let (followed, named, catalog) = (version.followed, version.table, version.catalog);
         let columns: Vec<&ColumnDescriptor> = table.row_columns().collect();
         let position = |name: &str| columns.iter().position(|column| column.name == name);
         let plain = |column: &ColumnDescriptor| {
@@ -111,6 +114,7 @@ impl Projection {
             query.columns.iter().map(|(name, expr)| Ok((name.clone(), resolve(expr)?))).collect::<SqlResult<_>>()?
         };
         let key = table.primary().into_iter().flat_map(|index| &index.columns);
+        let key = key.filter_map(|part| plain(table.column(part.column)?));
         let database = catalog.database_by_oid(table.database).map_or("", |database| &database.name);
         let [database, schema, name] = [database, catalog.schema_name(table.schema), &table.name].map(Value::from);
         Ok(Projection {
@@ -119,32 +123,69 @@ impl Projection {
             catalog: catalog.clone(),
             topic: followed.topic.as_str().into(),
             origin: format!(r#""connector":"cairn","db":{database},"schema":{schema},"table":{name}"#),
-            key: Object::new(key.filter_map(|part| plain(table.column(part.column)?)).collect()),
+            key: Object::new(key.map(|(name, expr)| (version.key_name(&name), expr)).collect()),
             value: Object::new(value),
             filter: query.filter.as_ref().map(resolve).transpose()?,
         })
     }
 
+    pub fn source(&self) -> Option<TableSource> {
+        TableSource::new(self.table.clone(), &self.catalog)
+    }
+
+    /// The key of a row's messages.
+    pub fn key_of(&self, row: &Row) -> SqlResult<String> {
+        self.with_context(|ctx| self.key.print(row, ctx))
+    }
+
     /// Empty if nothing has changed within the filter and the columns. A row that enters the filter is created, and one
     /// that leaves it is deleted. An error names the row.
     pub fn messages(&self, operation: Operation<'_>, at: Timestamp, now_ms: u64) -> SqlResult<Vec<Message>> {
-        let message = |op, before: Option<&Image>, after: Option<&Image>| self.message(op, before, after, at, now_ms);
-        TextStyle::default().with_context(&self.catalog, self.table.database, |ctx| {
-            let (old, new) = operation.rows();
-            let (before, after) = (self.image(old, at, ctx)?, self.image(new, at, ctx)?);
-            Ok(match (operation, before.as_ref(), after.as_ref()) {
-                (Operation::Truncate, ..) => vec![message('t', None, None)],
-                _ if before == after => Vec::new(),
-                (Operation::Read(_), _, new) => vec![message('r', None, new)],
-                (_, None, new) => vec![message('c', None, new)],
-                (_, old, None) => vec![message('d', old, None)],
-                // Keys that are equal in SQL, such as 1.0 and 1.00, are two keys to a consumer.
-                (_, Some(old), Some(new)) if old.key != new.key => {
-                    vec![message('d', Some(old), None), message('c', None, Some(new))]
-                }
-                (_, old, new) => vec![message('u', old, new)],
-            })
+        let (old, new) = operation.rows();
+        self.with_context(|ctx| {
+            Ok(self.describe(operation, self.image(old, at, ctx)?, self.image(new, at, ctx)?, at, now_ms))
         })
+    }
+
+    /// Like [`Projection::messages`], with an old row that belongs to the `earlier` projection.
+    pub fn messages_since(
+        &self,
+        earlier: &Projection,
+        operation: Operation<'_>,
+        at: Timestamp,
+        now_ms: u64,
+    ) -> SqlResult<Vec<Message>> {
+        let (old, new) = operation.rows();
+        let before = earlier.with_context(|ctx| earlier.image(old, at, ctx))?;
+        let after = self.with_context(|ctx| self.image(new, at, ctx))?;
+        Ok(self.describe(operation, before, after, at, now_ms))
+    }
+
+    fn describe(
+        &self,
+        operation: Operation<'_>,
+        before: Option<Image>,
+        after: Option<Image>,
+        at: Timestamp,
+        now_ms: u64,
+    ) -> Vec<Message> {
+        let message = |op, before: Option<&Image>, after: Option<&Image>| self.message(op, before, after, at, now_ms);
+        match (operation, before.as_ref(), after.as_ref()) {
+            (Operation::Truncate, ..) => vec![message('t', None, None)],
+            _ if before == after => Vec::new(),
+            (Operation::Read(_), _, new) => vec![message('r', None, new)],
+            (_, None, new) => vec![message('c', None, new)],
+            (_, old, None) => vec![message('d', old, None)],
+            // Keys that are equal in SQL, such as 1.0 and 1.00, are two keys to a consumer.
+            (_, Some(old), Some(new)) if old.key != new.key => {
+                vec![message('d', Some(old), None), message('c', None, Some(new))]
+            }
+            (_, old, new) => vec![message('u', old, new)],
+        }
+    }
+
+    fn with_context<T>(&self, work: impl FnOnce(&EvalContext<'_>) -> T) -> T {
+        TextStyle::default().with_context(&self.catalog, self.table.database, work)
     }
 
     fn message(&self, op: char, before: Option<&Image>, after: Option<&Image>, at: Timestamp, now_ms: u64) -> Message {

@@ -1,7 +1,6 @@
 //! Fits the stored query of a feed to the columns that its table has under one version of the catalog.
 //!
-//! The query refers to columns by id, so it follows a renamed one. Once a column is dropped, the column that has its name takes
-//! its place. The query was bound under one version, and also applies to earlier ones if the feed was behind at that time.
+//! The query was bound under one version, and also applies to earlier ones if the feed was behind at that time.
 
 use catalog::{Catalog, ColumnDescriptor, ColumnId, Deparser, ObjectId, SearchPath, StoredExpr, Table};
 use functions::{Expr, Volatility};
@@ -12,20 +11,22 @@ use types::{Oid, SqlType};
 
 use super::definition::{FeedTable, corrupt};
 use super::row_types::stored_column;
+use super::version::TableVersion;
 use crate::stream::TextStyle;
 
 /// The select list and the filter, over the columns that the table has.
+#[derive(Default)]
 pub(super) struct Query {
     pub columns: Vec<(String, StoredExpr)>,
     pub filter: Option<StoredExpr>,
 }
 
 struct Adapter<'a> {
-    followed: &'a FeedTable,
+    version: TableVersion<'a>,
     table: &'a Table,
     catalog: &'a Catalog,
-    /// Today's version of the table.
-    latest: Option<&'a Table>,
+    /// Today's version of the table, if it may supply the columns that this one lacks.
+    latest: Option<TableVersion<'a>>,
     path: SearchPath,
 }
 
@@ -40,11 +41,17 @@ impl FeedTable {
 }
 
 impl Query {
-    /// `table` is the table of `followed` under `catalog`, and `now` is the latest catalog. A missing column is left out of the
-    /// select list, unless an expression needs it.
-    pub fn new(followed: &FeedTable, table: &Table, catalog: &Catalog, now: &Catalog) -> SqlResult<Query> {
-        let (latest, path) = (now.table(table.oid), SearchPath::empty(table.database));
-        let (adapter, mut columns) = (Adapter { followed, table, catalog, latest, path }, Vec::new());
+    /// `now` is the latest catalog. A missing column is left out of the select list. If an expression needs it, the column that
+    /// has taken its name since then stands in.
+    pub fn new(version: TableVersion<'_>, now: &Catalog) -> SqlResult<Query> {
+        Query::fitted(version, None).or_else(|_| Query::fitted(version, version.later(now)))
+    }
+
+    /// Without `latest`, it fails if an expression needs a missing column.
+    pub fn fitted<'a>(version: TableVersion<'a>, latest: Option<TableVersion<'a>>) -> SqlResult<Query> {
+        let (followed, table) = (version.followed, version.table);
+        let path = SearchPath::empty(table.database);
+        let (adapter, mut columns) = (Adapter { version, table, catalog: version.catalog, latest, path }, Vec::new());
         for column in &followed.columns {
             let expr = match Expr::decode(&column.expr).map_err(corrupt)? {
                 Expr::Column { index, .. } => adapter.column(index).map(stored_column),
@@ -61,22 +68,16 @@ impl Query {
 impl Adapter<'_> {
     /// The column that the query reads for this id. One that will take over the name counts before it is renamed.
     fn column(&self, id: usize) -> Option<&ColumnDescriptor> {
-        self.counterpart(self.table, id).or_else(|| {
-            let successor = self.counterpart(self.latest?, id)?;
+        self.version.column(id as u32).or_else(|| {
+            let successor = self.latest?.column(id as u32)?;
             self.table.visible_columns().find(|column| column.id == successor.id)
         })
-    }
-
-    /// The column of a version of the table that the query means by this id.
-    fn counterpart<'t>(&self, table: &'t Table, id: usize) -> Option<&'t ColumnDescriptor> {
-        let same = table.row_columns().find(|column| column.id.0 as usize == id);
-        same.or_else(|| table.column_named(self.followed.names.get(&(id as u32))?))
     }
 
     /// An expression over a retyped column is bound again, as a check constraint is. If no operator or function accepts the
     /// new type, the column is cast to its old one.
     fn adapt(&self, mut expr: Expr, usage: Definition<'_>) -> SqlResult<Expr> {
-        if !self.followed.follow_row_types(&mut expr, self.catalog) {
+        if !self.version.followed.follow_row_types(&mut expr, self.catalog) {
             return Err(self.misfit("a composite type", "has changed"));
         }
         let is_retyped = expr.any(&mut |node| {
@@ -97,7 +98,7 @@ impl Adapter<'_> {
     /// Replaces each column by what `read` returns for its present version and the type that the expression expects.
     fn substitute(&self, expr: &Expr, read: impl Fn(&ColumnDescriptor, SqlType) -> SqlResult<Expr>) -> SqlResult<Expr> {
         let (mut expr, mut outcome) = (expr.clone(), Ok(()));
-        expr.walk_mut(&mut |node| {
+        walk_columns(&mut expr, self.table, &mut |node| {
             let Expr::Column { index, ty } = *node else { return };
             let column = self.column(index);
             match column.map_or_else(|| self.initial_value(index, ty), |column| read(column, ty)) {
@@ -110,7 +111,7 @@ impl Adapter<'_> {
 
     /// The value that the existing rows have received for a column that was added later.
     fn initial_value(&self, id: usize, ty: SqlType) -> SqlResult<Expr> {
-        let added = self.latest.and_then(|latest| self.counterpart(latest, id));
+        let added = self.latest.and_then(|latest| latest.column(id as u32));
         let added = added.ok_or_else(|| self.misfit("a column", "was dropped"))?;
         self.cast(Expr::Const { value: added.missing_value()?, ty: added.ty }, ty)
     }
@@ -152,6 +153,22 @@ impl Adapter<'_> {
         let message = format!("{subject} that the change feed of \"{}\" uses {fault}", self.table.name);
         SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
     }
+}
+
+/// Visits the columns of an expression, except those of a whole row of `table`, which are its present ones already.
+fn walk_columns(expr: &mut Expr, table: &Table, visit: &mut dyn FnMut(&mut Expr)) {
+    if matches!(expr, Expr::Column { .. }) {
+        visit(expr);
+    } else if !is_whole_row(expr, table) {
+        expr.for_each_child_mut(&mut |child| walk_columns(child, table, visit));
+    }
+}
+
+fn is_whole_row(expr: &Expr, table: &Table) -> bool {
+    let Expr::Row { fields, ty } = expr else { return false };
+    let ids =
+        fields.iter().map(|field| if let Expr::Column { index, .. } = field { Some(*index as u32) } else { None });
+    table.row_type() == Some(ty.oid) && ids.eq(table.visible_columns().map(|column| Some(column.id.0)))
 }
 
 /// A new type may select a stable operator, such as that of `timestamptz` and `date`. A feed has fixed settings, under which

@@ -24,6 +24,7 @@ mod exclusions;
 mod graph;
 mod lineage;
 mod order;
+mod pairs;
 mod phases;
 mod rewrite;
 mod round;
@@ -43,6 +44,7 @@ use sqlstate::SqlResult;
 use txn::CatalogTimestamp;
 
 pub(crate) use self::event::{Change, Event, Selection, Truncated};
+pub(crate) use self::pairs::RowPairs;
 pub(crate) use self::round::Round;
 use self::round::RoundBuilder;
 use self::schema::Schema;

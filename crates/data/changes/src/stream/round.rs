@@ -182,6 +182,11 @@ impl Round {
         self.schemas[self.schemas.len() - 1].catalog.clone()
     }
 
+    /// The versions of the catalog that its transactions have made, in order. The base of each is its commit timestamp.
+    pub fn new_catalogs(&self) -> Vec<Arc<Catalog>> {
+        self.schemas[1..].iter().map(|schema| schema.catalog.clone()).collect()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.open.is_none() && self.records.peek().is_none()
     }
