@@ -28,6 +28,7 @@ const ERRORS: &[&str] = &[
     sqlstate::UNDEFINED_TABLE,
     sqlstate::UNDEFINED_FUNCTION,
     sqlstate::SNAPSHOT_TOO_OLD,
+    sqlstate::ADMIN_SHUTDOWN,
 ];
 
 const SCHEMA: &str = r"CREATE DATABASE tree0

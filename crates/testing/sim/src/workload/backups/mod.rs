@@ -67,6 +67,12 @@ const BRANCHING_ERRORS: PermittedErrors = PermittedErrors::new(
     ],
 );
 
+/// A branch may be dropped or reset under a writer, which then finds no table until its session is ended.
+const BRANCH_WRITE_ERRORS: PermittedErrors = PermittedErrors::new(
+    "backups",
+    &[sqlstate::DEADLOCK_DETECTED, sqlstate::INVALID_CATALOG_NAME, sqlstate::UNDEFINED_TABLE, sqlstate::ADMIN_SHUTDOWN],
+);
+
 #[derive(Clone)]
 pub(super) struct Backups {
     world: World,
@@ -124,7 +130,8 @@ impl Backups {
 
     /// `None` if the node is down, or crashes.
     async fn run(&self, gateways: &Gateways, node: usize, database: &str, text: &str) -> Option<SqlResult<()>> {
-        let result = run_once(&self.world, ERRORS, gateways, node, database, text).await?;
+        let errors = if BRANCHES.contains(&database) { BRANCH_WRITE_ERRORS } else { ERRORS };
+        let result = run_once(&self.world, errors, gateways, node, database, text).await?;
         self.state.lock().acknowledged += u64::from(result.is_ok());
         Some(result)
     }
