@@ -6,6 +6,7 @@
 mod branch_expiry;
 pub mod health;
 mod index_upgrade;
+mod orphaned_sessions;
 mod own_task;
 mod owner;
 mod rewrite;
@@ -69,6 +70,7 @@ pub fn start(server: &Arc<Server>, config: JobsConfig, stopping: watch::Receiver
     spawn("replication slots", Box::pin(changes::publish::maintain(service.changes.clone())));
     spawn("incremental views", Box::pin(async move { views.maintain().await }));
     spawn("branch expiry", Box::pin(branch_expiry::maintain(server.clone())));
+    spawn("orphaned sessions", Box::pin(orphaned_sessions::maintain(server.clone())));
     spawn("vector indexes", Box::pin(async move { vectors.maintain().await }));
     spawn("stale protections", Box::pin(release_stale_protections(env.clone(), service.clone())));
     spawn("index upgrades", Box::pin(async move { upgrades.maintain().await }));

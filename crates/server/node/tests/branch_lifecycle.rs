@@ -70,6 +70,8 @@ async fn a_reset_replaces_the_contents_and_keeps_the_properties() {
     execute(&root, &["CREATE DATABASE child TEMPLATE b", RESET, "CALL cairn.collect_garbage()"]).await;
     assert_eq!(run(&connect_to(cluster.node(0), "b").await, "TABLE t; SHOW lock_timeout").await, "1 1 7s");
     assert_eq!(run(&root, describe).await, before);
+    sleep(Duration::from_secs(5)).await;
+    assert!(branch.is_closed(), "a pool would keep the session of the old branch");
     assert_eq!(run(&root, "ALTER DATABASE child RESET FROM PARENT").await, "55000");
     assert_eq!(run(&root, "ALTER DATABASE postgres RESET FROM PARENT").await, "42809");
     // The owner of the branch may not read the parent.
