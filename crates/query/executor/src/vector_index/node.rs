@@ -163,7 +163,7 @@ impl<'n> NodeView<'n> {
         Some(NodeView { level, parent, centroid, members })
     }
 
-    /// Visits each member with its [score](Estimator::score), and returns their number. `None` if one is malformed.
+    /// Visits each member with its [score](Estimator::score), and returns their count. `None` if one is malformed.
     pub fn score(&self, target: &[f32], is_by_product: bool, mut visit: impl FnMut(f32, Member<'_>)) -> Option<usize> {
         let coding = coding_at(self.level);
         simd::accelerated(
