@@ -51,9 +51,12 @@ async fn the_domain_of_a_field_can_call_a_routine() {
 }
 
 /// Sends `data` in messages of `size` bytes.
-async fn copy_in_pieces(session: &mut Session, data: &str, size: usize) -> SqlResult<()> {
+/// Returns the command tag.
+async fn copy_in_pieces(session: &mut Session, data: &str, size: usize) -> SqlResult<String> {
     let copy_in = data.as_bytes().chunks(size).map(bytes::Bytes::copy_from_slice).collect();
-    session.simple("COPY t FROM STDIN", &mut Answer { copy_in, ..Answer::default() }).await
+    let mut answer = Answer { copy_in, ..Answer::default() };
+    session.simple("COPY t FROM STDIN", &mut answer).await?;
+    Ok(answer.tags.concat())
 }
 
 #[tokio::test(start_paused = true)]
@@ -236,6 +239,6 @@ async fn a_cancelled_parallel_load_stores_nothing_and_can_be_repeated() {
     }
     // The keys that were loaded are free again.
     run(&mut other, "INSERT INTO t VALUES (3000, 'y'); ROLLBACK").await.unwrap();
-    copy_in_pieces(&mut loader, &data, usize::MAX).await.unwrap();
+    assert_eq!(copy_in_pieces(&mut loader, &data, usize::MAX).await.unwrap(), "COPY 20000");
     assert_eq!(last_value(&mut loader, "SELECT count(b) FROM t WHERE a IN (1, 3000, 6000, 20000)").await, "4");
 }
