@@ -68,6 +68,18 @@ async fn the_job_of_an_idle_view_stores_checkpoints() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idle_view_does_not_keep_history_long_beyond_a_short_retention() {
+    let (cluster, client) = start(1, "SELECT sum(n) FROM t").await;
+    execute(&client, &["ALTER SYSTEM SET cairn.history_retention = '2s'"]).await;
+    wait_for(&client, STATE, "running").await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let past = cluster.node(0).txn().timestamp().await.unwrap().at;
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    let retention = cluster.node(0).placement().leader().retention(None).await.unwrap();
+    assert!(!retention.holds.is_empty() && retention.common_threshold() > past, "{retention:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_view_stalls_until_the_cause_is_removed() {
     let (_cluster, client) = start(1, "SELECT id, 6 / n AS share FROM t").await;
     let owner = "CREATE ROLE ann; GRANT SELECT ON t TO ann; ALTER MATERIALIZED VIEW v OWNER TO ann";

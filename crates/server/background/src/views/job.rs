@@ -27,10 +27,9 @@ const SETTLE: Duration = Duration::from_millis(50);
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const IDLE_PAUSE: Duration = Duration::from_millis(400);
 
-/// The age at which the timestamp of a view is stored although no source has changed. Nodes of cluster version 8 know only the
-/// stored one, and would report it as lag.
-const IDLE_LAG: Duration = Duration::from_secs(60);
-const IDLE_LAG_V8: Duration = Duration::from_millis(1200);
+/// The bounds of [`ViewJobs::idle_lag`].
+const IDLE_LAG_MIN: Duration = Duration::from_millis(1200);
+const IDLE_LAG_MAX: Duration = Duration::from_secs(60);
 
 /// A stalled view pauses at least this long, and this many times as long as its failed attempt took.
 const STALLED_PAUSE: Duration = Duration::from_secs(1);
@@ -91,6 +90,16 @@ impl ViewJobs {
         Ok(!views.is_empty())
     }
 
+    /// The age at which the timestamp of a view is stored although no source has changed. The view protects the history since the
+    /// stored timestamp, so a lag beyond the retention would delay garbage collection. Nodes of cluster version 8 know only the stored
+    /// timestamp, and would report its age as lag.
+    fn idle_lag(&self) -> Duration {
+        if self.server.config.txn.cluster_version() < V9 {
+            return IDLE_LAG_MIN;
+        }
+        self.server.history_retention().clamp(IDLE_LAG_MIN, IDLE_LAG_MAX)
+    }
+
     /// Runs one round, and returns the pause before the next. `None` means that the job is done.
     async fn step(
         &self,
@@ -100,8 +109,7 @@ impl ViewJobs {
     ) -> SqlResult<Option<Duration>> {
         let until = self.server.config.txn.timestamp().await?;
         self.server.config.env.sleep(SETTLE).await;
-        let idle_lag = if self.server.config.txn.cluster_version() >= V9 { IDLE_LAG } else { IDLE_LAG_V8 };
-        let (progress, had_changes) = match maintainer.advance(until, idle_lag).await? {
+        let (progress, had_changes) = match maintainer.advance(until, self.idle_lag()).await? {
             Round::Done { progress, had_changes } => (progress, had_changes),
             Round::Recomputed => return Ok(Some(BUSY_PAUSE)),
             Round::Obsolete => return Ok(None),
