@@ -1,16 +1,19 @@
 //! The first rows of a new cluster: the role `root`, and four databases, each with a schema `public`.
+//!
+//! With [`LikePostgres`], the same transaction writes PostgreSQL's defaults, and a row for the stage of the [`Setup`].
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catalog::{
-    Acl, AclClass, AclItem, DatabaseDescriptor, Descriptor, NameClass, PUBLIC_ROLE, Privileges, builtin, public_schema,
-    superuser,
+    Acl, AclClass, AclItem, DatabaseDescriptor, Descriptor, DescriptorKind, NameClass, PUBLIC_ROLE, Privileges,
+    RoleDescriptor, builtin, public_schema, superuser,
 };
 use keyspace::catalog_version_key;
 use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 use types::Oid;
 
-use crate::rows::{descriptor_key, name_key, name_value};
+use crate::rows::{descriptor_key, name_key, name_value, setting_key, setting_value, setup_key};
 
 /// Databases that exist from the start, with PostgreSQL's OID where it has one.
 const DATABASES: [(&str, Option<Oid>); 4] =
@@ -19,12 +22,73 @@ const DATABASES: [(&str, Option<Oid>); 4] =
 const PUBLIC: Oid = Oid(2200);
 /// The number of retries when other nodes write the same rows concurrently.
 const TRIES_MAX: u32 = 10;
+const ROOT: &str = "root";
+const POSTGRES_LOCALE: &str = "en_US.utf8";
+const POSTGRES_SETTINGS: [(&str, &str); 2] =
+    [("default_transaction_isolation", "read committed"), ("server_version", "18")];
+
+/// The parameters of a cluster that begins with PostgreSQL's defaults. It needs cluster version 9.
+#[derive(Clone)]
+pub struct LikePostgres {
+    /// A superuser. It may be `root`.
+    pub user: String,
+    /// A database of that user. It may be one that every cluster has.
+    pub database: String,
+    /// The SCRAM verifier of the user.
+    pub verifier: Option<String>,
+    /// The SCRAM verifier of `root`, if that is not the user.
+    pub root_verifier: Option<String>,
+}
+
+/// How far the first scripts of a cluster have run. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Setup {
+    /// The cluster was created without [`LikePostgres`], and has no row for its stage.
+    Plain = 0,
+    /// No script has begun.
+    Due = 1,
+    /// The scripts are running, or have failed or been interrupted.
+    Begun = 2,
+    Complete = 3,
+}
+
+impl Setup {
+    /// True if the cluster must admit neither clients nor nodes.
+    pub fn is_pending(self) -> bool {
+        matches!(self, Setup::Due | Setup::Begun)
+    }
+
+    pub async fn store(self, client: &TxnClient) -> TxnResult<()> {
+        let txn = client.begin(TxnOptions::default()).await?;
+        txn.put(setup_key(), Some(self.encode()), false)?;
+        txn.commit().await.map(drop)
+    }
+
+    fn encode(self) -> Bytes {
+        vec![self as u8].into()
+    }
+
+    fn decode(row: Option<&[u8]>) -> Setup {
+        match row {
+            None => Setup::Plain,
+            Some([1]) => Setup::Due,
+            Some([3]) => Setup::Complete,
+            Some(_) => Setup::Begun,
+        }
+    }
+}
+
+impl std::fmt::Debug for LikePostgres {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "LikePostgres({}, {})", self.user, self.database)
+    }
+}
 
 /// Writes the initial rows unless they exist. Nodes may call it concurrently and repeatedly.
-pub async fn bootstrap(client: &TxnClient) -> TxnResult<()> {
+pub async fn bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> TxnResult<Setup> {
     let mut tries = 0;
     loop {
-        match try_bootstrap(client).await {
+        match try_bootstrap(client, postgres).await {
             Err(TxnError::Serialization { .. } | TxnError::KeyExists { .. } | TxnError::StatementRestart { .. })
                 if tries < TRIES_MAX =>
             {
@@ -35,23 +99,31 @@ pub async fn bootstrap(client: &TxnClient) -> TxnResult<()> {
     }
 }
 
-async fn try_bootstrap(client: &TxnClient) -> TxnResult<()> {
+async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> TxnResult<Setup> {
     let options = TxnOptions::default();
     let txn = client.begin(options).await?;
+    // The role is read too, because a user may have dropped the first database.
     let first = name_key(NameClass::Database, Oid(0), DATABASES[0].0);
-    let found = txn.get(txn.snapshot(), &[first], None).await?;
+    let keys = [setup_key(), first, descriptor_key(DescriptorKind::Role, builtin::ROOT)];
+    let found = txn.get(txn.snapshot(), &keys, None).await?;
     if found.iter().any(Option::is_some) {
         txn.rollback().await;
-        return Ok(());
+        return Ok(Setup::decode(found[0].as_deref()));
     }
     let count = (DATABASES.len() * 2) as u32;
     let next = client.oracle().allocate_ids(IdKind::Oid, count).await?;
-    for descriptor in first_descriptors(next) {
+    for descriptor in first_descriptors(next, postgres) {
         write(&txn, &descriptor)?;
+    }
+    if postgres.is_some() {
+        for (name, text) in POSTGRES_SETTINGS {
+            txn.put_new(setting_key(name), setting_value(text))?;
+        }
+        txn.put_new(setup_key(), Setup::Due.encode())?;
     }
     txn.mark_catalog_change(catalog_version_key());
     txn.commit().await?;
-    Ok(())
+    Ok(if postgres.is_some() { Setup::Due } else { Setup::Plain })
 }
 
 fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
@@ -61,17 +133,32 @@ fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
     txn.put_new(descriptor_key(descriptor.kind(), descriptor.oid()), descriptor.encode().into())
 }
 
-/// The OIDs from `next` on are free.
-fn first_descriptors(next: u64) -> Vec<Descriptor> {
+/// The OIDs from `next` on are free. At most seven are used.
+fn first_descriptors(next: u64, postgres: Option<&LikePostgres>) -> Vec<Descriptor> {
     let mut free = (next..).map(|oid| Oid(oid as u32));
     let mut fresh = || free.next().expect("the sequence does not end");
-    let owner = builtin::ROOT;
-    let mut out = vec![Descriptor::Role(Arc::new(superuser(owner, "root")))];
-    for (position, (name, known)) in DATABASES.iter().enumerate() {
+    let role = |oid: Oid, name: &str, password: Option<String>| {
+        Descriptor::Role(Arc::new(RoleDescriptor { password, ..superuser(oid, name) }))
+    };
+    let (mut out, user) = match postgres {
+        Some(it) if it.user != ROOT => {
+            let user = fresh();
+            (vec![role(builtin::ROOT, ROOT, it.root_verifier.clone()), role(user, &it.user, it.verifier.clone())], user)
+        }
+        _ => (vec![role(builtin::ROOT, ROOT, postgres.and_then(|it| it.verifier.clone()))], builtin::ROOT),
+    };
+    let of_user = postgres.map(|it| it.database.as_str());
+    let mut databases: Vec<(&str, Option<Oid>)> = DATABASES.to_vec();
+    databases.extend(of_user.filter(|name| DATABASES.iter().all(|(other, _)| other != name)).map(|name| (name, None)));
+    for (position, (name, known)) in databases.into_iter().enumerate() {
         let oid = known.unwrap_or_else(&mut fresh);
+        let owner = if name == "postgres" || Some(name) == of_user { user } else { builtin::ROOT };
         let mut database = DatabaseDescriptor::new(oid, name, owner);
-        if name.starts_with("template") {
-            (database.is_template, database.refuses_connections) = (true, *name == "template0");
+        if postgres.is_some() {
+            (database.collate, database.ctype) = (Some(POSTGRES_LOCALE.to_owned()), Some(POSTGRES_LOCALE.to_owned()));
+        }
+        if matches!(name, "template0" | "template1") {
+            (database.is_template, database.refuses_connections) = (true, name == "template0");
             let connect = AclItem::new(PUBLIC_ROLE, owner, Privileges::CONNECT);
             database.acl = Acl::of(vec![connect, AclItem::new(owner, owner, AclClass::Database.all())]);
         }

@@ -26,7 +26,7 @@ pub mod temporary;
 mod transaction;
 mod upgrade;
 
-pub use bootstrap::bootstrap;
+pub use bootstrap::{LikePostgres, Setup, bootstrap};
 pub use cache::{CatalogCache, SchemaAnnouncements};
 pub use change_log::record_changes;
 pub use guard::{Recorded, TableModes, UsedTables, weak_mode};

@@ -22,6 +22,7 @@
 //! | 31 slots | name | a replication slot (`changes::publish`) |
 //! | 35 subscription | subscription, table or 0 | how far a subscription has applied (`changes::subscribe`) |
 //! | 40 origin | `0` | the cluster that this one was restored from (`backup`) |
+//! | 41 setup | `0` | how far the first scripts of `--like-postgres` have run (`bootstrap.rs`) |
 //! | 50 links | storage id | the bases of a table in a branch (`proto/branch.proto`) |
 //!
 //! Table ids below 100 belong to the catalog, and those from 100 to `placement`.
@@ -41,6 +42,7 @@ const SETTING: TableId = TableId(5);
 const AHEAD: TableId = TableId(7);
 const TABLE_LOCK: TableId = TableId(8);
 const TEMPORARY: TableId = TableId(10);
+const SETUP: TableId = TableId(41);
 
 const SECOND_INDEX: IndexId = IndexId(2);
 const THIRD_INDEX: IndexId = IndexId(3);
@@ -218,6 +220,12 @@ pub(crate) fn temporary_dependent_key(parts: &[u64]) -> Key {
 pub(crate) fn parse_temporary_dependent_key(key: &[u8]) -> Option<(NodeId, u32)> {
     let mut rest = key.strip_prefix(&temporary_dependent_key(&[])[..])?;
     Some((NodeId(take_uint(&mut rest)?), take_uint(&mut rest)?.try_into().ok()?))
+}
+
+pub(crate) fn setup_key() -> Key {
+    let mut key = prefix(SETUP);
+    put_uint(&mut key, 0);
+    key.into()
 }
 
 pub fn setting_key(name: &str) -> Key {

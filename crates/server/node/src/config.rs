@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catalog_store::LikePostgres;
 use external::ExternalDir;
 use gateway::Directories;
 use keyspace::Locality;
@@ -41,6 +42,9 @@ pub struct NodeConfig {
     pub runs_jobs: bool,
     /// With them the data directory is encrypted.
     pub store_keys: Option<StoreKeys>,
+    /// With it, a cluster that this node creates has PostgreSQL's defaults. The caller must then complete its setup
+    /// ([`Node::advance_setup`](crate::Node::advance_setup)).
+    pub like_postgres: Option<LikePostgres>,
 }
 
 /// The addresses at which others reach a node, as `host:port`.
@@ -108,6 +112,7 @@ impl Default for NodeConfig {
             directories: Directories::default(),
             runs_jobs: true,
             store_keys: None,
+            like_postgres: None,
         }
     }
 }

@@ -148,7 +148,10 @@ pub fn anonymous_hello(address: &str) -> ClusterRequest {
 }
 
 /// The id of the node that creates a cluster.
-const FOUNDER: NodeId = NodeId(1);
+pub const FOUNDER: NodeId = NodeId(1);
+
+/// Why a founder admits no node yet. A process that is told so waits beyond its join timeout.
+pub const IN_SETUP: &str = "the cluster is being initialized";
 
 struct Discovery<'a> {
     config: &'a NodeConfig,
@@ -181,7 +184,7 @@ impl Discovery<'_> {
     }
 
     async fn join(&self, addresses: &[String]) -> Result<Place, NodeError> {
-        let deadline = self.env.now() + self.config.join_timeout;
+        let mut deadline = self.env.now() + self.config.join_timeout;
         let others: Vec<&String> = addresses.iter().filter(|address| !self.is_us(address)).collect();
         if others.is_empty() {
             return Err(NodeError::Config("--join names no other node than this one".into()));
@@ -197,10 +200,7 @@ impl Discovery<'_> {
             }
             let tried = tried.join("; ");
             waiting.log("no node admits us yet", &tried);
-            if self.env.now() >= deadline {
-                return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
-            }
-            self.env.sleep(RETRY_PAUSE).await;
+            self.pause(&mut deadline, tried).await?;
         }
     }
 
@@ -248,7 +248,7 @@ impl Discovery<'_> {
             )));
         };
         let others: Vec<&String> = addresses.iter().filter(|address| !self.is_us(address)).collect();
-        let deadline = self.env.now() + self.config.join_timeout;
+        let mut deadline = self.env.now() + self.config.join_timeout;
         let mut waiting = Waiting { env: self.env, logged: None };
         loop {
             let answers = futures::future::join_all(others.iter().map(|address| self.hello(address))).await;
@@ -272,11 +272,19 @@ impl Discovery<'_> {
                 silent.join("; ")
             };
             waiting.log("waiting for the other nodes", &tried);
-            if self.env.now() >= deadline {
-                return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
-            }
-            self.env.sleep(RETRY_PAUSE).await;
+            self.pause(&mut deadline, tried).await?;
         }
+    }
+
+    /// Waits before the next attempt, or fails after the deadline. `tried` has the responses to the last one.
+    async fn pause(&self, deadline: &mut Mono, tried: String) -> Result<(), NodeError> {
+        if tried.contains(IN_SETUP) {
+            *deadline = self.env.now() + self.config.join_timeout;
+        } else if self.env.now() >= *deadline {
+            return Err(NodeError::NotJoined { seconds: self.config.join_timeout.as_secs(), tried });
+        }
+        self.env.sleep(RETRY_PAUSE).await;
+        Ok(())
     }
 
     async fn hello(&self, address: &str) -> Peer {

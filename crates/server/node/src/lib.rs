@@ -43,6 +43,7 @@ mod system_range;
 mod timeline;
 mod upgrade;
 
+pub use catalog_store::{LikePostgres, Setup};
 pub use cluster::{Cluster, ClusterOptions, Disk};
 pub use config::{Addresses, Formation, NodeConfig};
 pub use error::NodeError;
@@ -55,3 +56,4 @@ pub use memory::{MemoryPlan, SQL_MEMORY_MIN};
 pub use node::Node;
 pub use sql::session::MAX_CONNECTIONS_LIMIT;
 pub use storage::StoreKeys;
+pub use types::NAME_BYTES_MAX;

@@ -6,6 +6,7 @@ mod peers;
 mod store;
 mod unix_socket;
 
+use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,6 +65,7 @@ pub struct Listeners {
     http: TcpListener,
     addresses: Addresses,
     is_loopback: bool,
+    is_loopback_except_sql: bool,
     limits: Limits,
     holds_clients: bool,
 }
@@ -78,9 +80,11 @@ pub struct Process {
     listening: watch::Sender<bool>,
 }
 
-/// A loopback port that serves SQL while clients are held. It closes when it is dropped.
+/// Serves SQL to the first scripts, while clients are held. It closes when it is dropped.
 pub struct SetupPort {
-    pub address: String,
+    /// An address, or the directory of a Unix socket.
+    pub host: OsString,
+    pub port: u16,
     _listening: watch::Sender<bool>,
 }
 
@@ -112,10 +116,11 @@ impl Listeners {
         };
         let on_loopback =
             |listener: &TcpListener| listener.local_addr().is_ok_and(|address| address.ip().is_loopback());
-        let is_loopback = on_loopback(&rpc) && on_loopback(&sql) && on_loopback(&http);
+        let is_loopback_except_sql = on_loopback(&rpc) && on_loopback(&http);
+        let is_loopback = is_loopback_except_sql && on_loopback(&sql);
         let limits =
             Limits { authentication: config.authentication_timeout, ..Limits::for_sessions(config.max_connections) };
-        Ok(Listeners { rpc, sql, http, addresses, is_loopback, limits, holds_clients: false })
+        Ok(Listeners { rpc, sql, http, addresses, is_loopback, is_loopback_except_sql, limits, holds_clients: false })
     }
 
     /// Makes the process refuse SQL clients, and report that it is not ready, until [`Process::admit_clients`].
@@ -133,6 +138,11 @@ impl Listeners {
         self.is_loopback
     }
 
+    /// True if other machines can reach at most the SQL port.
+    pub fn is_loopback_except_sql(&self) -> bool {
+        self.is_loopback_except_sql
+    }
+
     /// Starts a node without TLS or host rules.
     pub async fn start(self, data: &Path, config: NodeConfig, env: Env) -> Result<Process, NodeError> {
         let security = Security::start(&env, SecurityConfig::default())?;
@@ -148,7 +158,7 @@ impl Listeners {
         config: NodeConfig,
         env: Env,
     ) -> Result<Process, NodeError> {
-        let Listeners { rpc, sql, http, addresses, is_loopback: _, limits, holds_clients } = self;
+        let Listeners { rpc, sql, http, addresses, limits, holds_clients, .. } = self;
         let listening = watch::Sender::new(true);
         let page = Arc::new(Pages {
             env: env.clone(),
@@ -206,13 +216,31 @@ impl Process {
         self.home.clone()
     }
 
+    /// A loopback port with the node's own rules for logins.
     pub async fn open_setup_port(&self) -> Result<SetupPort, NodeError> {
-        let listener = bind("127.0.0.1:0").await?;
-        let (address, listening) = (advertised(&listener, None)?, watch::Sender::new(true));
-        let (env, node) = (&self.pages.env, self.node.clone());
-        let front = Front::new(env.clone(), move || node.gateway(), self.pages.security.clone(), Limits::default());
+        const ANY_PORT: &str = "127.0.0.1:0";
+        let (listener, listening) = (bind(ANY_PORT).await?, watch::Sender::new(true));
+        let address = listener.local_addr().map_err(|error| listen_error(ANY_PORT, &error))?;
+        let (env, front) = (&self.pages.env, self.setup_front(self.pages.security.clone()));
         env.spawn("sql", accept_clients(listener, env.clone(), front, listening.subscribe()));
-        Ok(SetupPort { address, _listening: listening })
+        Ok(SetupPort { host: address.ip().to_string().into(), port: address.port(), _listening: listening })
+    }
+
+    /// A Unix socket on which every role logs in without a password. Only the node's user may have access to `directory`.
+    pub async fn open_setup_socket(&self, directory: &Path) -> Result<SetupPort, NodeError> {
+        // It only names the socket's file. Scripts for PostgreSQL may give it explicitly.
+        const PORT: u16 = 5432;
+        // The node's environment has the metrics of its own `Security` already.
+        let security = Security::start(&Env::os(), SecurityConfig { trusts_all: true, ..SecurityConfig::default() })?;
+        let (socket, listening) = (UnixSocket::bind(directory, PORT).await?, watch::Sender::new(true));
+        let env = &self.pages.env;
+        env.spawn("sql", socket.accept_clients(env.clone(), self.setup_front(security), listening.subscribe()));
+        Ok(SetupPort { host: directory.into(), port: PORT, _listening: listening })
+    }
+
+    fn setup_front(&self, security: Arc<Security>) -> Arc<Front> {
+        let node = self.node.clone();
+        Front::new(self.pages.env.clone(), move || node.gateway(), security, Limits::default())
     }
 
     pub fn admit_clients(&self) {

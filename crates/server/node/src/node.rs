@@ -5,6 +5,7 @@ mod health;
 mod metrics;
 mod report;
 mod settings;
+mod setup;
 mod start;
 mod table_locks;
 
@@ -60,6 +61,7 @@ struct Inner {
     contact: Arc<Contact>,
     quorums: Arc<Quorums>,
     arrival: Mutex<health::Arrival>,
+    founding: setup::Founding,
     mover: Mover,
     history: History,
     collection_steps: Arc<Steps>,
@@ -234,10 +236,11 @@ impl Node {
         let life = self.0.placement.timestamps().fresh().await.map_err(|error| error.to_string())?;
         self.0.contact.set_life(life.first);
         self.0.contact.note_response(self.0.env.now());
-        catalog_store::bootstrap(&self.0.txn).await.map_err(|error| error.to_string())?;
+        self.bootstrap().await?;
         // Table locks skip this node until its first heartbeat, so those that it has missed are fetched after that.
         let leased = self.0.env.timeout(self.0.env.knobs().node_heartbeat, self.0.txn.lease().confirm(life.first));
         leased.await.ok_or("no heartbeat has been acknowledged")?.map_err(|error| error.to_string())?;
+        self.check_setup_version()?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())?;
         match catalog_store::store_conversions(self.0.sql.catalogs()).await {
             Ok(0) => {}

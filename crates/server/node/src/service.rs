@@ -1,5 +1,6 @@
 //! The entry point of all requests to this node, including its own.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
+use crate::form::IN_SETUP;
 use crate::maintenance::collect_now::Steps;
 use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
@@ -36,6 +38,8 @@ pub struct Membership {
     pub network: Arc<dyn Network>,
     /// How long a draining node rejects sessions, unless the order is renewed.
     pub refusal: Duration,
+    /// True while this node is alone in a cluster whose setup is pending.
+    pub holds_joins: Arc<AtomicBool>,
 }
 
 impl NodeService {
@@ -159,6 +163,9 @@ impl Membership {
             ClusterRequest::CollectionStep(step) => Ok(ClusterReply::CollectionStep(self.collection_steps.poll(step))),
             ClusterRequest::Traffic { after_ms } => {
                 Ok(ClusterReply::Traffic { samples: self.traffic.own_samples(after_ms) })
+            }
+            ClusterRequest::Join(_) if self.holds_joins.load(Ordering::Acquire) => {
+                Err(KvError::Unavailable { range: keyspace::SYSTEM_RANGE, why: IN_SETUP.into() })
             }
             other => self.placement.call(from, other).await,
         }

@@ -107,7 +107,7 @@ impl console::Source for Pages {
 impl Pages {
     /// The node, or why clients cannot use it yet.
     pub fn open_node(&self) -> Result<&Node, &'static str> {
-        if self.holds_clients.load(Ordering::Acquire) {
+        if self.holds_clients.load(Ordering::Acquire) || self.node.get().is_some_and(|node| node.setup().is_pending()) {
             return Err("the node is being initialized");
         }
         self.node.get().ok_or(NO_CLUSTER)

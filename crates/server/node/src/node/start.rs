@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use txn::TxnClient;
 
 use super::health::Arrival;
+use super::setup::Founding;
 use super::{Inner, Node, Stage};
 use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
@@ -131,6 +132,7 @@ impl Node {
             collection_steps: self.0.collection_steps.clone(),
             network: direct,
             refusal: env.knobs().node_expiry,
+            holds_joins: self.0.founding.holds_joins.clone(),
         });
     }
 
@@ -339,6 +341,7 @@ impl Parts {
         };
         let traffic = Arc::new(Traffic::new(env.clone(), place.node));
         let timeline = self.open_timeline(place.node, &peers, &history, traffic.clone());
+        let is_sole_founder = place.node == form::FOUNDER && peers.list().len() == 1;
         Inner {
             env: env.clone(),
             checks: Checks::new(history.clone(), peers.clone(), timeline.clone()),
@@ -347,6 +350,7 @@ impl Parts {
             collection_steps: Arc::default(),
             traffic,
             arrival: Mutex::new(Arrival::new(place.founder || !place.nodes.is_empty())),
+            founding: Founding::new(config.like_postgres.clone().filter(|_| is_sole_founder)),
             place,
             info,
             transport: transport.clone(),

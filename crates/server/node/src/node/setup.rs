@@ -1,0 +1,62 @@
+//! The setup of a cluster that is created with PostgreSQL's defaults.
+//!
+//! Only the founder applies them, and it admits no node until the setup is complete. So no other node can write the first
+//! rows without them, the first scripts run once, and a failed setup leaves only one directory to remove.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catalog_store::{LikePostgres, Setup};
+use env::sync::Mutex;
+use keyspace::cluster_version::V9;
+use txn::TxnResult;
+
+use super::Node;
+
+pub(super) struct Founding {
+    like_postgres: Option<LikePostgres>,
+    stage: Mutex<Setup>,
+    pub holds_joins: Arc<AtomicBool>,
+}
+
+impl Founding {
+    /// `like_postgres` is given only for a founder that knows no other node.
+    pub fn new(like_postgres: Option<LikePostgres>) -> Founding {
+        let holds_joins = Arc::new(AtomicBool::new(like_postgres.is_some()));
+        Founding { like_postgres, stage: Mutex::new(Setup::Plain), holds_joins }
+    }
+
+    fn enter(&self, stage: Setup) {
+        *self.stage.lock() = stage;
+        self.holds_joins.store(stage.is_pending(), Ordering::Release);
+    }
+}
+
+impl Node {
+    /// The stage of the cluster's setup. It is known once the node is ready.
+    pub fn setup(&self) -> Setup {
+        *self.0.founding.stage.lock()
+    }
+
+    /// Records the next stage durably.
+    pub async fn advance_setup(&self, stage: Setup) -> TxnResult<()> {
+        stage.store(&self.0.txn).await?;
+        self.0.founding.enter(stage);
+        Ok(())
+    }
+
+    /// Writes the first rows of the cluster unless they exist, and learns the stage of its setup.
+    pub(super) async fn bootstrap(&self) -> Result<(), String> {
+        let stage = catalog_store::bootstrap(&self.0.txn, self.0.founding.like_postgres.as_ref()).await;
+        self.0.founding.enter(stage.map_err(|error| error.to_string())?);
+        Ok(())
+    }
+
+    /// The defaults need cluster version 9, which the founder learns from a heartbeat.
+    pub(super) fn check_setup_version(&self) -> Result<(), String> {
+        match self.setup() == Setup::Due && self.cluster_version() < V9 {
+            true => Err("the cluster version is not known yet".to_owned()),
+            false => Ok(()),
+        }
+    }
+}
