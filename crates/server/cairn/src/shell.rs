@@ -20,7 +20,7 @@ mod variables;
 mod watch;
 
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use input::{Input, Line};
@@ -87,9 +87,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         return shell.run_standard_input();
     }
     for path in &arguments.files {
-        shell.read(&mut Input::file(path)?)?;
-        // As in psql, \q ends only the file that it is in.
-        shell.is_quitting = false;
+        shell.read_file(path, Input::file(path)?)?;
     }
     shell.conclude()
 }
@@ -133,7 +131,7 @@ struct Shell {
     /// Why the rest of a script must not run.
     abort_reason: Option<&'static str>,
     /// The scripts that are being read, each from within the previous one.
-    nesting: usize,
+    scripts: Vec<PathBuf>,
     /// `\q` was given.
     is_quitting: bool,
     /// The names for completion must be loaded again.
@@ -161,7 +159,7 @@ impl Shell {
             has_failed: false,
             had_failed: false,
             abort_reason: None,
-            nesting: 0,
+            scripts: Vec::new(),
             is_quitting: false,
             has_stale_names: true,
         })
@@ -196,6 +194,21 @@ impl Shell {
 
     fn conclude(&self) -> Result<(), Failure> {
         if self.has_failed || self.had_failed { Err(Failure::new("a statement failed")) } else { Ok(()) }
+    }
+
+    /// Runs the file at `path`. A failure names the line at which the last statement or command has ended.
+    fn read_file(&mut self, path: &Path, mut input: Input) -> Result<(), Failure> {
+        self.scripts.push(path.to_owned());
+        let outcome = self.read(&mut input);
+        self.scripts.pop();
+        // As in psql, \q ends only the file that it is in.
+        self.is_quitting = false;
+        match (outcome, input) {
+            (Err(Failure(why)), Input::Reader { lines_read, .. }) if lines_read > 0 => {
+                Err(Failure::new(format!("{}, line {lines_read}: {why}", path.display())))
+            }
+            (outcome, _) => outcome,
+        }
     }
 
     /// Runs the statements and commands of `input`.

@@ -327,6 +327,19 @@ fn variables_are_substituted_as_in_psql() {
 }
 
 #[test]
+fn a_script_generates_statements_and_includes_its_neighbours_as_in_psql() {
+    let operator = Operator::new();
+    let files = r"mkdir sub
+        echo 'select :word;' > sub/inner.sql
+        printf '%s\n' '\getenv word WORD' '\getenv word UNSET' '\ir inner.sql' > sub/outer.sql
+        printf '%s\n' 'select $$select $$ || n, null from generate_series(1, 2) n \gexec' >> sub/outer.sql";
+    operator.shell(files).unwrap();
+    for shell in ["psql -X", "cairn sql"] {
+        assert_eq!(operator.shell(&format!("WORD=7 {shell} -At -f sub/outer.sql")).unwrap(), "7\n1\n2\n", "{shell}");
+    }
+}
+
+#[test]
 fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
     let (_folder, node) = temporary_node(&[]);
     for line in [
@@ -334,7 +347,7 @@ fn a_script_stops_at_a_refused_command_that_would_change_its_meaning() {
         r"\set AUTOCOMMIT off",
         r"\set a 1 \\ begin;",
         r"select 'described' \gdesc",
-        r"\ir rows.sql",
+        r"\getenv only_one",
         r"\i rows.sql -- a comment",
         r"\cd elsewhere",
         r"\gset",

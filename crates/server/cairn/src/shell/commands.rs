@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::path::Path;
 use std::process::Command;
 
 use clap::ValueEnum;
@@ -26,7 +27,7 @@ const NODES: &str = "SELECT node_id, sql_address, state, replicas, leaders FROM 
 const RANGES: &str = "SELECT range_id, start_name, end_name, leader, voters, size_bytes FROM cairn.ranges";
 
 /// The commands other than listings: name, arguments and help.
-const COMMANDS: [(&str, &str, &str); 27] = [
+const COMMANDS: [(&str, &str, &str); 30] = [
     ("a", "", "switch between aligned and unaligned tables"),
     ("c", "DATABASE [USER]", "connect to another database, or as another user; - keeps the database"),
     ("conninfo", "", "show the connection"),
@@ -36,8 +37,11 @@ const COMMANDS: [(&str, &str, &str); 27] = [
     ("format", "table|csv|json", "set the format of results"),
     ("g", "", "run the current or the previous statement"),
     ("gx", "", "the same, with each column on a line of its own"),
+    ("gexec", "", "the same, and run each value of the result as a statement"),
+    ("getenv", "NAME VARIABLE", "set a variable from the environment"),
     ("h", "[WORDS]", "show the syntax of Cairn's own statements"),
     ("i", "FILE", "run the statements of a file"),
+    ("ir", "FILE", "the same, relative to the current script"),
     ("nodes", "", "list the nodes of the cluster"),
     ("o", "[FILE]", "send results to a file, or to standard output again"),
     ("pager", "[on|off]", "show large tables in the program that PAGER names"),
@@ -131,6 +135,15 @@ impl Shell {
                 self.execute(&statement, input);
                 self.layout.is_expanded = was_expanded;
             }
+            ("getenv", _) => self.set_from_environment(argument).inspect_err(|_| self.stop_script())?,
+            ("gexec", "") => {
+                let statement = self.current_statement(buffer, input)?;
+                for generated in self.query(&statement).unwrap_or_default().into_iter().flatten().flatten() {
+                    if self.check_script().is_ok() {
+                        self.execute(&generated, input);
+                    }
+                }
+            }
             // pg_dump asks for SQL_ASCII before a `\connect`. Neither encoding converts the server's text.
             ("encoding", "SQL_ASCII" | "UTF8") => {}
             ("format", _) => {
@@ -138,7 +151,11 @@ impl Shell {
                     Format::from_str(argument, true).map_err(|_| "\\format takes table, csv or json")?;
             }
             ("h" | "help", _) => self.layout.show(&syntax_help::about(argument)),
-            ("i" | "include", _) => self.include(argument).map_err(|Failure(why)| why)?,
+            ("i" | "include", _) => self.include(argument, Path::new("")).map_err(|Failure(why)| why)?,
+            ("ir" | "include_relative", _) => {
+                let folder = self.scripts.last().and_then(|it| it.parent()).map(Path::to_path_buf).unwrap_or_default();
+                self.include(argument, &folder).map_err(|Failure(why)| why)?;
+            }
             ("nodes", "") if input.is_terminal() => self.execute(NODES, input),
             ("nodes" | "nodes+", "") => self.execute("SELECT * FROM cairn.nodes ORDER BY node_id", input),
             ("o" | "out", _) => self.redirect(argument)?,
@@ -192,6 +209,14 @@ impl Shell {
             _ => {}
         }
         self.variables.set(name, value)
+    }
+
+    /// As in psql, the variable keeps its value if the environment has none.
+    fn set_from_environment(&mut self, argument: &str) -> Result<(), String> {
+        match &self.variables.words(argument)[..] {
+            [name, variable] => std::env::var(variable).map_or(Ok(()), |it| self.set_variable(name, Some(&it))),
+            _ => Err("\\getenv takes two names".to_owned()),
+        }
     }
 
     fn redirect(&mut self, argument: &str) -> Result<(), String> {
@@ -301,20 +326,18 @@ impl Shell {
         Ok(())
     }
 
-    fn include(&mut self, argument: &str) -> Result<(), Failure> {
+    /// A relative path begins at `folder`.
+    fn include(&mut self, argument: &str, folder: &Path) -> Result<(), Failure> {
         let [path] = &self.variables.words(argument)[..] else {
             self.stop_script();
             return Err(Failure::new("\\i takes one file"));
         };
-        if self.nesting == NESTING_MAX {
+        if self.scripts.len() > NESTING_MAX {
             self.abort_reason = Some("files are included too deeply");
             return self.check_script();
         }
-        let mut script = Input::file(&path_of(path))?;
-        self.nesting += 1;
-        let outcome = self.read(&mut script);
-        // As in psql, \q ends only the file that it is in.
-        (self.nesting, self.is_quitting) = (self.nesting - 1, false);
+        let path = folder.join(path_of(path));
+        let outcome = self.read_file(&path, Input::file(&path)?);
         // The server has seen no error, so a COMMIT of the outer script would keep the first part of the file.
         if outcome.is_err() && self.check_script().is_ok() {
             self.abort_reason = Some("an included file could not be read to its end");

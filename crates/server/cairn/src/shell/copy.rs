@@ -134,7 +134,7 @@ impl FileCopy {
             return Ok(None);
         }
         let file = File::open(path_of(&self.path)).map_err(|error| format!("{}: {error}", self.path))?;
-        Ok(Some(Input::Reader(Box::new(BufReader::new(file)))))
+        Ok(Some(Input::of(BufReader::new(file))))
     }
 
     /// Opens the file that the command writes. `None` if any output goes to standard output.

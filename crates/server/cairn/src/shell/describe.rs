@@ -157,7 +157,7 @@ const SECTIONS: [(&str, &str); 8] = [
     (
         "Constraints",
         "SELECT pg_catalog.quote_ident(conname) || ' ' || pg_catalog.pg_get_constraintdef(oid)
-        FROM pg_catalog.pg_constraint WHERE conrelid = $oid",
+        FROM pg_catalog.pg_constraint WHERE conrelid = $oid AND NOT (contype = 'n' AND convalidated)",
     ),
     (
         "Referenced by",

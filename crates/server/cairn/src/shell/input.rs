@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
+use flate2::read::MultiGzDecoder;
 use rustyline::error::ReadlineError;
 use rustyline::history::DefaultHistory;
 use rustyline::{CompletionType, Config, Editor};
@@ -18,7 +19,10 @@ pub enum Input {
     },
     /// Standard input without line editing. It has no buffer of its own, so several can take turns.
     Standard,
-    Reader(Box<dyn BufRead>),
+    Reader {
+        reader: Box<dyn BufRead>,
+        lines_read: u64,
+    },
 }
 
 pub enum Line {
@@ -47,22 +51,30 @@ impl Input {
         Ok(Input::Terminal { editor: Box::new(editor), history })
     }
 
-    /// `-` is standard input. A byte order mark at the start is skipped.
+    /// `-` is standard input, and a name that ends in `.gz` is decompressed. A byte order mark at the start is skipped.
     pub fn file(path: &Path) -> Result<Input, Failure> {
         const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
         if path == Path::new("-") {
             return Ok(Input::Standard);
         }
         let unreadable = |error| Failure::new(format!("cannot read {}: {error}", path.display()));
-        let mut reader = BufReader::new(File::open(path).map_err(unreadable)?);
+        let mut file: Box<dyn Read> = Box::new(File::open(path).map_err(unreadable)?);
+        if path.extension().is_some_and(|it| it == "gz") {
+            file = Box::new(MultiGzDecoder::new(file));
+        }
+        let mut reader = BufReader::new(file);
         if reader.fill_buf().map_err(unreadable)?.starts_with(BYTE_ORDER_MARK) {
             reader.consume(BYTE_ORDER_MARK.len());
         }
-        Ok(Input::Reader(Box::new(reader)))
+        Ok(Input::of(reader))
+    }
+
+    pub fn of(reader: impl BufRead + 'static) -> Input {
+        Input::Reader { reader: Box::new(reader), lines_read: 0 }
     }
 
     pub fn empty() -> Input {
-        Input::Reader(Box::new(std::io::empty()))
+        Input::of(std::io::empty())
     }
 
     pub fn complete_with(&mut self, names: Names) {
@@ -84,7 +96,11 @@ impl Input {
                 Err(error) => Err(error.into()),
             },
             Input::Standard => read_line(std::io::stdin().lock()),
-            Input::Reader(reader) => read_line(reader),
+            Input::Reader { reader, lines_read } => {
+                let line = read_line(reader)?;
+                *lines_read += u64::from(matches!(line, Line::Text(_)));
+                Ok(line)
+            }
         }
     }
 
@@ -94,7 +110,7 @@ impl Input {
         match self {
             Input::Terminal { .. } => return self.line(""),
             Input::Standard => std::io::stdin().take(BLOCK).read_to_end(&mut block)?,
-            Input::Reader(reader) => reader.take(BLOCK).read_to_end(&mut block)?,
+            Input::Reader { reader, .. } => reader.take(BLOCK).read_to_end(&mut block)?,
         };
         Ok(if block.is_empty() { Line::End } else { Line::Text(block) })
     }
