@@ -47,7 +47,8 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("CAIRN_COMMI
 ///
 /// Start a node with `cairn start --data DIR`, then connect with `cairn sql` or
 /// `psql -h 127.0.0.1 -p 15432 -U root cairn`. Add nodes by starting them with `--join HOST:PORT`.
-/// `cairn demo` runs three nodes on this machine. `cairn cert` sets up TLS.
+/// `--like-postgres` gives a new cluster PostgreSQL's defaults. `cairn demo` runs three nodes on this machine.
+/// `cairn cert` sets up TLS.
 #[derive(Parser)]
 #[command(name = "cairn", version = VERSION, about, max_term_width = 100)]
 struct Arguments {

@@ -1,10 +1,12 @@
 //! `cairn start`: one node, until it is told to stop.
 
 mod file_limit;
+mod image;
 mod init;
 mod logs;
 mod memory_limit;
 mod reload;
+mod scripts;
 mod settings;
 
 use std::io::Write;
@@ -21,11 +23,11 @@ use crate::enrol::Enrolment;
 use crate::verb::Failure;
 use reload::Reload;
 pub use settings::Arguments;
-use settings::{File, Settings};
+use settings::{Exposure, File, Settings};
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let file = File::of(&arguments)?;
-    let mut settings = Settings::resolve(arguments.clone(), file.clone())?;
+    let mut settings = Settings::resolve(arguments.clone(), file.clone(), &|name| std::env::var_os(name))?;
     let audit_log = logs::init(settings.audit_log.as_deref())?;
     tracing::info!(build = settings.config.build.as_str(), "starting");
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
@@ -40,7 +42,8 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
-    let Settings { disk, init, listeners, mut config, knobs, security, join_token, key_source, .. } = settings;
+    let Settings { disk, init, listeners, mut config, knobs, security, exposure, join_token, key_source, .. } =
+        settings;
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let (hangups, rotations) = (signal(SignalKind::hangup())?, signal(SignalKind::hangup())?);
     let environment = Env::new(std::sync::Arc::new(Os::new()), knobs);
@@ -48,11 +51,7 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
     if init.is_given() {
         listeners.hold_clients();
     }
-    if !listeners.is_loopback() && security.certs.is_none() && !security.insecure {
-        return Err(Failure::new(
-            "an address is reachable from other machines, so the node needs certificates: run `cairn cert init` and pass --certs-dir, or pass --insecure",
-        ));
-    }
+    check_exposure(&listeners, exposure, init.image.is_some())?;
     let sql_address = listeners.addresses().sql.clone();
     let starting = async {
         config.store_keys = key_source.load().await?;
@@ -76,7 +75,7 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         _ = interrupt.recv() => return Ok(()),
     };
     let mut stdout = std::io::stdout();
-    writeln!(stdout, "ready: {}", init.url(&sql_address))?;
+    writeln!(stdout, "ready: {}", init.url(&sql_address, process.node().setup()))?;
     stdout.flush()?;
     tell_systemd(&[NotifyState::Ready, NotifyState::Status(&format!("Takes clients at {sql_address}"))]);
     tokio::select! {
@@ -96,6 +95,20 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
             eprintln!("cairn: the node did not stop within 30 s and was ended; nothing that was acknowledged is lost");
             crate::exit::end(1)
         }
+    }
+}
+
+fn check_exposure(listeners: &Listeners, allowed: Exposure, is_like_postgres: bool) -> Result<(), Failure> {
+    match allowed {
+        _ if listeners.is_loopback() => Ok(()),
+        Exposure::AllPorts => Ok(()),
+        Exposure::SqlPort if listeners.is_loopback_except_sql() => Ok(()),
+        Exposure::Loopback if is_like_postgres && listeners.is_loopback_except_sql() => Err(Failure::new(
+            "the SQL port is reachable from other machines: set POSTGRES_PASSWORD, or set POSTGRES_HOST_AUTH_METHOD=trust to admit them without one",
+        )),
+        Exposure::Loopback | Exposure::SqlPort => Err(Failure::new(
+            "an address is reachable from other machines, so the node needs certificates: run `cairn cert init` and pass --certs-dir, or pass --insecure",
+        )),
     }
 }
 

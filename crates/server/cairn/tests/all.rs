@@ -24,6 +24,7 @@ mod isolation;
 mod isolation_runner;
 mod kafka_broker;
 mod large_objects;
+mod like_postgres;
 mod limits;
 mod lock_matrix;
 mod logins;

@@ -19,6 +19,9 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node's default HTTP port is its SQL port plus this.
 const HTTP_PORT_OFFSET: u16 = 2;
 
+/// The default SQL port and HTTP port of a node with `--like-postgres`.
+const LIKE_POSTGRES_PORTS: (u16, u16) = (5432, 15434);
+
 /// Longer than the delay that a node imposes after failed logins.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -105,8 +108,13 @@ async fn look_up_addresses(mut config: Config) -> Vec<String> {
             return rows.iter().filter_map(|row| row.try_get(0).ok()).collect();
         }
     }
-    let http = |sql: Endpoint| Endpoint { port: sql.port.saturating_add(HTTP_PORT_OFFSET), ..sql }.to_string();
-    config.endpoints.into_iter().map(http).collect()
+    config.endpoints.iter().flat_map(default_addresses).collect()
+}
+
+fn default_addresses(sql: &Endpoint) -> Vec<String> {
+    let like_postgres = (sql.port == LIKE_POSTGRES_PORTS.0).then_some(LIKE_POSTGRES_PORTS.1);
+    let ports = [sql.port.saturating_add(HTTP_PORT_OFFSET)].into_iter().chain(like_postgres);
+    ports.map(|port| Endpoint { port, ..sql.clone() }.to_string()).collect()
 }
 
 /// The body of a page at one node. `config` supplies the TLS settings, the user and the password.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::ExternalDir;
-use keyspace::cluster_version::FLOOR;
+use keyspace::cluster_version::{FLOOR, V9};
 use node::{
     Directories, Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig,
     SQL_MEMORY_MIN,
@@ -16,6 +16,7 @@ use security::join::Token;
 use security::{CertsDir, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
+use super::image::{Environment, Image};
 use super::init::Init;
 use crate::store_key::KeySource;
 use crate::verb::Failure;
@@ -36,6 +37,14 @@ pub struct Arguments {
     /// Keep all data in memory instead of in --data, and lose it when the process ends. For tests
     #[arg(long, env = "CAIRN_IN_MEMORY")]
     in_memory: bool,
+    /// Give a new cluster PostgreSQL's defaults: READ COMMITTED, version 18, en_US and the superuser postgres. Listen
+    /// on port 5432, and honour POSTGRES_USER, POSTGRES_PASSWORD and POSTGRES_DB as PostgreSQL's container image does
+    #[arg(long, env = "CAIRN_LIKE_POSTGRES")]
+    like_postgres: bool,
+    /// With --like-postgres: run the .sql, .sql.gz and .sh files of this directory in a new cluster, before accepting
+    /// clients [default: /docker-entrypoint-initdb.d]
+    #[arg(long, env = "CAIRN_INIT_DIR", value_name = "DIR")]
+    init_dir: Option<PathBuf>,
     /// With --in-memory: create this superuser, which runs --init-sql and is named in the ready line
     #[arg(long, env = "CAIRN_INIT_USER", value_name = "ROLE")]
     init_user: Option<String>,
@@ -186,6 +195,9 @@ pub struct File {
     data: Option<PathBuf>,
     #[serde(default)]
     in_memory: bool,
+    #[serde(default)]
+    like_postgres: bool,
+    init_dir: Option<PathBuf>,
     init_user: Option<String>,
     #[serde(default)]
     init_sql: Vec<PathBuf>,
@@ -247,6 +259,17 @@ impl File {
 /// With less, ordinary statements would fail.
 const MEMORY_MIN: usize = 128 << 20;
 
+const POSTGRES_ADDRESS: &str = "127.0.0.1:5432";
+
+/// The ports that other machines may reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exposure {
+    Loopback,
+    /// Passwords protect only this port. The port for other nodes needs certificates.
+    SqlPort,
+    AllPorts,
+}
+
 pub struct Settings {
     pub disk: Disk,
     pub init: Init,
@@ -255,13 +278,15 @@ pub struct Settings {
     pub memory: MemoryPlan,
     pub knobs: Knobs,
     pub security: SecurityConfig,
+    pub exposure: Exposure,
     pub join_token: Option<Token>,
     pub key_source: KeySource,
     pub audit_log: Option<PathBuf>,
 }
 
 impl Settings {
-    pub fn resolve(arguments: Arguments, file: File) -> Result<Settings, Failure> {
+    /// `environment` has the variables of `--like-postgres`.
+    pub fn resolve(arguments: Arguments, file: File, environment: Environment<'_>) -> Result<Settings, Failure> {
         let memory = memory_plan(&arguments, &file)?;
         let disk = match (arguments.data.or(file.data), is_on(arguments.in_memory, "CAIRN_IN_MEMORY", file.in_memory)) {
             (Some(data), false) => Disk::Folder(data),
@@ -274,14 +299,15 @@ impl Settings {
         };
         let join = if arguments.join.is_empty() { file.join } else { arguments.join };
         let scripts = if arguments.init_sql.is_empty() { file.init_sql } else { arguments.init_sql };
-        let init = Init { user: arguments.init_user.or(file.init_user), scripts };
+        let is_like_postgres = is_on(arguments.like_postgres, "CAIRN_LIKE_POSTGRES", file.like_postgres);
         let is_scratch = matches!(disk, Disk::Memory) && join.is_empty();
         for address in &join {
             check_address(address, "--join")?;
         }
         let defaults = ListenersConfig::default();
+        let default_sql = if is_like_postgres { POSTGRES_ADDRESS.to_owned() } else { defaults.sql };
         let listeners = ListenersConfig {
-            sql: arguments.sql_addr.or(file.sql_addr).unwrap_or(defaults.sql),
+            sql: arguments.sql_addr.or(file.sql_addr).unwrap_or(default_sql),
             rpc: arguments.rpc_addr.or(file.rpc_addr).unwrap_or(defaults.rpc),
             http: arguments.http_addr.or(file.http_addr).unwrap_or(defaults.http),
             advertise_sql: advertised(arguments.advertise_sql, file.advertise_sql),
@@ -299,6 +325,18 @@ impl Settings {
         }
         if listeners.authentication_timeout.is_zero() {
             return Err(Failure::new("--authentication-timeout must be at least 1"));
+        }
+        let init = Init {
+            user: arguments.init_user.or(file.init_user),
+            scripts,
+            image: is_like_postgres.then(|| Image::read(environment, &listeners.sql)).transpose()?,
+            folder: arguments.init_dir.or(file.init_dir),
+        };
+        if is_like_postgres && init.user.is_some() {
+            return Err(Failure::new("--like-postgres takes its user from POSTGRES_USER, not from --init-user"));
+        }
+        if !is_like_postgres && init.folder.is_some() {
+            return Err(Failure::new("--init-dir needs --like-postgres"));
         }
         let formation = Formation::from_flags(join, arguments.expect.or(file.expect)).map_err(Failure::new)?;
         let defaults = NodeConfig::default();
@@ -321,6 +359,7 @@ impl Settings {
                 socket: arguments.socket_dir.or(file.socket_dir),
             },
             runs_jobs: !is_on(arguments.no_jobs, "CAIRN_NO_JOBS", file.no_jobs),
+            like_postgres: init.image.as_ref().map(Image::new_cluster),
             ..defaults
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -356,11 +395,23 @@ impl Settings {
         if let Some(ttl) = arguments.gc_ttl_ms {
             knobs.gc_ttl = Duration::from_millis(ttl);
         }
-        let security = SecurityConfig {
+        let mut security = SecurityConfig {
             certs: arguments.certs_dir.or(file.certs_dir).map(CertsDir::new),
             insecure: is_on(arguments.insecure, "CAIRN_INSECURE", file.insecure),
             host_rules: arguments.hba_file.or(file.hba_file),
+            trusts_all: false,
         };
+        let exposure = match &init.image {
+            _ if security.certs.is_some() || security.insecure => Exposure::AllPorts,
+            Some(image) if image.is_trusting || image.password.is_some() => Exposure::SqlPort,
+            _ => Exposure::Loopback,
+        };
+        if init.image.as_ref().is_some_and(|image| image.is_trusting) {
+            if security.certs.is_some() || security.host_rules.is_some() {
+                return Err(Failure::new("POSTGRES_HOST_AUTH_METHOD=trust excludes --certs-dir and --hba-file"));
+            }
+            security.insecure = true;
+        }
         if init.is_given() && (!is_scratch || security.certs.is_some() || security.host_rules.is_some()) {
             return Err(Failure::new(
                 "--init-user and --init-sql need --in-memory, without --join, --certs-dir or --hba-file",
@@ -377,6 +428,11 @@ impl Settings {
                      limit or raise it, or stay with release 0173976"
                 )));
             }
+            if is_like_postgres && u32::from(version.get()) < V9 {
+                return Err(Failure::new(format!(
+                    "--like-postgres needs cluster version {V9}, but --cluster-version-max is {version}"
+                )));
+            }
             knobs.cluster_version_max.set(version.get().into());
         }
         let in_file = KeySource {
@@ -388,7 +444,19 @@ impl Settings {
             return Err(Failure::new("--in-memory writes no files, so it takes no encryption key"));
         }
         let audit_log = arguments.audit_log.or(file.audit_log);
-        Ok(Settings { disk, init, listeners, config, memory, knobs, security, join_token, key_source, audit_log })
+        Ok(Settings {
+            disk,
+            init,
+            listeners,
+            config,
+            memory,
+            knobs,
+            security,
+            exposure,
+            join_token,
+            key_source,
+            audit_log,
+        })
     }
 }
 
@@ -450,5 +518,63 @@ fn check_address(address: &str, flag: &str) -> Result<(), Failure> {
     match is_well_formed {
         true => Ok(()),
         false => Err(Failure::new(format!("{address:?} in {flag} is not HOST:PORT"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+    use std::path::Path;
+
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Verb {
+        #[command(flatten)]
+        arguments: Arguments,
+    }
+
+    fn resolve(flags: &str, file: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
+        let arguments = Verb::parse_from(format!("start --in-memory {flags}").split_whitespace()).arguments;
+        let environment = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| OsString::from(it.1));
+        Settings::resolve(arguments, toml::from_str(file).unwrap(), &environment).map_err(|Failure(why)| why)
+    }
+
+    #[test]
+    fn like_postgres_has_the_port_and_the_folder_of_the_image() {
+        for (flags, file) in [("--like-postgres", ""), ("", "like-postgres = true")] {
+            let settings = resolve(flags, file, &[]).unwrap();
+            assert_eq!(settings.listeners.sql, "127.0.0.1:5432");
+            assert_eq!(settings.init.folder(), Path::new("/docker-entrypoint-initdb.d"));
+        }
+        let plain = resolve("", "", &[("POSTGRES_PASSWORD", "sesame")]).unwrap();
+        assert_eq!((plain.listeners.sql.as_str(), plain.exposure), ("127.0.0.1:15432", Exposure::Loopback));
+        assert!(plain.config.like_postgres.is_none());
+    }
+
+    #[test]
+    fn a_password_or_trust_opens_only_the_sql_port() {
+        let access = |variables: &[(&str, &str)]| {
+            let settings = resolve("--like-postgres", "", variables).unwrap();
+            (settings.exposure, settings.security.insecure)
+        };
+        assert_eq!(access(&[]), (Exposure::Loopback, false));
+        assert_eq!(access(&[("POSTGRES_PASSWORD", "sesame")]), (Exposure::SqlPort, false));
+        assert_eq!(access(&[("POSTGRES_HOST_AUTH_METHOD", "trust")]), (Exposure::SqlPort, true));
+    }
+
+    #[test]
+    fn like_postgres_refuses_what_contradicts_it() {
+        for (flags, part) in [
+            ("--like-postgres --cluster-version-max 8", "needs cluster version 9"),
+            ("--like-postgres --init-user ann", "POSTGRES_USER"),
+            ("--like-postgres --certs-dir certs", "trust excludes"),
+            ("--init-dir scripts", "needs --like-postgres"),
+        ] {
+            let error = resolve(flags, "", &[("POSTGRES_HOST_AUTH_METHOD", "trust")]).err().unwrap();
+            assert!(error.contains(part), "{flags}: {error}");
+        }
     }
 }

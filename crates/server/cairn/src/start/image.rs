@@ -1,0 +1,196 @@
+//! The environment variables of PostgreSQL's official container image, which `--like-postgres` honours.
+
+use std::ffi::OsString;
+
+use node::{LikePostgres, NAME_BYTES_MAX};
+use postgres_protocol::password::scram_sha_256;
+
+use crate::verb::Failure;
+
+/// Reads an environment variable.
+pub type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
+
+/// The options of `initdb` that describe every cluster of Cairn, without case, quotes and hyphens.
+const INITDB_OPTIONS: [&str; 6] =
+    ["k", "datachecksums", "encoding=utf8", "e=utf8", "auth=scramsha256", "authhost=scramsha256"];
+
+pub struct Image {
+    pub user: String,
+    pub database: String,
+    pub password: Option<String>,
+    /// `POSTGRES_HOST_AUTH_METHOD` is `trust`.
+    pub is_trusting: bool,
+    /// About the variables that have an effect in the image but not here. They may be meant for other programs.
+    pub warnings: Vec<&'static str>,
+}
+
+impl Image {
+    pub fn read(environment: Environment<'_>, sql_address: &str) -> Result<Image, Failure> {
+        let user = name(environment, "POSTGRES_USER")?.unwrap_or_else(|| "postgres".to_owned());
+        if user.starts_with("pg_") || matches!(user.as_str(), "public" | "none") {
+            return Err(Failure::new(format!("POSTGRES_USER is {user}, which is a reserved role name")));
+        }
+        let database = name(environment, "POSTGRES_DB")?.unwrap_or_else(|| user.clone());
+        let password = value_or_file(environment, "POSTGRES_PASSWORD")?;
+        let method = value(environment, "POSTGRES_HOST_AUTH_METHOD")?;
+        let is_trusting = match method.as_deref() {
+            Some("trust") => true,
+            // PostgreSQL too uses SCRAM for `md5` when the stored password is a SCRAM verifier.
+            None | Some("scram-sha-256" | "md5") => false,
+            Some(other) => {
+                return Err(Failure::new(format!(
+                    "POSTGRES_HOST_AUTH_METHOD is {other}, but must be scram-sha-256, md5 or trust; --hba-file has more methods"
+                )));
+            }
+        };
+        check_initdb_options(&value_or_file(environment, "POSTGRES_INITDB_ARGS")?.unwrap_or_default())?;
+        if value(environment, "POSTGRES_INITDB_WALDIR")?.is_some() {
+            return Err(Failure::new("POSTGRES_INITDB_WALDIR is not supported, because the log is kept in --data"));
+        }
+        let differs = |name: &str, same: &[&str]| {
+            environment(name)
+                .is_some_and(|value| !value.is_empty() && same.iter().all(|it| value.to_str() != Some(*it)))
+        };
+        let warnings = [
+            (differs("PGDATA", &[]), "PGDATA has no effect: --data names the data directory"),
+            (
+                differs("PGPORT", &[conninfo::split_host(sql_address).1]),
+                "PGPORT has no effect: --sql-addr names the port",
+            ),
+            (differs("TZ", &["UTC", "Etc/UTC"]), "TZ has no effect: use ALTER SYSTEM SET TimeZone"),
+            (method.as_deref() == Some("md5"), "a role with an MD5 hash logs in only through a rule of --hba-file"),
+            (is_trusting && password.is_some(), "POSTGRES_PASSWORD has no effect: POSTGRES_HOST_AUTH_METHOD is trust"),
+        ];
+        let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
+        Ok(Image { user, database, password, is_trusting, warnings })
+    }
+
+    /// If the user has a password, `root` gets a random one. A copy of the user's would stay valid after that is changed.
+    pub fn new_cluster(&self) -> LikePostgres {
+        // A node asks for the password of every role that has one.
+        let password = self.password.as_deref().filter(|_| !self.is_trusting);
+        let verifier = |password: &str| match password.starts_with("SCRAM-SHA-256$") {
+            true => password.to_owned(),
+            false => scram_sha_256(password.as_bytes()),
+        };
+        LikePostgres {
+            user: self.user.clone(),
+            database: self.database.clone(),
+            verifier: password.map(verifier),
+            root_verifier: password.map(|_| scram_sha_256(&rand::random::<[u8; 32]>())),
+        }
+    }
+}
+
+fn check_initdb_options(options: &str) -> Result<(), Failure> {
+    let mut words = options.split_whitespace();
+    while let Some(word) = words.next() {
+        let option = match word {
+            "-E" | "--encoding" | "--auth" | "--auth-host" => format!("{word}={}", words.next().unwrap_or_default()),
+            _ => word.to_owned(),
+        };
+        if !INITDB_OPTIONS.contains(&option.replace(['-', '\'', '"'], "").to_ascii_lowercase().as_str()) {
+            return Err(Failure::new(format!(
+                "{option} in POSTGRES_INITDB_ARGS is not supported; remove it. For another locale, let a first script create \
+                 the database with TEMPLATE template0 and LOCALE"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// An empty value counts as none.
+fn value(environment: Environment<'_>, variable: &str) -> Result<Option<String>, Failure> {
+    let value = environment(variable).filter(|value| !value.is_empty()).map(OsString::into_string);
+    value.transpose().map_err(|_| Failure::new(format!("{variable} is not UTF-8 text")))
+}
+
+/// The value of `variable`, or the one line of the file that `variable_FILE` names.
+fn value_or_file(environment: Environment<'_>, variable: &str) -> Result<Option<String>, Failure> {
+    let of_file = format!("{variable}_FILE");
+    let path = match (value(environment, variable)?, value(environment, &of_file)?) {
+        (Some(_), Some(_)) => return Err(Failure::new(format!("{variable} and {of_file} exclude each other"))),
+        (value, None) => return Ok(value),
+        (None, Some(path)) => path,
+    };
+    // The error leaves out the path, which may be a secret in the wrong variable.
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Failure::new(format!("cannot read the file of {of_file}: {error}")))?;
+    match text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+        line if line.is_empty() || line.contains(['\n', '\0']) => {
+            Err(Failure::new(format!("the file of {of_file} must have one line of UTF-8 text")))
+        }
+        line => Ok(Some(line.to_owned())),
+    }
+}
+
+fn name(environment: Environment<'_>, variable: &str) -> Result<Option<String>, Failure> {
+    match value_or_file(environment, variable)? {
+        Some(name) if name.len() > NAME_BYTES_MAX => {
+            Err(Failure::new(format!("{variable} is longer than {NAME_BYTES_MAX} bytes")))
+        }
+        name => Ok(name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(variables: &[(&str, &str)]) -> Result<Image, String> {
+        let environment = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| OsString::from(it.1));
+        Image::read(&environment, "127.0.0.1:7").map_err(|Failure(why)| why)
+    }
+
+    #[test]
+    fn the_database_is_named_after_the_user() {
+        let names = |variables: &[(&str, &str)]| read(variables).map(|it| format!("{}/{}", it.user, it.database));
+        assert_eq!(names(&[("POSTGRES_USER", "")]).unwrap(), "postgres/postgres");
+        assert_eq!(names(&[("POSTGRES_USER", "app")]).unwrap(), "app/app");
+        assert_eq!(names(&[("POSTGRES_DB", "shop")]).unwrap(), "postgres/shop");
+    }
+
+    #[test]
+    fn a_file_holds_one_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let password = |text: &str| {
+            std::fs::write(file.path(), text).unwrap();
+            read(&[("POSTGRES_PASSWORD_FILE", file.path().to_str().unwrap())]).map(|image| image.password)
+        };
+        assert_eq!(password("\u{feff}open sesame \r\n"), Ok(Some("open sesame ".to_owned())));
+        assert!(password("\n").is_err() && password("one\ntwo").is_err());
+    }
+
+    #[test]
+    fn what_cannot_be_honoured_is_reported() {
+        for variable in [
+            ("POSTGRES_INITDB_ARGS", "--data-checksums --locale=C"),
+            ("POSTGRES_INITDB_ARGS", "-E LATIN1"),
+            ("POSTGRES_INITDB_WALDIR", "wal"),
+            ("POSTGRES_HOST_AUTH_METHOD", "ident"),
+            ("POSTGRES_USER", "pg_app"),
+            ("POSTGRES_PASSWORD_FILE", "sesame"),
+        ] {
+            let error = read(&[variable]).err().unwrap();
+            assert!(error.contains(variable.0) && !error.contains("sesame"), "{error}");
+        }
+        let both = read(&[("POSTGRES_DB", "a"), ("POSTGRES_DB_FILE", "b")]);
+        assert!(both.err().unwrap().contains("exclude each other"));
+        let image = read(&[("POSTGRES_INITDB_ARGS", "--data-checksums -E 'UTF-8'"), ("PGDATA", "d"), ("PGPORT", "7")]);
+        assert_eq!(image.unwrap().warnings, ["PGDATA has no effect: --data names the data directory"]);
+    }
+
+    #[test]
+    fn root_has_a_password_exactly_if_the_user_has_one() {
+        let verifiers = |variables: &[(&str, &str)]| {
+            let cluster = read(variables).unwrap().new_cluster();
+            (cluster.verifier.is_some(), cluster.root_verifier.is_some())
+        };
+        assert_eq!(verifiers(&[]), (false, false));
+        assert_eq!(verifiers(&[("POSTGRES_PASSWORD", "sesame")]), (true, true));
+        assert_eq!(
+            verifiers(&[("POSTGRES_PASSWORD", "sesame"), ("POSTGRES_HOST_AUTH_METHOD", "trust")]),
+            (false, false)
+        );
+    }
+}

@@ -1,0 +1,112 @@
+//! `cairn start --like-postgres`: the defaults, the variables of PostgreSQL's image, and the first scripts.
+
+use crate::process::free_address;
+use crate::process::operator::Operator;
+
+/// `start NODE FLAGS…` starts a node, `ready NODE` waits for it and sets `url`, and `run NODE FLAGS…` is for a start that fails.
+const FUNCTIONS: &str = r#"
+    trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+    unset PGHOST PGPORT PGUSER PGDATABASE
+    export CAIRN_CACHE=16M
+    mkdir -p scripts
+    pause() { ((SECONDS < 120)) || exit 1; sleep 0.1; }
+    addresses() { echo "--data node$1 --sql-addr ${sql[$1]} --rpc-addr ${rpc[$1]} --http-addr 127.0.0.1:0"; }
+    start() { : > out$1; cairn start $(addresses $1) "${@:2}" > out$1 2> log$1 & }
+    run() { timeout 60 cairn start $(addresses $1) "${@:2}"; }
+    ready() { until read -r _ url < out$1; do jobs -r | grep -q . || { cat log$1 >&2; exit 1; }; pause; done; }
+    stop() { kill $(jobs -p); wait; }"#;
+
+/// Every test names its own folder, so that it reads none of this machine's.
+const FLAGS: &str = "--like-postgres --init-dir scripts";
+
+const DEFAULTS: &str = "SELECT current_setting('transaction_isolation'), current_setting('server_version_num')::int / 10000, \
+    'a' < 'B', current_user, current_database()";
+
+fn with_nodes(script: &str) -> String {
+    let [sql, rpc] = [(); 2].map(|()| format!("{} {}", free_address(), free_address()));
+    format!("sql=({sql}) rpc=({rpc})\n{FUNCTIONS}\n{script}")
+}
+
+#[test]
+fn a_new_cluster_has_the_defaults_and_no_open_superuser() {
+    let script = format!(
+        r#"printf 'sesame\r\n' > secret
+        POSTGRES_USER=app POSTGRES_DB=templates POSTGRES_PASSWORD_FILE=secret start 0 {FLAGS}
+        ready 0
+        for user in app root; do psql -Xw "postgresql://$user@${{sql[0]}}/cairn" -c '' 2>&1 | grep -o 'no password supplied'; done
+        export PGPASSWORD=sesame
+        psql -XAtq "$url" -c "{DEFAULTS}" -c 'CREATE DATABASE later' -c '\c later' -c "SELECT 'a' < 'B'" -c 'DROP DATABASE cairn'
+        cat out0 log0 | grep -c sesame || true
+        stop
+        POSTGRES_USER=app POSTGRES_DB=templates POSTGRES_PASSWORD=other start 0 {FLAGS}
+        ready 0
+        cairn sql "$url" -Atc "{DEFAULTS}"
+        grep -c 'without --like-postgres' log0 || true"#
+    );
+    let defaults = "read committed|18|t|app|templates";
+    let expected = format!("no password supplied\nno password supplied\n{defaults}\nt\n0\n{defaults}\n0\n");
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), expected);
+}
+
+#[test]
+fn an_existing_cluster_keeps_its_defaults_and_says_so() {
+    let script = format!(
+        r#"start 0; ready 0; stop
+        echo 'SELECT 1 / 0' > scripts/bad.sql
+        POSTGRES_PASSWORD=sesame start 0 {FLAGS}
+        ready 0
+        psql -XAtw "$url" -c "{DEFAULTS}"
+        grep -c 'without --like-postgres' log0"#
+    );
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), "serializable|15|f|root|cairn\n1\n");
+}
+
+#[test]
+fn first_scripts_run_once_and_in_order_before_clients_and_nodes_are_admitted() {
+    let scripts = r#"
+        printf '\xef\xbb\xbf\\restrict k\r\nCREATE TABLE log (n serial, what text);\r\n' > scripts/1.sql
+        printf 'COPY log (what) FROM stdin;\r\ncopied\r\n\\.\r\n\\unrestrict k\r\n' >> scripts/1.sql
+        printf '%s\n' "CREATE USER ann PASSWORD 'x'; GRANT ALL ON log, log_n_seq TO ann;" '\c - ann' \
+            'INSERT INTO log (what) VALUES (current_user)' | gzip > scripts/2.sql.gz
+        printf '%s\r\n' 'psql -U "$POSTGRES_USER" <<END' "INSERT INTO log (what) VALUES ('\$POSTGRES_DB')" END > scripts/a.sh
+        printf '%s\n' '#!/bin/sh' 'touch waiting; until [ -e go ] || [ ! -e scripts ]; do sleep 0.1; done' > scripts/B.sh
+        chmod +x scripts/B.sh
+        echo 'not SQL' | tee scripts/README > scripts/.hidden.sql"#;
+    let script = format!(
+        r#"{scripts}
+        export POSTGRES_PASSWORD=sesame POSTGRES_DB=shop PGPASSWORD=sesame
+        for node in 0 1; do start $node {FLAGS} --expect 2 --join ${{rpc[0]}},${{rpc[1]}}; done
+        until [ -e waiting ] && grep -q 'being initialized' log0 log1; do pause; done
+        for node in 0 1; do pg_isready -qd postgresql://${{sql[$node]}} || echo $?; done
+        touch go
+        for node in 0 1; do ready $node; psql -XAt "$url" -c "SELECT string_agg(what, ' ' ORDER BY n) FROM log"; done"#
+    );
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), "1\n1\ncopied ann shop\ncopied ann shop\n");
+}
+
+#[test]
+fn a_node_that_joins_without_the_flag_has_the_defaults() {
+    let script = format!(
+        r#"start 1 --join ${{rpc[0]}}
+        start 0 {FLAGS}
+        ready 1
+        psql -XAt "$url" -c "{DEFAULTS}""#
+    );
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), "read committed|18|t|root|cairn\n");
+}
+
+#[test]
+fn a_failed_script_names_its_line_and_the_cluster_is_never_served() {
+    let operator = Operator::new();
+    let fails = |script: &str, expected: &str| operator.fails_with(&with_nodes(script), expected);
+    // A folder that cannot be used is found before any script begins, so the start can be repeated.
+    fails("run 0 --like-postgres --init-dir missing", "cannot read missing");
+    fails("run 0", "start it with --like-postgres");
+    let sql = r"printf 'CREATE TABLE t (n int);\nCOPY t FROM stdin;\n1\n\\.\nSELECT 1 / 0;\n' > scripts/a.sql";
+    let errors = fails(&format!("{sql}; run 0 {FLAGS}"), "scripts/a.sql, line 5");
+    assert!(errors.contains("division by zero"), "{errors}");
+    for flags in [FLAGS, ""] {
+        fails(&format!("rm -f scripts/a.sql; run 0 {flags}"), "the cluster is incomplete");
+    }
+    fails(&format!(r"printf 'true\nfalse\ntrue\n' > scripts/a.sh; run 1 {FLAGS}"), "scripts/a.sh, line 2");
+}
