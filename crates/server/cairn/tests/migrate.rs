@@ -100,6 +100,29 @@ fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
 }
 
 #[test]
+fn a_missing_database_gets_the_locale_the_version_and_the_level_of_the_source() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(&source.url, "CREATE DATABASE sorted TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'sv'");
+    let from = source.url_of("sorted");
+    psql(
+        &from,
+        "CREATE TABLE t (name text PRIMARY KEY) PARTITION BY RANGE (name); CREATE TABLE rest PARTITION OF t DEFAULT;
+         CREATE TABLE early PARTITION OF t FOR VALUES FROM (MINVALUE) TO ('m');
+         INSERT INTO t VALUES ('Zoe'), ('adam'), ('Åsa'), ('Bea')",
+    );
+    // The dumps of Cairn must work with the source's pg_dump, whatever the cluster reports.
+    psql(&operator.node.url, "ALTER SYSTEM SET server_version = '18'");
+    let migrate = format!("cairn migrate --from {from} -d shop");
+    let report = operator.shell(&format!("{migrate} --check")).unwrap();
+    assert!(report.contains("the database can be migrated") && !report.contains("text is sorted"), "{report}");
+    operator.fails_with(&format!("{migrate} --cancel"), "does not exist");
+    operator.prints(&format!("{migrate} --cut-over"), "the checksums are equal: 4 rows");
+    let state = "SELECT string_agg(name, ' ' ORDER BY name), current_setting('server_version_num')::int / 10000,
+                 current_setting('transaction_isolation') FROM t";
+    assert_eq!(psql(&operator.node.url.replace("/cairn", "/shop"), state), "adam Bea Zoe Åsa|15|read committed\n");
+}
+
+#[test]
 fn the_check_names_each_table_that_cannot_be_read() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(&source.url, "CREATE USER admin REPLICATION");
@@ -480,4 +503,5 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
                   pg_has_role(oid, 'staff', 'SET'), rolcreaterole
                   FROM pg_roles WHERE rolname IN ('ann', 'bob', 'eve') ORDER BY rolname";
     assert_eq!(psql(&operator.node.url, rights), "t|t|t|f\nf|f|t|f\nt|t|f|f\n");
+    assert!(psql(&operator.node.url, "SHOW server_version").starts_with("18."));
 }

@@ -1,12 +1,15 @@
-//! The defaults that decide how an application's statements behave: the isolation level, the time zone and the locale.
+//! The defaults that decide how an application's statements behave: the isolation level, the version and the time zone.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
+use super::locale;
 use super::peer::{DATABASE, Peer};
 use super::report::Report;
 use crate::verb::Failure;
 
 pub const ISOLATION: &str = "default_transaction_isolation";
+
+const IS_NEWER_THAN_15: &str = "current_setting('server_version_num')::int >= 160000";
 
 /// Its rows are the settings of the level for this database. Role 0 stands for all roles.
 fn levels() -> String {
@@ -65,45 +68,53 @@ pub async fn copy_isolation(source: &Peer, target: &Peer, report: &mut Report) -
     Ok(())
 }
 
+/// The one of Cairn's two versions that stands for the server's.
+async fn version(peer: &Peer) -> Result<u32, Failure> {
+    Ok(if peer.value(&format!("SELECT {IS_NEWER_THAN_15}")).await? == "t" { 18 } else { 15 })
+}
+
+/// Replaces the connection by one with the source's version, which can only be chosen at login. It stays if the cluster
+/// refuses, as it may during an upgrade; [`copy_version`] reports that.
+pub async fn with_version_of(source: &Peer, target: Peer) -> Result<Peer, Failure> {
+    let wanted = version(source).await?;
+    if version(&target).await? == wanted {
+        return Ok(target);
+    }
+    let mut config = target.config.clone();
+    let options = format!("{} -c server_version={wanted}", config.options.get_options().unwrap_or_default());
+    config.options.options(options.trim_start());
+    Ok(Peer::connect(&config, target.name).await.unwrap_or(target))
+}
+
+/// Gives the database in Cairn the source's version. Runs within a transaction.
+pub async fn copy_version(source: &Peer, target: &Peer, report: &mut Report) -> Result<(), Failure> {
+    let (wanted, database) = (version(source).await?, escape_identifier(target.config.database()));
+    match target.attempt(&format!("ALTER DATABASE {database} SET server_version = '{wanted}'")).await? {
+        None => report.notes.push(format!("the database reports version {wanted} of PostgreSQL")),
+        Some(why) if wanted > 15 => report.notes.push(format!("the database cannot report version {wanted}: {why}")),
+        Some(_) => {}
+    }
+    Ok(())
+}
+
+/// The options with which `pg_dump` sees version 15 in Cairn. It refuses a server that is newer than itself.
+pub async fn dump_options(target: &Peer) -> Result<&'static str, Failure> {
+    let may_be_newer = format!(
+        "SELECT {IS_NEWER_THAN_15} OR EXISTS (
+             SELECT FROM pg_db_role_setting, unnest(setconfig) setting WHERE split_part(setting, '=', 1) = 'server_version')"
+    );
+    Ok(if target.value(&may_be_newer).await? == "t" { "-c server_version=15" } else { "" })
+}
+
 /// Says how statements behave differently in Cairn. A setting may come from the source's configuration file.
 pub async fn notes(source: &Peer, target: &Peer) -> Result<Vec<String>, Failure> {
     let query = "SELECT name, replace(reset_val, 'Etc/UTC', 'UTC') FROM pg_settings
         WHERE name IN ('TimeZone', 'DateStyle', 'IntervalStyle', 'search_path', 'default_text_search_config') ORDER BY 1";
-    let (mut notes, in_cairn) = (locale_notes(source).await?, target.rows::<2>(query).await?);
+    let (mut notes, in_cairn) = (locale::notes(source, target).await?, target.rows::<2>(query).await?);
     for [name, value] in source.rows::<2>(query).await? {
         if let Some([_, other]) = in_cairn.iter().find(|it| it[0] == name && it[1] != value) {
             notes.push(format!("{name} is {value} on the source, but {other} in Cairn; set it before the cut-over"));
         }
     }
-    Ok(notes)
-}
-
-/// Says how text behaves differently in Cairn, where the locale that a database names has no effect.
-async fn locale_notes(source: &Peer) -> Result<Vec<String>, Failure> {
-    // The columns depend on the version of PostgreSQL.
-    let query = format!(
-        "SELECT d->>'datlocprovider', coalesce(d->>'datlocale', d->>'daticulocale', datcollate::text),
-             coalesce(d->>'datlocale', d->>'daticulocale', datctype::text), pg_encoding_to_char(encoding)
-         FROM pg_database, to_jsonb(pg_database) d WHERE oid = {DATABASE}"
-    );
-    let [provider, order, case, encoding] = source.rows(&query).await?.pop().unwrap_or_default();
-    let (is_c, mut notes) = (|locale: &str| matches!(locale, "C" | "POSIX"), Vec::new());
-    if provider == "i" || provider != "b" && !is_c(order.split('.').next().unwrap_or_default()) {
-        notes.push(format!(
-            "text is sorted by the collation {order} on the source, but by code point in Cairn, where 'B' < 'a'. \
-             That changes ORDER BY, comparisons, min, max and the bounds of partitions, unless a column has COLLATE"
-        ));
-    }
-    if is_c(&case) {
-        notes.push("upper, lower and ILIKE know only ASCII letters on the source, but all letters in Cairn".to_owned());
-    }
-    if encoding != "UTF8" {
-        notes.push(format!("the encoding is {encoding} on the source, but UTF8 in Cairn"));
-    }
-    let named = "SELECT DISTINCT 'the collation ' || collname || ' has the order of the C library on the source, \
-                     but that of ICU in Cairn'
-                 FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation
-                 WHERE collprovider = 'c' AND collcollate !~ '^(C|POSIX)([.]|$)'";
-    notes.extend(source.column(named).await?);
     Ok(notes)
 }

@@ -38,12 +38,13 @@ impl Schemas<'_> {
     }
 
     pub async fn compare_with(&self, source: &Inventory, record: &Record) -> Result<Drift, Failure> {
-        let target = self.inventory(self.target, &dump::read(self.target, self.pg_dump).await?, record).await?;
+        let dump = dump::read(self.target, self.pg_dump, defaults::dump_options(self.target).await?).await?;
+        let target = self.inventory(self.target, &dump, record).await?;
         Ok(Drift { source: source.digest(), differences: source.differences(&target) })
     }
 
     pub async fn source_now(&self, record: &Record) -> Result<Inventory, Failure> {
-        self.source_of(&dump::read(&self.source.peer, self.pg_dump).await?, record).await
+        self.source_of(&dump::read(&self.source.peer, self.pg_dump, "").await?, record).await
     }
 
     /// Data that is not replicated counts as an object that only the source has.

@@ -45,14 +45,16 @@ impl Entry {
     }
 }
 
-/// The schema in the order of its dependencies, without the publications and fences of migrations.
-pub async fn read(peer: &Peer, pg_dump: &Path) -> Result<Vec<Entry>, Failure> {
+/// The schema in the order of its dependencies, without the publications and fences of migrations. `options` are
+/// further settings of the session, as in `PGOPTIONS`.
+pub async fn read(peer: &Peer, pg_dump: &Path, options: &str) -> Result<Vec<Entry>, Failure> {
     let mut command = Command::new(pg_dump);
     // The connection string has all that the variables of libpq say about this side.
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG")) {
         command.env_remove(name);
     }
-    command.envs(libpq::password(&peer.config).map(|password| ("PGPASSWORD", password))).env("PGOPTIONS", OPTIONS);
+    command.envs(libpq::password(&peer.config).map(|password| ("PGPASSWORD", password)));
+    command.env("PGOPTIONS", format!("{OPTIONS} {options}"));
     command.args(["--schema-only", "--no-subscriptions", "--no-tablespaces", "--no-password", "--encoding=UTF8"]);
     command.arg(fence::dump_option()).arg("--dbname").arg(libpq::conninfo(&peer.config)).kill_on_drop(true);
     let output = command.output().await.map_err(|error| {

@@ -6,6 +6,7 @@
 mod checks;
 mod compare;
 mod cut_over;
+mod database;
 mod defaults;
 mod drift;
 mod dump;
@@ -15,6 +16,7 @@ mod inventory;
 mod large_objects;
 mod libpq;
 mod lines;
+mod locale;
 mod peer;
 mod privileges;
 mod record;
@@ -29,6 +31,7 @@ mod views;
 use std::path::PathBuf;
 
 use self::checks::Check;
+use self::database::NewDatabase;
 use self::drift::{Drift, Schemas};
 use self::follow::Replication;
 use self::inventory::Inventory;
@@ -44,6 +47,7 @@ use crate::verb::Failure;
 ///
 /// Reports what would not work, copies the schema and the rows, and compares checksums. The cluster then follows the
 /// source until you run the command again with --cut-over. It needs pg_dump, and wal_level=logical on the source.
+/// If the database does not exist in Cairn, it is created with the locale of the source.
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("step").args(["check", "cut_over", "cancel"])))]
 pub struct Arguments {
@@ -78,7 +82,12 @@ pub struct Arguments {
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let (from, to) = (Config::of_url(&arguments.from)?, arguments.target.config()?);
     crate::verb::block_on(async {
-        let (mut source, target) = (Source::connect(from).await?, Peer::connect(&to, "Cairn").await?);
+        let mut source = Source::connect(from).await?;
+        let (target, created) = match arguments.cancel {
+            true => (Peer::connect(&to, "Cairn").await?, None),
+            false => NewDatabase::connect(&source.peer, &to).await?,
+        };
+        let target = defaults::with_version_of(&source.peer, target).await?;
         // The copied event triggers must not react to the statements of the migration.
         target
             .run(
@@ -104,7 +113,13 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
                 proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
             }
             None => {
-                let Some((replication, record, copied)) = begin(&schemas, &arguments).await? else { return Ok(()) };
+                let begun = begin(&schemas, &arguments).await;
+                if let Some(created) = created.filter(|_| !matches!(begun, Ok(Some(_))))
+                    && let Err(Failure(why)) = created.drop_if_empty(&target).await
+                {
+                    println!("note: the new database remains: {why}");
+                }
+                let Some((replication, record, copied)) = begun? else { return Ok(()) };
                 proceed(&replication, &schemas, schemas.compare_with(&copied, &record).await?, record, &arguments).await
             }
         }
@@ -120,12 +135,13 @@ async fn begin<'a>(
     let connection = arguments.node_url.clone().map_or_else(|| libpq::conninfo_for_nodes(&source.peer.config), Ok)?;
     let mut report = Report { notes: defaults::notes(&source.peer, target).await?, ..Report::default() };
     source.inspect(target, &mut report).await?;
-    let dump = dump::read(&source.peer, pg_dump).await?;
+    let dump = dump::read(&source.peer, pg_dump, "").await?;
     target.run("BEGIN").await?;
     let roles = roles::copy(&source.peer, target, &mut report).await?;
     schema::restore(&dump, target, &mut report).await?;
     if report.obstacles.is_empty() {
         defaults::copy_isolation(&source.peer, target, &mut report).await?;
+        defaults::copy_version(&source.peer, target, &mut report).await?;
         views::inspect(&source.peer, target, &mut report).await?;
     }
     report.conclude(arguments.skip_unsupported)?;

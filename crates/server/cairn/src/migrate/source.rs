@@ -119,10 +119,7 @@ impl Source {
         if target.value("SHOW is_superuser").await? != "on" {
             report.obstacles.push("only a superuser of Cairn can migrate into it".to_owned());
         }
-        let contents = format!(
-            "SELECT sql_name FROM {RELATIONS} UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata LIMIT 1"
-        );
-        if let Some(name) = target.column(&contents).await?.pop() {
+        if let Some(name) = any_content(target).await? {
             report.obstacles.push(format!("the database in Cairn is not empty: it has {name}"));
         }
         report.unsupported.extend(self.unreplicated().await?);
@@ -219,6 +216,14 @@ impl Source {
     pub async fn position(&self) -> Result<String, Failure> {
         self.peer.value("SELECT pg_logical_emit_message(true, 'cairn migrate', '')").await
     }
+}
+
+/// The name of any relation or large object of the database.
+pub async fn any_content(peer: &Peer) -> Result<Option<String>, Failure> {
+    let contents = format!(
+        "SELECT sql_name FROM {RELATIONS} UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata LIMIT 1"
+    );
+    Ok(peer.column(&contents).await?.pop())
 }
 
 /// The relations that both sides have and that satisfy a condition on the source, in the order of their creation in Cairn.
