@@ -14,6 +14,7 @@ use types::{Datum, FunctionId, Oid, SqlType};
 
 use super::Binder;
 use super::stage::any_column;
+use super::state::Findings;
 use crate::plan::expression::boolean;
 use crate::plan::{Node, Plan};
 
@@ -44,6 +45,22 @@ impl Comparand {
             ">" | ">=" => [Some(Comparand::UpperBound), Some(Comparand::LowerBound)],
             _ => [None; 2],
         }
+    }
+}
+
+impl Findings {
+    /// The positions of the result columns that are `xmin` or a cast of it.
+    pub(super) fn xmin_positions(&self, query: &Plan) -> Vec<usize> {
+        let ids = &query.result_node().ids;
+        (0..ids.len()).filter(|position| self.converted_xmins.contains(ids[*position])).collect()
+    }
+
+    /// Records them for a node that returns the same columns under new ids.
+    pub(super) fn with_xmins_at(&mut self, positions: &[usize], copy: Plan) -> Plan {
+        for id in positions.iter().filter_map(|position| copy.ids.get(*position)) {
+            self.converted_xmins.insert(*id);
+        }
+        copy
     }
 }
 
@@ -88,12 +105,19 @@ impl Binder<'_> {
     fn reads_xmin(&self, expr: &Expr) -> bool {
         let is_stored =
             |oid| self.catalog().table(oid).is_some_and(|table| !matches!(table.kind, RelationKind::Virtual));
+        let is_xmin = |(oid, attnum): (Oid, i16)| attnum == SystemColumn::Xmin.attnum() && is_stored(oid);
+        let levels = || self.scopes.levels.iter();
         self.findings.names_xmin
-            && any_column(expr, &mut |index| {
-                self.findings.converted_xmins.contains(index)
-                    || self
-                        .table_column(index)
-                        .is_some_and(|(oid, attnum)| attnum == SystemColumn::Xmin.attnum() && is_stored(oid))
+            && expr.any(&mut |part| match part {
+                Expr::Column { index, .. } => {
+                    self.findings.converted_xmins.contains(*index)
+                        || levels().filter_map(|level| level.scope.column_by_id(*index)?.origin).any(is_xmin)
+                }
+                // A column of an enclosing query.
+                Expr::Param { index, .. } => levels()
+                    .flat_map(|level| &level.bindings)
+                    .any(|(slot, column)| slot == index && self.reads_xmin(column)),
+                _ => false,
             })
     }
 
@@ -104,7 +128,7 @@ impl Binder<'_> {
             while let Expr::Cast { arg, .. } = expr {
                 expr = arg;
             }
-            if matches!(expr, Expr::Column { .. }) && self.reads_xmin(expr) {
+            if matches!(expr, Expr::Column { .. } | Expr::Param { .. }) && self.reads_xmin(expr) {
                 self.findings.converted_xmins.insert(*id);
             }
         }
