@@ -30,6 +30,8 @@ pub enum Method {
     /// Its certificate has already proved it.
     Certificate,
     Password,
+    /// Like [`Method::Password`], but a role's MD5 hash is accepted too.
+    Md5,
     /// The operating system has already proved it.
     Peer,
     /// A role without a password is admitted without one.
@@ -282,14 +284,14 @@ fn parse_network<'f>(fields: &'f [&'f str]) -> Result<(Option<IpNet>, &'f [&'f s
 
 fn parse_method(name: &str, may_trust: bool) -> Result<Option<Method>> {
     match name {
-        // PostgreSQL too uses SCRAM for `md5` when the stored password is a SCRAM verifier.
-        "scram-sha-256" | "md5" => Ok(Some(Method::Password)),
+        "scram-sha-256" => Ok(Some(Method::Password)),
+        "md5" => Ok(Some(Method::Md5)),
         "cert" => Ok(Some(Method::Certificate)),
         "jwt" => Ok(Some(Method::Token)),
         "reject" => Ok(None),
         "trust" if may_trust => Ok(Some(Method::PasswordIfSet)),
         "trust" => Err(Error::new("the method trust is not allowed on a secure node")),
-        other => Err(Error::new(format!("the method {other:?} is not scram-sha-256, cert, jwt, reject or trust"))),
+        other => Err(Error::new(format!("the method {other:?} is not scram-sha-256, md5, cert, jwt, reject or trust"))),
     }
 }
 
@@ -370,7 +372,7 @@ mod tests {
     fn the_first_matching_rule_decides() {
         assert!(outcome("intern", "shop", "192.168.0.1", None).starts_with("pg_hba.conf rejects"));
         assert!(outcome("all", "shop", "192.168.0.1", None).starts_with("pg_hba.conf rejects"));
-        assert_eq!(outcome("bob", "shop", "::ffff:192.168.0.1", None), "Password");
+        assert_eq!(outcome("bob", "shop", "::ffff:192.168.0.1", None), "Md5");
         assert_eq!(outcome("bob", "bob", "::1", None), "PasswordIfSet");
         assert_eq!(
             outcome("bob", "shop", "::1", None),
@@ -395,15 +397,15 @@ mod tests {
         };
         assert_eq!(method("ann", Some("ann")), Ok(Method::Peer));
         assert_eq!(method("ann", Some("eve")).unwrap_err(), "Peer authentication failed for user \"ann\"");
-        assert_eq!(method("ann", None), Ok(Method::Password));
-        assert_eq!(method("app", Some("app")), Ok(Method::Password));
+        assert_eq!(method("ann", None), Ok(Method::Md5));
+        assert_eq!(method("app", Some("app")), Ok(Method::Md5));
         assert!(method("bob", Some("bob")).unwrap_err().contains("line 4"), "a later rule must not admit the user");
     }
 
     #[test]
     fn http_logins_match_only_rules_for_all_databases() {
         assert!(outcome("app", "", "10.1.2.3", Some("app")).starts_with("no pg_hba.conf entry"));
-        assert_eq!(outcome("app", "", "192.168.0.9", None), "Password");
+        assert_eq!(outcome("app", "", "192.168.0.9", None), "Md5");
     }
 
     #[test]

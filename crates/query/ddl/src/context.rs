@@ -33,7 +33,7 @@ pub struct DdlContext<'a> {
     /// Event triggers will read [`DdlOutcome::report`].
     pub wants_report: bool,
     /// Derives the verifier that is stored in place of a password.
-    pub hash_password: fn(&str) -> SqlResult<String>,
+    pub hash_password: fn(&str) -> String,
     /// The statement's execution context, over `catalog`.
     pub executor: &'a executor::Context,
     pub client: &'a dyn Client,

@@ -1,4 +1,4 @@
-//! The accounts of users, and their SCRAM-SHA-256 verifiers in the text form that PostgreSQL stores and dumps.
+//! The accounts of users, and their SCRAM-SHA-256 verifiers and MD5 hashes in the text forms that PostgreSQL stores and dumps.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use catalog::builtin::roles;
 use catalog::{Catalog, RoleDescriptor};
 use env::BoxFuture;
-use sqlstate::{SqlError, SqlResult};
+use postgres_protocol::password::{md5, scram_sha_256};
+use sqlstate::SqlResult;
 use types::{Datum, EvalContext, Oid, SqlType};
 
 use crate::Server;
@@ -20,9 +21,13 @@ pub struct Verifier {
     pub server_key: Vec<u8>,
 }
 
+/// `md5` and the hexadecimal hash of a password and its role's name. Unlike a [`Verifier`] it is enough for logging in.
+pub struct Md5Hash(String);
+
 /// What a client has to prove in order to log in as a role.
 pub struct Credential {
     pub verifier: Option<Verifier>,
+    pub md5: Option<Md5Hash>,
     /// `VALID UNTIL` has passed, so the login fails even with the right password.
     pub is_expired: bool,
 }
@@ -53,18 +58,31 @@ impl Verifier {
     }
 }
 
-/// The text to store for `PASSWORD '…'`. A verifier, as in a dump or from psql's `\password`, is stored unchanged.
-pub fn stored_form(password: &str) -> SqlResult<String> {
-    if Verifier::parse(password).is_some() {
-        return Ok(password.to_owned());
+impl Md5Hash {
+    fn parse(text: &str) -> Option<Md5Hash> {
+        let digits = text.strip_prefix("md5")?;
+        let is_hash = digits.len() == 32 && digits.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+        is_hash.then(|| Md5Hash(text.to_owned()))
     }
-    if password.strip_prefix("md5").is_some_and(|hash| hash.len() == 32 && hash.bytes().all(|b| b.is_ascii_hexdigit()))
-    {
-        return Err(
-            SqlError::not_supported("an MD5 password hash").with_hint("Give the password, or a SCRAM verifier.")
-        );
+
+    pub fn is_of(&self, user: &str, password: &str) -> bool {
+        md5(password.as_bytes(), user) == self.0
     }
-    Ok(postgres_protocol::password::scram_sha_256(password.as_bytes()))
+
+    /// The message with which a client that knows the password responds to AuthenticationMD5Password.
+    pub fn response(&self, salt: [u8; 4]) -> String {
+        md5(&[&self.as_bytes()["md5".len()..], &salt[..]].concat(), "")
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
+
+/// The text to store for `PASSWORD '…'`. A verifier or a hash, as in a dump or from psql's `\password`, is stored unchanged.
+pub fn stored_form(password: &str) -> String {
+    let is_hashed = Verifier::parse(password).is_some() || Md5Hash::parse(password).is_some();
+    if is_hashed { password.to_owned() } else { scram_sha_256(password.as_bytes()) }
 }
 
 impl Server {
@@ -84,11 +102,12 @@ impl Server {
 
     fn account_in(&self, catalog: &Catalog, user: &str) -> Account {
         let Some(role) = catalog.role(user) else { return Account::default() };
-        // A verifier that cannot be parsed matches no password.
-        let credential = role
-            .password
-            .as_deref()
-            .map(|stored| Credential { verifier: Verifier::parse(stored), is_expired: self.is_expired(role) });
+        // A text that cannot be parsed matches no password. Neither does the hash of an empty one.
+        let credential = role.password.as_deref().map(|stored| Credential {
+            verifier: Verifier::parse(stored),
+            md5: Md5Hash::parse(stored).filter(|hash| !hash.is_of(user, "")),
+            is_expired: self.is_expired(role),
+        });
         let may_monitor = role.login && catalog.principal(Oid(0), role.oid).has_privileges_of(roles::MONITOR);
         Account { credential, groups: groups_of(catalog, role), may_monitor }
     }

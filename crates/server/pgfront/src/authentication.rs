@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use gateway::{Credential, Md5Hash};
 use pgwire::messages::startup::Authentication;
 use security::{Login, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
@@ -47,17 +48,36 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
         (Method::Peer, _) => return Ok("peer"),
         (Method::Token, _) => return exchange_token(front, wire, out, &login).await.map(|()| "jwt"),
         (Method::PasswordIfSet, None) => return Ok("trust"),
+        (Method::Md5, Some(Credential { md5: Some(hash), is_expired, .. })) => {
+            let is_proved = exchange_md5(front, wire, out, &hash).await? && !is_expired;
+            front.security.throttle().delay(login.address, user, is_proved).await;
+            return if is_proved { Ok("md5") } else { Err(wrong_password(user)) };
+        }
         (_, Some(credential)) => (credential.verifier, credential.is_expired),
-        (Method::Password, None) => (None, false),
+        (Method::Password | Method::Md5, None) => (None, false),
     };
     // An unknown user goes through the same exchange as a known one.
     let verifier = verifier.unwrap_or_else(|| scram::decoy(decoy_salt(gateway.cluster, user)));
     let signature = scram::exchange(wire, out, verifier, tls).await?.filter(|_| !is_expired);
     front.security.throttle().delay(login.address, user, signature.is_some()).await;
-    let failed =
-        || SqlError::new(sqlstate::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""));
-    backend::put(out, &signature.ok_or_else(failed)?);
+    backend::put(out, &signature.ok_or_else(|| wrong_password(user))?);
     Ok("scram-sha-256")
+}
+
+fn wrong_password(user: &str) -> SqlError {
+    SqlError::new(sqlstate::INVALID_PASSWORD, format!("password authentication failed for user \"{user}\""))
+}
+
+/// Returns true if the client knows the password.
+async fn exchange_md5<S: AsyncRead + AsyncWrite + Unpin>(
+    front: &Front,
+    wire: &Wire<S>,
+    out: &mut Vec<u8>,
+    hash: &Md5Hash,
+) -> SqlResult<bool> {
+    let salt = (front.env.random_u64() as u32).to_be_bytes();
+    let response = scram::request(wire, out, Authentication::MD5Password(salt.to_vec())).await?;
+    Ok(response.strip_suffix(b"\0") == Some(hash.response(salt).as_bytes()))
 }
 
 /// Asks for a JSON Web Token in place of a password, which every driver can send.
