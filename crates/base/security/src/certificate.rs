@@ -11,7 +11,8 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use x509_parser::extensions::GeneralName;
-use x509_parser::oid_registry as oid;
+use x509_parser::x509::X509Name;
+use x509_parser::{objects, oid_registry as oid};
 
 use crate::{Error, Result};
 
@@ -34,6 +35,15 @@ pub struct Certificate {
     /// Big-endian, without leading zeros.
     pub(crate) serial: Vec<u8>,
     signature_hash: Option<&'static digest::Algorithm>,
+}
+
+/// The identity of a certificate, as `pg_stat_ssl` shows it.
+#[derive(Clone, Debug)]
+pub struct CertificateNames {
+    pub subject: String,
+    pub issuer: String,
+    /// In decimal.
+    pub serial: String,
 }
 
 impl Certificate {
@@ -62,6 +72,12 @@ impl Certificate {
         self.common_name.as_deref() == Some(NODE_NAME)
     }
 
+    pub(crate) fn names(&self) -> Option<CertificateNames> {
+        let (_, parsed) = x509_parser::parse_x509_certificate(&self.der).ok()?;
+        let (subject, issuer) = (distinguished_name(parsed.subject()), distinguished_name(parsed.issuer()));
+        Some(CertificateNames { subject, issuer, serial: parsed.serial.to_string() })
+    }
+
     /// Compares names only. It does not verify the signature.
     pub(crate) fn names_as_issuer(&self, authority: &Certificate) -> bool {
         self.issuer == authority.subject
@@ -81,6 +97,16 @@ pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     const LINE_BYTES: usize = 48;
     let lines: String = der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+}
+
+/// In the form `/O=Shop/CN=ann`.
+fn distinguished_name(name: &X509Name<'_>) -> String {
+    let mut text = String::new();
+    for attribute in name.iter_attributes() {
+        let kind = objects::oid2abbrev(attribute.attr_type(), objects::oid_registry()).unwrap_or("?");
+        text.extend(["/", kind, "=", attribute.as_str().unwrap_or("?")]);
+    }
+    text
 }
 
 fn host_of(name: &GeneralName<'_>) -> Option<String> {

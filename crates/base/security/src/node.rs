@@ -22,7 +22,9 @@ use crate::jwt::KeySet;
 use crate::refusals::Refusals;
 use crate::revocation::{OpenChains, is_revoked};
 use crate::stream::revoked;
-use crate::{CertsDir, Error, Login, Method, Peekable, Result, Stream, Throttle, certificate_error, unix_now};
+use crate::{
+    CertificateNames, CertsDir, Error, Login, Method, Peekable, Result, Stream, Throttle, certificate_error, unix_now,
+};
 
 /// How often the files are checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -44,8 +46,11 @@ pub struct SecurityConfig {
 pub struct TlsSession {
     /// For example `TLSv1.3`.
     pub version: &'static str,
+    /// The standard name of the cipher suite.
+    pub cipher: String,
     /// The common name of the client's verified certificate.
     pub client_name: Option<String>,
+    pub client_certificate: Option<CertificateNames>,
     /// The certificate that this node presented, in PEM format, for channel binding.
     pub server_certificate: String,
     /// True if the client named the port's protocol with ALPN.
@@ -312,10 +317,12 @@ impl Security {
         let accepted =
             accepted.and_then(|stream| self.unless_revoked(Stream::Tls(Box::new(TlsStream::Server(stream)))));
         let stream = accepted.inspect_err(|error| self.handshake_failed(port, from, error)).ok()?;
-        let state = stream.tls()?;
+        let (state, client) = (stream.tls()?, stream.peer_certificate());
         let session = TlsSession {
             version: if state.protocol_version() == Some(ProtocolVersion::TLSv1_2) { "TLSv1.2" } else { "TLSv1.3" },
-            client_name: stream.peer_certificate().map(|certificate| certificate.common_name.unwrap_or_default()),
+            cipher: format!("{:?}", state.negotiated_cipher_suite()?.suite()).replace("TLS13_", "TLS_"),
+            client_certificate: client.as_ref().and_then(|certificate| certificate.names()),
+            client_name: client.map(|certificate| certificate.common_name.unwrap_or_default()),
             server_certificate: identity.certificate.pem(),
             has_alpn: state.alpn_protocol().is_some(),
         };

@@ -34,11 +34,13 @@ pub mod uncommitted_statistics;
 mod vector_backlogs;
 pub mod waits;
 
+pub use monitor::proto::Tls;
+
 pub use self::activity::Phase;
 pub use self::job::JobsConfig;
 pub use self::job_service::{JobService, is_own_job};
 pub use self::monitoring::Load;
-pub use self::password::{Account, Credential, Verifier};
+pub use self::password::{Account, Credential, Md5Hash, Verifier};
 pub use self::server::{CatchUpView, Directories, Server, ServerConfig, reserved_sessions};
 pub use self::session_state::{Effect, SessionState};
 pub use self::statistics::SizeEstimate;

@@ -10,7 +10,7 @@ use env::{FastPaths, Reservation};
 use executor::CancelToken;
 use keyspace::TxnId;
 use monitor::Totals;
-use monitor::proto::Progress;
+use monitor::proto::{Progress, Tls};
 use peers::SharedSnapshot;
 use session_locks::advisory::AdvisoryLocks;
 use settings::{Active, ITEM_BYTES, Identity, Layers, Modes, SessionMemory, Settings, Tracking, rank};
@@ -55,6 +55,8 @@ pub struct SessionState {
     pub uuid_time: Mutex<i64>,
     /// `method:identity`, unless the client was trusted.
     pub system_user: std::sync::OnceLock<String>,
+    /// Set if the connection is encrypted.
+    pub tls: std::sync::OnceLock<Tls>,
     pub fast_paths: FastPaths,
     pub memory: SessionMemory,
     pub ddl: DdlScope,
@@ -158,6 +160,7 @@ impl SessionState {
             ddl: DdlScope::default(),
             uuid_time: Mutex::new(i64::MIN),
             system_user: std::sync::OnceLock::new(),
+            tls: std::sync::OnceLock::new(),
             fast_paths: inner.settings.fast_paths().clone(),
             memory,
             inner: Mutex::new(inner),

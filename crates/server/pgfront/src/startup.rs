@@ -155,6 +155,9 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
         let session = Session::connect(&gateway.server, startup).await?;
         let replication = if request.is_replication { Some(session.begin_replication().await?) } else { None };
         session.note_authentication(method, &user);
+        if let Some(tls) = tls {
+            session.note_tls(described(tls));
+        }
         client.audit_login(method, session.id());
         Ok::<_, SqlError>(Admitted { session, replication, slot })
     };
@@ -169,6 +172,19 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
         backend::parameter_status(out, &name, &value);
     }
     Ok(admitted)
+}
+
+fn described(tls: &TlsSession) -> gateway::Tls {
+    let client = tls.client_certificate.as_ref();
+    gateway::Tls {
+        version: tls.version.to_owned(),
+        cipher: tls.cipher.clone(),
+        // The other ciphers are AES-256 and ChaCha20.
+        bits: if tls.cipher.contains("AES_128") { 128 } else { 256 },
+        client_dn: client.map(|names| names.subject.clone()),
+        client_serial: client.map(|names| names.serial.clone()),
+        issuer_dn: client.map(|names| names.issuer.clone()),
+    }
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]

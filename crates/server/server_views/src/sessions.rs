@@ -1,5 +1,6 @@
-//! `pg_stat_activity` and `cairn.sessions`: the sessions of all nodes, and what they wait for.
+//! `pg_stat_activity`, `pg_stat_ssl` and `cairn.sessions`: the sessions of all nodes, and what they wait for.
 
+use catalog::builtin::roles::READ_ALL_STATS;
 use gateway::waits::WaitGraph;
 use gateway::{Phase, monitoring, waits};
 use keyspace::TxnId;
@@ -9,7 +10,7 @@ use peers::{OwnerRow, WaitRow};
 use sqlstate::SqlResult;
 use system_views::Selection;
 use system_views::row::{array, inet, row};
-use types::{Datum, Oid, Row};
+use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use crate::ViewContext;
 use crate::locks::Locked;
@@ -84,6 +85,28 @@ pub(crate) async fn sessions(cx: &ViewContext<'_>, selection: &Selection<'_>) ->
         }
     };
     Ok(sessions.into_iter().map(make).collect())
+}
+
+/// As in PostgreSQL, a role sees only the sessions whose details it may see in `pg_stat_activity`.
+pub(crate) async fn ssl(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
+    let sessions = monitoring::sessions(cx.views).await;
+    let reader = cx.reader();
+    let is_visible = |it: &&Session| reader.has_privileges_of(READ_ALL_STATS) || reader.has_privileges_of(Oid(it.user));
+    let number = |digits: &str| Datum::parse(digits, SqlType::NUMERIC, &EvalContext::detached()).ok();
+    let make = |session: &Session| {
+        let tls = session.tls.as_ref();
+        row! { selection.relation;
+            pid: session.id as i32,
+            ssl: tls.is_some(),
+            version: tls.map(|tls| tls.version.as_str()),
+            cipher: tls.map(|tls| tls.cipher.as_str()),
+            bits: tls.map(|tls| tls.bits),
+            client_dn: tls.and_then(|tls| tls.client_dn.as_deref()),
+            client_serial: tls.and_then(|tls| tls.client_serial.as_deref()).and_then(number),
+            issuer_dn: tls.and_then(|tls| tls.issuer_dn.as_deref()),
+        }
+    };
+    sessions.iter().filter(is_visible).map(make).collect()
 }
 
 /// No session uses GSSAPI.

@@ -3,11 +3,11 @@
 //! Binding powers are the levels of `gram.y`, loosest first. Non-associative levels (comparisons, LIKE, IS) reject
 //! a second operator of their own level, as PostgreSQL does: `a < b < c` is a syntax error.
 
-use crate::SyntaxResult;
 use crate::ast::*;
 use crate::grammar::Parser;
 use crate::keyword::Kw;
 use crate::lexer::TokenKind;
+use crate::{SyntaxError, SyntaxResult};
 
 /// How tightly operators bind.
 type Power = u8;
@@ -246,6 +246,9 @@ impl Parser<'_> {
             TokenKind::Keyword(Kw::True) => ExprKind::IsBool { arg, value: Some(true), negated },
             TokenKind::Keyword(Kw::False) => ExprKind::IsBool { arg, value: Some(false), negated },
             TokenKind::Keyword(Kw::Unknown) => ExprKind::IsBool { arg, value: None, negated },
+            TokenKind::Keyword(Kw::Document) => {
+                return Err(SyntaxError::not_supported("IS DOCUMENT").at(Some(crate::position(self.source, at))));
+            }
             _ if self.is_word("json") => return Ok((self.json_predicate(*arg, negated, at), false)),
             _ => return Ok((self.is_normalized(*arg, negated, at)?, false)),
         };

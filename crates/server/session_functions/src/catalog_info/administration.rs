@@ -1,10 +1,10 @@
 //! The functions that administration and monitoring tools call to learn the state of a PostgreSQL server.
 
-use sqlstate::SqlError;
+use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid};
 
 use crate::Functions;
-use crate::table::{Entry, Immediate, Set, immediate, set, void};
+use crate::table::{Entry, Immediate, NameOr, Set, immediate, set, void};
 
 pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     // A node is never a standby.
@@ -27,9 +27,29 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     immediate!("pg_stat_get_dead_tuples" | "pg_stat_get_vacuum_count", |_session| 0_i64),
 ];
 
-pub(crate) const SETS: &[Entry<Set>] = &[set!("show_all_settings", |session| {
-    Ok(server_views::all_settings(session.server.views(), session.state.id, &session.principal()))
-})];
+pub(crate) const SETS: &[Entry<Set>] = &[
+    set!("show_all_settings", |session| {
+        Ok(server_views::all_settings(session.server.views(), session.state.id, &session.principal()))
+    }),
+    // A node has none of these directories.
+    set!("pg_ls_waldir", |_session| Ok(Vec::new())),
+    set!("pg_ls_archive_statusdir", |_session| Ok(Vec::new())),
+    set!("pg_ls_log*", |_session| Ok(Vec::new())),
+    set!("pg_ls_tmpdir*", |_session; tablespace: Option<Oid>| {
+        tablespace.map_or(Ok(true), |oid| is_default_tablespace(NameOr::Id(oid))).map(|_| Vec::new())
+    }),
+];
+
+/// True for `pg_default`, which has all databases, and false for `pg_global`. There is no other tablespace.
+pub(super) fn is_default_tablespace(tablespace: NameOr<'_, Oid>) -> SqlResult<bool> {
+    let named = match tablespace {
+        NameOr::Name("pg_default") | NameOr::Id(Oid(1663)) => return Ok(true),
+        NameOr::Name("pg_global") | NameOr::Id(Oid(1664)) => return Ok(false),
+        NameOr::Name(name) => format!("\"{name}\""),
+        NameOr::Id(oid) => format!("with OID {}", oid.0),
+    };
+    Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("tablespace {named} does not exist")))
+}
 
 impl Functions {
     /// An `xid` is a hash, so its age says only whether it is that of another transaction. No row ever needs freezing, and the

@@ -9,7 +9,10 @@ use std::sync::Arc;
 
 use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::builtin::virtual_relations;
-use catalog::{Catalog, DescriptorKind, IndexMethod, IndexState, Privileges, RelationKind, Securable, TableDescriptor};
+use catalog::{
+    Catalog, DatabaseDescriptor, DescriptorKind, IndexMethod, IndexState, Privileges, RelationKind, Securable,
+    TableDescriptor,
+};
 use executor::Context;
 use gateway::Server;
 use keyspace::{IndexId, Key, Span, SpanSet, TableId, index_span};
@@ -19,7 +22,8 @@ use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, ScanSpec};
 use types::{Datum, Oid};
 
-use crate::table::{Call, Entry, Waiting};
+use super::administration::is_default_tablespace;
+use crate::table::{Call, Entry, NameOr, Waiting};
 use crate::{Functions, waiting};
 
 pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[
@@ -35,6 +39,9 @@ pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[
     }),
     waiting!("pg_database_size_name", |call; name: &str| {
         size(&call, of_database(call.session, call.session.database(name)?)?).await
+    }),
+    waiting!("pg_tablespace_size_*", |call; tablespace: NameOr<'_, Oid>| {
+        size(&call, Some(of_tablespace(call.session, tablespace)?)).await
     }),
     waiting!("pgstattuple_count", |call; relation: Oid| {
         count_tuples(&call.session.catalog, call.ctx, call.session.object_in(relation)).await
@@ -159,7 +166,27 @@ fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request
     if !principal.has_privileges_of(READ_ALL_STATS) {
         principal.require(&Securable::Database(database), Privileges::CONNECT)?;
     }
-    let tables = catalog.relations(database);
+    Ok(Some(contents(catalog, descriptor)))
+}
+
+/// `pg_global` has the roles.
+fn of_tablespace(functions: &Functions, tablespace: NameOr<'_, Oid>) -> SqlResult<Request> {
+    let (catalog, mut all) = (&functions.catalog, Request::default());
+    if is_default_tablespace(tablespace)? {
+        for part in catalog.databases().into_iter().map(|database| contents(catalog, database)) {
+            all.extents.extend(part.extents);
+            all.catalog_bytes += part.catalog_bytes;
+        }
+    } else if functions.principal().has_privileges_of(READ_ALL_STATS) {
+        all.catalog_bytes = catalog.roles().iter().map(|role| catalog.size_of((DescriptorKind::Role, role.oid))).sum();
+    } else {
+        return Err(SqlError::permission_denied("permission denied for tablespace pg_global"));
+    }
+    Ok(all)
+}
+
+fn contents(catalog: &Catalog, descriptor: &DatabaseDescriptor) -> Request {
+    let (database, tables) = (descriptor.oid, catalog.relations(descriptor.oid));
     let large_objects = Extent {
         storage: descriptor.large_object_storage(),
         index: catalog::LargeObject::PAGES,
@@ -170,7 +197,7 @@ fn of_database(functions: &Functions, database: Oid) -> SqlResult<Option<Request
     let extents = tables.iter().flat_map(|table| extents(table, Parts::All)).chain([large_objects]).collect();
     let relations = tables.iter().map(|table| (DescriptorKind::Relation, table.oid));
     let descriptors = relations.chain([(DescriptorKind::Database, database)]);
-    Ok(Some(Request { extents, catalog_bytes: descriptors.map(|id| catalog.size_of(id)).sum() }))
+    Request { extents, catalog_bytes: descriptors.map(|id| catalog.size_of(id)).sum() }
 }
 
 fn extents(table: &TableDescriptor, parts: Parts) -> Vec<Extent> {

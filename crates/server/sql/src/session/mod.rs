@@ -74,6 +74,11 @@ impl Session {
         }
     }
 
+    /// Records the encryption of the connection, for `pg_stat_ssl`.
+    pub fn note_tls(&self, tls: gateway::Tls) {
+        self.context.state.tls.get_or_init(|| tls);
+    }
+
     /// The secret of BackendKeyData, for [`gateway::Server::cancel_query`].
     pub fn cancel_key(&self) -> u32 {
         self.cancel_key

@@ -1,10 +1,13 @@
 //! The functions and operators of pg_lsn.
 
 use sqlstate::{SqlError, SqlResult};
-use types::Numeric;
 use types::modules::lsn::Lsn;
+use types::{Datum, Numeric};
 
 use crate::native::{Module, comparisons, scalar};
+
+/// `wal_segment_size`.
+const SEGMENT_BYTES: u64 = 16 << 20;
 
 pub(super) const MODULE: Module = Module {
     functions: &[
@@ -12,6 +15,10 @@ pub(super) const MODULE: Module = Module {
         &[
             scalar!("pg_lsn_mi", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
             scalar!("pg_wal_lsn_diff", |a: &Lsn, b: &Lsn| a.numeric().sub(&b.numeric())),
+            scalar!("pg_walfile_name", |lsn: &Lsn| segment_name(lsn)),
+            scalar!("pg_walfile_name_offset", |lsn: &Lsn| {
+                Datum::tuple([Datum::text(segment_name(lsn)), Datum::Int4((lsn.0 % SEGMENT_BYTES) as i32)])
+            }),
             scalar!("pg_lsn_pli", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().add(bytes)?)),
             scalar!("sql5023", |bytes: &Numeric, a: &Lsn| from_numeric(&a.numeric().add(bytes)?)),
             scalar!("pg_lsn_mii", |a: &Lsn, bytes: &Numeric| from_numeric(&a.numeric().sub(bytes)?)),
@@ -20,6 +27,11 @@ pub(super) const MODULE: Module = Module {
     ],
     ..Module::EMPTY
 };
+
+/// The name of the WAL file in which PostgreSQL would have this position, on the first timeline.
+fn segment_name(lsn: &Lsn) -> String {
+    format!("00000001{:08X}{:08X}", lsn.0 >> 32, (lsn.0 % (1 << 32)) / SEGMENT_BYTES)
+}
 
 fn from_numeric(value: &Numeric) -> SqlResult<Lsn> {
     if !value.is_finite() {
