@@ -35,8 +35,8 @@ impl ExtensionStep {
         if extension.owner.is_some() && editor.catalog.temporary_schema() == Some(extension.schema) {
             return Err(SqlError::not_supported("an extension in a temporary schema"));
         }
-        // The previous release lacks its function, and could not run the triggers.
-        if extension.name == "moddatetime" && editor.cx.txn.cluster_version() < V9 {
+        // The previous release lacks their built-in functions.
+        if matches!(extension.name.as_str(), "amcheck" | "moddatetime") && editor.cx.txn.cluster_version() < V9 {
             return Err(SqlError::needs_cluster_version(format!("extension \"{}\"", extension.name), V9));
         }
         if self.previous.is_none() {

@@ -80,7 +80,7 @@ pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
         let plan = WritePlan::of(ctx, table)?;
         // The functions of one table must not choose the settings under which the next is checked.
         let _settings = ctx.session()?.preserve_settings();
-        let checker = Checker { ctx, plan: &plan };
+        let checker = Checker { ctx, plan: &plan, only: None };
         checker.check().await?;
         // The transaction's own writes may build on copies that its snapshot does not show.
         if let Some(rewrite) = plan.rewrite.as_deref().filter(|_| !ctx.txn().is_writer()) {
@@ -90,21 +90,49 @@ pub async fn check_table(ctx: &Context, table: &Table) -> SqlResult<()> {
     Ok(())
 }
 
+/// Like [`check_table`], for one index of a table that stores rows. The table's other indexes and constraints are not checked.
+pub async fn check_index(ctx: &Context, table: &Table, index: IndexId) -> SqlResult<()> {
+    let plan = WritePlan::of(ctx, table)?;
+    Checker { ctx, plan: &plan, only: Some(index) }.check().await
+}
+
+/// The errors of the first `limit` rows that are unreadable, or are not stored as their table requires.
+pub async fn damaged_rows(ctx: &Context, table: &Table, limit: usize) -> SqlResult<Vec<SqlError>> {
+    let plan = WritePlan::of(ctx, table)?;
+    let checker = Checker { ctx, plan: &plan, only: Some(IndexId::PRIMARY) };
+    let (mut scan, mut faults) = (Entries::of(ctx, plan.format().primary()), Vec::new());
+    while let Some(entries) = scan.next(ctx).await? {
+        for entry in &entries {
+            match checker.check_row(&entry.key, &entry.value).await {
+                Err(fault) if fault.state() == sqlstate::DATA_CORRUPTED => faults.push(fault),
+                checked => checked.map(drop)?,
+            }
+            if faults.len() == limit {
+                return Ok(faults);
+            }
+        }
+    }
+    Ok(faults)
+}
+
 struct Checker<'a> {
     ctx: &'a Context,
     plan: &'a WritePlan,
+    /// Restricts the check to the stored form of the rows, and to this index.
+    only: Option<IndexId>,
 }
 
 impl Checker<'_> {
     async fn check(&self) -> SqlResult<()> {
         let (ctx, table) = (self.ctx, &self.plan.table);
         let session = ctx.session()?;
-        let keys = table
-            .foreign_keys
-            .iter()
-            .filter(|key| key.validated && !table.is_newer_constraint(key.oid) && !session.is_check_pending(key.oid));
+        let keys =
+            table.foreign_keys.iter().filter(|_| self.only.is_none()).filter(|key| {
+                key.validated && !table.is_newer_constraint(key.oid) && !session.is_check_pending(key.oid)
+            });
         let keys = keys.map(|key| ForeignKey::new(ctx, table, key)).collect::<SqlResult<Vec<_>>>()?;
         let complete = self.plan.indexes[1..].iter().filter(|index| index.descriptor().state == IndexState::Public);
+        let complete = complete.filter(|index| self.only.is_none_or(|only| only == index.descriptor().id));
         let (of_vectors, others): (Vec<&IndexPlan>, Vec<&IndexPlan>) =
             complete.partition(|index| index.descriptor().method.is_vector());
         let mut indexes: Vec<(&IndexPlan, usize)> = others.into_iter().map(|index| (index, 0)).collect();
@@ -135,12 +163,12 @@ impl Checker<'_> {
                 return Err(self.bad_index(index, problem, &key));
             }
         }
-        self.check_chunks(chunks).await
+        if self.only.is_none() { self.check_chunks(chunks).await } else { Ok(()) }
     }
 
     /// Checks the storage that an online rewrite is filling: by itself, and against the rows that it has copied.
     async fn check_rewrite(&self, rewrite: &RewritePlan) -> SqlResult<()> {
-        let (ctx, copies) = (self.ctx, Checker { ctx: self.ctx, plan: &rewrite.target });
+        let (ctx, copies) = (self.ctx, Checker { ctx: self.ctx, plan: &rewrite.target, only: None });
         copies.check().await?;
         let (mut scan, mut count) = (Entries::within(ctx, rewrite.links.clone()), 0);
         while let Some(links) = scan.next(ctx).await? {
@@ -207,6 +235,9 @@ impl Checker<'_> {
         }
         if plan.row_key(&row)? != *key {
             return Err(self.bad_row(key, "is not stored under its primary key"));
+        }
+        if self.only.is_some() {
+            return Ok(row);
         }
         // A volatile condition says nothing about the time when the row was written.
         for check in

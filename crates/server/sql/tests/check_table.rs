@@ -105,6 +105,27 @@ async fn a_value_of_another_type_is_not_written_again_but_its_row_can_be_repaire
     run(&mut session, repair).await.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn amcheck_reports_only_the_damage_of_what_it_checks() {
+    let mut session = damaged_table(|entries| vec![(entries[UNIQUE_INDEX].key.clone(), None)]).await;
+    let sound = "CREATE EXTENSION amcheck; SELECT bt_index_check('part_id_code_stock_idx')";
+    run(&mut session, sound).await.unwrap();
+    let error = run(&mut session, "SELECT bt_index_check('part_code_key')").await.err().expect("an entry is missing");
+    assert_eq!(error.state(), "XX002", "{error}");
+    assert!(run(&mut session, "SELECT * FROM verify_heapam('part')").await.unwrap().rows.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn verify_heapam_returns_each_damaged_row() {
+    let garble = |entry: &KeyValue| (entry.key.clone(), Some(Bytes::from_static(b"\xff")));
+    let mut session = damaged_table(|entries| entries[..2].iter().map(garble).collect()).await;
+    run(&mut session, "CREATE EXTENSION amcheck").await.unwrap();
+    for (stops, count) in [(false, 2), (true, 1)] {
+        let query = format!("SELECT msg FROM verify_heapam('part', {stops}) WHERE msg LIKE '%cannot be decoded%'");
+        assert_eq!(run(&mut session, &query).await.unwrap().rows.len(), count);
+    }
+}
+
 #[test]
 fn damaged_indexes_are_found_and_rebuilt() {
     let expect = |(error, is_repaired): (SqlError, bool), message: &str, detail: &str| {

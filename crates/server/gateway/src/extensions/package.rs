@@ -40,13 +40,22 @@ impl Package {
             comment: Some(extension.comment.to_owned()),
             schema: is_plpgsql.then(|| "pg_catalog".to_owned()),
             requires: Vec::from_iter((extension.name == "earthdistance").then(|| "cube".to_owned())),
-            is_trusted: !matches!(extension.name, "earthdistance" | "moddatetime" | "pgstattuple"),
+            is_trusted: !matches!(
+                extension.name,
+                "amcheck" | "autoinc" | "earthdistance" | "insert_username" | "moddatetime" | "pgstattuple"
+            ),
             is_relocatable: !is_plpgsql,
             ..Control::default()
         };
-        let install = Some(Script::BuiltIn(extension.script().unwrap_or_default()));
-        let version = Version { control: control.clone(), install, updates: BTreeMap::new() };
-        let versions = BTreeMap::from([(extension.version.to_owned(), version)]);
+        let version = |updates| {
+            let install = Some(Script::BuiltIn(extension.script().unwrap_or_default()));
+            Version { control: control.clone(), install, updates }
+        };
+        let mut versions = BTreeMap::from([(extension.version.to_owned(), version(BTreeMap::new()))]);
+        if let Some(former) = extension.former_version() {
+            let update = (extension.version.to_owned(), Script::BuiltIn(""));
+            versions.insert(former.to_owned(), version(BTreeMap::from([update])));
+        }
         Package { name: extension.name.to_owned(), control, versions, is_built_in: true }
     }
 

@@ -278,6 +278,7 @@ impl Calls for SessionHost {
         let call = session_functions::blocking::call(&self.functions, ctx, function, args, is_read_only)
             .or_else(|| super::large_objects::call(self.cx(), ctx, function, args))
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
+            .or_else(|| super::amcheck::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))?;
         // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it.
         if !StoredExpr::is_nextval(function)

@@ -14,6 +14,7 @@
 //! * Statements without a plan, and routines, are implemented above this module and reached through [`Dispatch`].
 
 mod after_commit;
+mod amcheck;
 pub mod audit;
 pub mod block;
 mod by_name;

@@ -135,7 +135,8 @@ impl Function {
         match self {
             Function::BuiltIn(entry) => {
                 let (text, _) = entry.default_of(position)?;
-                Some(Expr::Const { value: types::Datum::text(text), ty: SqlType::UNKNOWN })
+                let value = if text.starts_with("NULL::") { types::Datum::Null } else { types::Datum::text(text) };
+                Some(Expr::Const { value, ty: SqlType::UNKNOWN })
             }
             Function::User(function) => function.defaults.get(position.checked_sub(self.required_args())?).cloned(),
         }

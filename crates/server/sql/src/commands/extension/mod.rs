@@ -100,8 +100,9 @@ impl Installer<'_> {
             );
             return Ok(None);
         }
-        // The objects of a built-in extension always are those of its one version.
-        let path = if package.is_built_in { package.install_path(to) } else { package.update_paths(from).remove(to) };
+        // The objects of a built-in extension always are those of its newest version.
+        let is_current = package.is_built_in && package.control.default_version.as_deref() == Some(to);
+        let path = if is_current { package.install_path(to) } else { package.update_paths(from).remove(to) };
         let Some(path) = path else {
             let message =
                 format!("extension \"{name}\" has no update path from version \"{from}\" to version \"{to}\"");
