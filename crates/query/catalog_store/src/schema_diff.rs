@@ -223,6 +223,7 @@ fn erase_index(index: &IndexDescriptor, how: TableUse) -> IndexDescriptor {
     // Writers maintain an index in every state.
     let mut index = IndexDescriptor { oid: Oid(0), state: IndexState::Public, ..index.clone() };
     (index.name, index.primary, index.constraint, index.options, index.parent, index.clustered) = Default::default();
+    (index.marked_invalid, index.marked_unready) = (false, false);
     if how < TableUse::Write {
         (index.unique, index.deferrable, index.initially_deferred) = Default::default();
     }

@@ -22,6 +22,7 @@
 mod access;
 mod address;
 mod branch;
+mod catalog_update;
 mod collation;
 mod command;
 mod context;
@@ -63,6 +64,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateSchema, Ddl, ObjectKind};
 
 pub use self::access::authorize_before_locking;
+pub use self::catalog_update::CatalogUpdate;
 pub use self::command::{
     command_tag, forbids_pending_events, keeps_events_of_partitions, needs_own_transaction, runs_query,
 };
@@ -149,6 +151,16 @@ pub fn extension_step<'a>(context: DdlContext<'a>, step: &'a ExtensionStep) -> B
     Box::pin(async move {
         let mut editor = Editor::new(context);
         step.run(&mut editor).await?;
+        finish(editor, String::new()).await
+    })
+}
+
+/// Changes one flag for an UPDATE of a system catalog, unless it has a [`CatalogUpdate::statement`].
+pub fn catalog_step<'a>(context: DdlContext<'a>, update: &'a CatalogUpdate) -> BoxFuture<'a, SqlResult<DdlOutcome>> {
+    Box::pin(async move {
+        let mut editor = Editor::new(context);
+        update.run(&mut editor)?;
+        enclosing::check(editor.changes(), "UPDATE")?;
         finish(editor, String::new()).await
     })
 }

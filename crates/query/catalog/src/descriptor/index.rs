@@ -39,6 +39,10 @@ pub struct IndexDescriptor {
     pub statistics_targets: Vec<(ColumnId, i32)>,
     /// `CLUSTER ON`.
     pub clustered: bool,
+    /// An UPDATE has cleared `pg_index.indisvalid`. See [`IndexDescriptor::is_withdrawn`].
+    pub marked_invalid: bool,
+    /// An UPDATE has cleared `pg_index.indisready`.
+    pub marked_unready: bool,
     /// The version of the collation data that made the sort keys in its entries; `None` without a linguistic collation.
     pub collation_version: Option<String>,
     /// It is chosen when the index is built. The primary key in an entry has the format of the primary index.
@@ -100,9 +104,17 @@ impl IndexDescriptor {
             parent: None,
             statistics_targets: Vec::new(),
             clustered: false,
+            marked_invalid: false,
+            marked_unready: false,
             collation_version: None,
             key_format: KeyFormat::Untyped,
         }
+    }
+
+    /// True if a mark keeps queries from reading this secondary index. It stays complete and enforces its constraint, so a node
+    /// that does not know the marks may ignore them.
+    pub fn is_withdrawn(&self) -> bool {
+        (self.marked_invalid || self.marked_unready) && self.id != IndexId::PRIMARY
     }
 
     /// Registers a key expression. Returns the id that its [`IndexColumn`] must have.

@@ -123,6 +123,8 @@ fn entries_of(index: &IndexDescriptor) -> IndexDescriptor {
         parent: None,
         statistics_targets: Vec::new(),
         clustered: false,
+        marked_invalid: false,
+        marked_unready: false,
         // The options of a vector index shape its tree.
         options: if index.method.is_vector() { index.options.clone() } else { Vec::new() },
         // Saving the table records these.

@@ -72,6 +72,7 @@ pub async fn reindex(editor: &mut Editor<'_>, reindex: &Reindex) -> SqlResult<()
 
 /// Rebuilds the index `only`, or all indexes of the table. An invalid index becomes valid.
 async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concurrently: bool) -> SqlResult<()> {
+    let old = &without_marks(editor, old, only);
     let Some(storage) = old.storage().filter(|_| old.stores_rows()) else { return Ok(()) };
     // No other session can write to a temporary table.
     if concurrently && !old.is_temporary() {
@@ -107,6 +108,20 @@ async fn rebuild(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>, concur
         rewrite::build_index(editor, &table, id).await?;
     }
     Ok(())
+}
+
+/// Clears the marks that an UPDATE of `pg_index` has set. They leave an index complete, so this need not wait for the rebuild.
+fn without_marks(editor: &mut Editor<'_>, old: &Table, only: Option<Oid>) -> Table {
+    let is_marked =
+        |it: &IndexDescriptor| (it.marked_invalid || it.marked_unready) && only.is_none_or(|only| only == it.oid);
+    if !old.indexes.iter().any(is_marked) {
+        return old.clone();
+    }
+    let mut table = TableDescriptor::clone(old);
+    for index in table.indexes.iter_mut().filter(|index| is_marked(index)) {
+        (index.marked_invalid, index.marked_unready) = (false, false);
+    }
+    editor.save_table(table)
 }
 
 /// Reports the indexes that REINDEX CONCURRENTLY rebuilds as unfinished. It skips the same ones as PostgreSQL.

@@ -111,6 +111,8 @@ fn entries_of(index: &IndexDescriptor) -> IndexDescriptor {
         parent: None,
         statistics_targets: Vec::new(),
         clustered: false,
+        marked_invalid: false,
+        marked_unready: false,
         ..index.clone()
     }
 }

@@ -235,6 +235,8 @@ impl Stages {
             parent: _,
             statistics_targets: _,
             clustered: _,
+            marked_invalid: _,
+            marked_unready: _,
             collation_version: _,
         } = index;
         if table.primary().is_some_and(|primary| primary.id == *id) {

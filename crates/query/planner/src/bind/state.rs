@@ -12,7 +12,7 @@ use super::cte::CteInScope;
 use super::equal_values::EqualValues;
 use super::privileges::Needs;
 use super::scope::Level;
-use super::{CurrentOf, CursorKey, Lifted};
+use super::{CatalogColumn, CurrentOf, CursorKey, Lifted};
 
 /// The queries, CTEs and other objects that are in scope at the current position.
 #[derive(Default)]
@@ -64,6 +64,7 @@ pub(super) struct Findings {
     pub variables_read: BTreeMap<usize, SqlType>,
     pub cursor_keys: Vec<CursorKey>,
     pub current_of: Vec<CurrentOf>,
+    pub catalog_columns: Vec<CatalogColumn>,
     /// The number of calls that were replaced by the function's body.
     pub inlined_calls: usize,
     pub calls_volatile_routine: bool,
@@ -77,7 +78,7 @@ pub(super) struct Findings {
     pub has_differing_domains: bool,
     pub names_ctid: bool,
     pub names_xmin: bool,
-    /// The columns of subqueries and views that are casts of `xmin`.
+    /// The columns of subqueries, CTEs and views that are casts of `xmin`.
     pub converted_xmins: crate::optimise::logical::ColumnSet,
     pub equal_values: EqualValues,
 }

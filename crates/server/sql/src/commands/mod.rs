@@ -4,6 +4,7 @@ mod alter_system;
 mod branch;
 mod branch_privileges;
 mod call;
+mod catalog_update;
 mod cluster;
 mod constraints;
 mod copy;
@@ -36,6 +37,7 @@ use std::sync::Arc;
 use env::BoxFuture;
 use executor::RoutineResult;
 use executor::write::TriggerCall;
+use planner::bind::CatalogColumn;
 use planner::plan::Field;
 use sqlstate::{SqlError, SqlResult};
 use statement_cache::{Prepared, planned_part};
@@ -71,6 +73,15 @@ impl Dispatch for Dispatcher {
                 _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "the statement is not a command")),
             }
         })
+    }
+
+    fn update_catalog<'a>(
+        &self,
+        cx: &'a StatementContext,
+        columns: &'a [CatalogColumn],
+        query: Execution,
+    ) -> BoxFuture<'a, SqlResult<usize>> {
+        Box::pin(catalog_update::run(cx, columns, query))
     }
 
     fn end_temporary_tables<'a>(&self, cx: &'a StatementContext) -> BoxFuture<'a, SqlResult<()>> {

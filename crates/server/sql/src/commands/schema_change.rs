@@ -6,7 +6,9 @@ use std::time::Duration;
 use catalog::{Catalog, Lsn, Principal, RoutineDescriptor, SearchPath, StandardBody, Table, TableUses, TriggerTiming};
 use changes::subscribe;
 use changes::subscribe::Progress;
-use ddl::{AtRewrite, DdlContext, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, services};
+use ddl::{
+    AtRewrite, CatalogUpdate, DdlContext, DdlOutcome, ExtensionStep, IndexStep, Locking, Report, RewriteStep, services,
+};
 use env::BoxFuture;
 use env::sync::Mutex;
 use executor::{Context, Demand, PlanRef, Profile, Scope, SettingUse};
@@ -41,6 +43,7 @@ pub enum Change<'a> {
     IndexStep(IndexStep),
     RewriteStep(RewriteStep<'a>),
     ExtensionStep(&'a ExtensionStep),
+    CatalogUpdate(&'a CatalogUpdate),
     /// The ON COMMIT actions of temporary tables.
     EndTransaction,
     DiscardTemporary,
@@ -285,6 +288,7 @@ impl Attempt for Execute<'_> {
             Change::IndexStep(step) => Some(cx.guard(ddl::index_step(context, step)).await?),
             Change::RewriteStep(step) => cx.guard(ddl::rewrite_step(context, step, self.work.at_rewrite)).await?,
             Change::ExtensionStep(step) => Some(cx.guard(ddl::extension_step(context, step)).await?),
+            Change::CatalogUpdate(update) => Some(cx.guard(ddl::catalog_step(context, update)).await?),
             Change::EndTransaction => Some(cx.guard(ddl::end_transaction(context)).await?),
             Change::DiscardTemporary => Some(cx.guard(ddl::discard_temporary(context)).await?),
         };

@@ -111,7 +111,7 @@ fn is_plannable(statement: &Statement) -> bool {
 
 fn result_columns(bound: &Bound) -> Option<Vec<SqlType>> {
     Some(bound.plan.result_fields().iter().map(|field| field.ty).collect())
-        .filter(|columns: &Vec<_>| !columns.is_empty())
+        .filter(|columns: &Vec<_>| !columns.is_empty() && bound.catalog_columns.is_empty())
 }
 
 fn check_result(

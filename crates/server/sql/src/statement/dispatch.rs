@@ -5,6 +5,7 @@ use std::sync::Arc;
 use env::BoxFuture;
 use executor::RoutineResult;
 use executor::write::TriggerCall;
+use planner::bind::CatalogColumn;
 use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
 
@@ -18,6 +19,14 @@ pub trait Dispatch: Sync {
         command: Command<'a>,
         client: Option<&'a mut ResultWriter<'_>>,
     ) -> BoxFuture<'a, SqlResult<Execution>>;
+
+    /// Makes the changes that the plan of an UPDATE of a system catalog returns. The result is the number of rows.
+    fn update_catalog<'a>(
+        &self,
+        cx: &'a StatementContext,
+        columns: &'a [CatalogColumn],
+        query: Execution,
+    ) -> BoxFuture<'a, SqlResult<usize>>;
 
     /// Carries out the ON COMMIT actions of temporary tables.
     fn end_temporary_tables<'a>(&self, cx: &'a StatementContext) -> BoxFuture<'a, SqlResult<()>>;

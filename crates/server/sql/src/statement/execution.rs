@@ -114,8 +114,8 @@ impl Execution {
         Execution { running: Some(operators), styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
-    /// A write of `count` rows that has run on another node, with the rows of its RETURNING list.
-    pub(super) fn of_forwarded(planned: Arc<Planned>, count: usize, rows: Vec<Row>) -> Execution {
+    /// A write of `count` rows that has finished, as on another node, with the rows of its RETURNING list.
+    pub(super) fn of_finished(planned: Arc<Planned>, count: usize, rows: Vec<Row>) -> Execution {
         Execution { count: count as u64, ready: rows.into(), ..Execution::new(ResultShape::Planned(planned)) }
     }
 

@@ -125,7 +125,7 @@ impl Expected {
             cx.state().sequences(|sequences| sequences.note_nextval(sequence, value));
         }
         cx.fast_paths().count(FastPath::ForwardedWrite);
-        Ok(Some(Execution::of_forwarded(self.planned, written.len(), result.rows)))
+        Ok(Some(Execution::of_finished(self.planned, written.len(), result.rows)))
     }
 
     fn write(&self) -> &RowWrite {

@@ -169,11 +169,27 @@ pub async fn open(
         (_, None) => open_in(Scope::default())?,
     };
     operators.ctx.params = slots;
+    if !planned.catalog_columns.is_empty() {
+        return Box::pin(update_catalog(cx, planned, operators)).await;
+    }
     let mut execution = Execution::of_plan(planned, operators);
     if prefetch > 0 {
         Box::pin(cx.guard(execution.prefetch(prefetch))).await?;
     }
     Ok(execution)
+}
+
+/// Runs an UPDATE of a system catalog to its end.
+async fn update_catalog(cx: &StatementContext, planned: Arc<Planned>, operators: Operators) -> SqlResult<Execution> {
+    if cx.is_read_only {
+        return Err(not_volatile("UPDATE"));
+    }
+    if cx.session.is_restricted() {
+        return Err(SqlError::permission_denied("cannot change the schema within security-restricted operation"));
+    }
+    let query = Execution::of_plan(planned.clone(), operators);
+    let count = cx.session.dispatch.update_catalog(cx, &planned.catalog_columns, query).await?;
+    Ok(Execution::of_finished(planned, count, Vec::new()))
 }
 
 /// Counts a run of the plan, and compiles it if it has run often enough. A proxy session runs only one statement.

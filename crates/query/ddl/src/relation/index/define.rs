@@ -251,6 +251,8 @@ pub fn mapped(index: &IndexDescriptor, source: &TableDescriptor, target: &TableD
         state: IndexState::Public,
         parent: None,
         clustered: false,
+        marked_invalid: false,
+        marked_unready: false,
         ..index.clone()
     }
 }

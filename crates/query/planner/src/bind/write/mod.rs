@@ -7,6 +7,7 @@ mod load;
 mod merge;
 mod returning;
 mod security;
+mod system_catalog;
 mod target;
 mod update;
 mod uses;
@@ -14,4 +15,5 @@ mod versions;
 mod view;
 
 pub use load::load_rows;
+pub use system_catalog::CatalogColumn;
 pub use view::{ViewUpdatability, view_updatability};

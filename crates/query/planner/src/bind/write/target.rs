@@ -109,19 +109,22 @@ pub(super) fn verb(event: TriggerEvent) -> &'static str {
 
 impl Binder<'_> {
     pub(super) fn write_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
+        let named = self.named_target(name, event)?;
+        self.writable_target(named)
+    }
+
+    /// The relation that the statement names, whatever its kind.
+    pub(super) fn named_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
         let table = self.resolve_table(name)?;
         let mentions = vec![self.findings.needs.mention(&table, self.expansion.role, Privileges::NONE)];
-        let mut target = Target {
-            table,
-            views: Vec::new(),
-            event,
-            mentions,
-            name: name.clone(),
-            at: name.at(),
-            old_row: Vec::new(),
-        };
+        Ok(Target { table, views: Vec::new(), event, mentions, name: name.clone(), at: name.at(), old_row: Vec::new() })
+    }
+
+    /// Follows automatically updatable views to the relation that receives the rows.
+    pub(super) fn writable_target(&mut self, mut target: Target) -> SqlResult<Target> {
+        let event = target.event;
         loop {
-            check_writable(&target.table)?;
+            self.check_writable(&target.table)?;
             self.uses(&target.table, TableUse::Write);
             let is_view = matches!(target.table.kind, RelationKind::View { .. });
             if !is_view || !self.environment.expands_target_views || has_instead_of_trigger(&target.table, event) {
@@ -203,24 +206,20 @@ impl Binder<'_> {
         self.use_affected_tables(&node);
         Ok(node)
     }
-}
 
-fn check_writable(table: &Table) -> SqlResult<()> {
-    table.check_supported()?;
-    let name = &table.name;
-    let (state, message) = match &table.kind {
-        RelationKind::Sequence(_) => (sqlstate::WRONG_OBJECT_TYPE, format!("cannot change sequence \"{name}\"")),
-        RelationKind::Virtual => {
-            (sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied: \"{name}\" is a system catalog"))
-        }
-        RelationKind::MaterializedView { .. } => {
-            (sqlstate::WRONG_OBJECT_TYPE, format!("cannot change materialized view \"{name}\""))
-        }
-        RelationKind::Composite => (sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is a composite type")),
-        RelationKind::Table { .. }
-        | RelationKind::Partitioned(_)
-        | RelationKind::Hierarchy { .. }
-        | RelationKind::View { .. } => return Ok(()),
-    };
-    Err(SqlError::new(state, message))
+    fn check_writable(&self, table: &Table) -> SqlResult<()> {
+        table.check_supported()?;
+        let name = &table.name;
+        let message = match &table.kind {
+            RelationKind::Virtual => return Err(self.refused_catalog_write(table)),
+            RelationKind::Sequence(_) => format!("cannot change sequence \"{name}\""),
+            RelationKind::MaterializedView { .. } => format!("cannot change materialized view \"{name}\""),
+            RelationKind::Composite => format!("\"{name}\" is a composite type"),
+            RelationKind::Table { .. }
+            | RelationKind::Partitioned(_)
+            | RelationKind::Hierarchy { .. }
+            | RelationKind::View { .. } => return Ok(()),
+        };
+        Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
+    }
 }

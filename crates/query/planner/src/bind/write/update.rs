@@ -16,7 +16,9 @@ use crate::plan::write::Operation;
 impl Binder<'_> {
     pub(in crate::bind) fn update(&mut self, update: &ast::Update) -> SqlResult<Plan> {
         self.in_statement(update.with.as_ref(), |binder| {
-            let mut target = binder.write_target(&update.table, TriggerEvent::Update)?;
+            let named = binder.named_target(&update.table, TriggerEvent::Update)?;
+            let is_catalog = binder.is_catalog_update(update, &named);
+            let mut target = if is_catalog { named } else { binder.writable_target(named)? };
             let written = WrittenTarget { name: &update.table, alias: update.alias.as_ref(), only: update.only };
             let rows = binder.target_rows(&mut target, written, Some(PolicyCommand::Update))?;
             let plan = binder.qualifying_rows(&target, rows, &update.from, update.filter.as_ref())?;
@@ -28,6 +30,9 @@ impl Binder<'_> {
             if assignments.iter().any(|it| any_column(&it.value, &mut |index| index >= placeholder::FIRST)) {
                 let message = "set-returning functions are not allowed in UPDATE";
                 return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            }
+            if is_catalog {
+                return binder.catalog_changes(&target, plan, assignments);
             }
             binder.change_rows(&target, plan, Operation::Update(assignments), &update.returning)
         })
