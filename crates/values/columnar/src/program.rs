@@ -9,8 +9,8 @@ use types::keys::KeyColumn;
 use types::rows::{self, Fields, Layout};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{
-    ByteaOutput, CastMethod, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle, PushedDown,
-    Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
+    ByteaOutput, CastMethod, Collation, CompositeLayout, DateStyle, Datum, EvalContext, FunctionId, IntervalStyle, Oid,
+    PushedDown, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
 /// The format that this release writes. The previous release writes the lowest one that can express a program.
@@ -19,6 +19,8 @@ const VERSION: u8 = 4;
 const WITH_COMPOSITES: u8 = 2;
 /// The first format with [`Layout::zoned`].
 const WITH_ZONED: u8 = 4;
+/// The flag of a key column with the linguistic collation of its database. No such database exists before cluster version 9.
+const COLLATION_FOLLOWS: u8 = 4;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
 #[derive(Clone, Debug)]
@@ -229,9 +231,16 @@ fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
     stored::put_uint(out, layout.width as u64);
     stored::put_uint(out, layout.key.len() as u64);
     for (column, position) in &layout.key {
-        // The format has no collations. A sort key is never decoded, and is skipped like a bytea.
-        stored::put_type(out, if column.ty.collation.is_linguistic() { SqlType::BYTEA } else { column.ty });
-        out.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
+        // The sort key under a named collation is never decoded, and is skipped like a bytea.
+        let collation = column.ty.collation;
+        stored::put_type(out, if collation.is_named_linguistic() { SqlType::BYTEA } else { column.ty });
+        let flags = u8::from(column.descending) | u8::from(column.nulls_first) << 1;
+        if collation.is_linguistic_default() {
+            out.push(flags | COLLATION_FOLLOWS);
+            stored::put_uint(out, u64::from(collation.id().0));
+        } else {
+            out.push(flags);
+        }
         stored::put_uint(out, position.map_or(0, |position| position as u64 + 1));
     }
     stored::put_uint(out, layout.value.len() as u64);
@@ -249,7 +258,11 @@ fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
     }
     let mut key = Vec::new();
     for _ in 0..take_count(input)? {
-        let (ty, flags) = (stored::take_type(input)?, take_u8(input)?);
+        let (mut ty, flags) = (stored::take_type(input)?, take_u8(input)?);
+        if flags & COLLATION_FOLLOWS != 0 {
+            let id = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
+            ty.collation = Collation::from_oid(Oid(id));
+        }
         let at = match usize::try_from(stored::take_uint(input)?).map_err(|_| Malformed)? {
             0 => None,
             at if at <= width => Some(at - 1),

@@ -72,10 +72,7 @@ impl<'a> Call<'a> {
     /// The collation of an operation on the first two arguments. The binder has resolved any conflict between them.
     #[inline]
     pub(crate) fn collation(&self) -> Collation {
-        match self.arg_type(0).collation {
-            Collation::DEFAULT => self.arg_type(1).collation,
-            collation => collation,
-        }
+        self.arg_type(0).collation.or(self.arg_type(1).collation)
     }
 
     #[inline]

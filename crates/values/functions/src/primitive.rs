@@ -112,7 +112,10 @@ impl Comparison {
         Some(self.result(match (a, b) {
             (Datum::Numeric(a), Datum::Numeric(b)) => (a.heap_bytes() + b.heap_bytes() == 0).then(|| a.cmp(b))?,
             (Datum::Text(a), Datum::Text(b)) => {
-                let is_bytewise = types().iter().all(|ty| !ty.collation.is_linguistic());
+                let uses_order = self.results[0] != self.results[2];
+                let is_bytewise = types()
+                    .iter()
+                    .all(|ty| if uses_order { !ty.collation.is_linguistic() } else { ty.collation.is_deterministic() });
                 (is_bytewise && a.len() <= TEXT_BYTES_MAX).then(|| a.cmp(b))?
             }
             _ => word_of(a)?.cmp(&word_of(b)?),

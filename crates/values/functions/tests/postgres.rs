@@ -140,7 +140,6 @@ const NOT_COMPARED: &[&str] = &[
     "format_type",
     "makeaclitem",
     "pg_collation_actual_version",
-    "pg_database_collation_actual_version",
     "to_regclass",
     "text_regclass",
     "pg_client_encoding",

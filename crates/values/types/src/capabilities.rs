@@ -20,7 +20,8 @@ impl SqlType {
         let plain = |key, exact| Capabilities { key: Some(key), exact, needs_catalog: false, is_basic: true };
         let opaque = plain(Opaque, false);
         match self.base() {
-            _ if self.collation.is_linguistic() => Capabilities { is_basic: false, ..opaque },
+            // A key under the collation of a database has the same form as these, but its text is decoded.
+            _ if self.collation.is_named_linguistic() => Capabilities { is_basic: false, ..opaque },
             SqlType::BOOL => plain(Bool, true),
             SqlType::INT2 | SqlType::INT4 | SqlType::INT8 | SqlType::OID | SqlType::XID8 | SqlType::TID => {
                 plain(Int, true)

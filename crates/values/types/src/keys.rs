@@ -317,6 +317,7 @@ fn take_value(input: &mut &[u8], ty: SqlType) -> Option<Datum> {
         }
         KeyForm::Text => match encoding::take_bytes(input)? {
             bytes if ty.oid == SqlType::CHAR.oid && bytes.len() == 1 => char_of_byte(bytes[0]),
+            key if ty.collation.is_linguistic() => Datum::text(String::from_utf8(Collation::text_in(key)?).ok()?),
             bytes => Datum::text(String::from_utf8(bytes).ok()?),
         },
         KeyForm::Enum => Datum::Enum(EnumValue::new(ty.oid, &encoding::take_bytes(input)?)),
@@ -499,6 +500,9 @@ mod tests {
         check_order(SqlType::BPCHAR, &["", "a  ", "ab"].map(Datum::text));
         let swedish = SqlType::TEXT.with_collation(Collation::by_name("sv-x-icu").unwrap());
         check_order(swedish, &["", "a", "A", "ab", "B", "z", "a\u{308}", "ä"].map(Datum::text));
+        let english = Collation::of_database(crate::CollationRules::libc("en_US.utf8").unwrap().unwrap());
+        assert!(restores(SqlType::TEXT.with_collation(english)));
+        check_order(SqlType::TEXT.with_collation(english), &["", "a", "A", "ä", "ab", "B"].map(Datum::text));
         let numbers = [
             "-Infinity",
             "-10000",

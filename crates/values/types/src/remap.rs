@@ -113,6 +113,8 @@ impl SqlType {
             self.typmod = SqlType::record_of(columns).typmod;
         }
         self.oid = map(self.oid);
-        self.collation = Collation::from_oid(map(self.collation.oid()));
+        if !self.collation.is_linguistic_default() {
+            self.collation = Collation::from_oid(map(self.collation.oid()));
+        }
     }
 }

@@ -71,7 +71,7 @@ fn take_types(input: &mut &[u8], value: &mut Datum) -> Result<(), Malformed> {
 
 fn put_type(out: &mut Vec<u8>, ty: SqlType) {
     stored::put_type(out, ty);
-    stored::put_uint(out, u64::from(ty.collation.oid().0));
+    stored::put_uint(out, u64::from(ty.collation.id().0));
 }
 
 fn take_type(input: &mut &[u8]) -> Result<SqlType, Malformed> {

@@ -32,10 +32,11 @@ impl Best {
             return self.add_all(keys, limit, eval, nearest.as_deref().unwrap_or(rows));
         };
         let beyond = if keys[0].descending { Ordering::Less } else { Ordering::Greater };
+        let collation = keys[0].expr.ty().collation;
         for chunk in rows.chunks(TEXTS_PER_CUTOFF) {
             let mut rows = chunk.to_vec();
             if let Some([Datum::Text(cutoff), ..]) = self.cutoff.as_deref() {
-                let is_beyond = |text: &str| text.as_bytes().cmp(cutoff.as_bytes()) == beyond;
+                let is_beyond = |text: &str| collation.compare(text, cutoff) == beyond;
                 rows.retain(|row| {
                     !stored::as_text(texts.get(usize::from(*row))).is_ok_and(|it| it.is_some_and(is_beyond))
                 });
@@ -79,12 +80,12 @@ impl Best {
     }
 }
 
-/// The column of the first key, if that is encoded text in the order of its bytes. No key may be able to fail.
+/// The column of the first key, if that is encoded text. No key may be able to fail.
 fn leading_texts<'b>(keys: &[SortKey], block: &'b Block) -> Option<&'b Encoded> {
     let Expr::Column { index, ty } = &keys.first()?.expr else { return None };
-    let is_bytewise = matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR) && !ty.collation.is_linguistic();
+    let is_text = matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR);
     let are_columns = keys.iter().all(|key| matches!(key.expr, Expr::Column { .. }));
-    block.columns[*index].encoded().filter(|_| is_bytewise && are_columns)
+    block.columns[*index].encoded().filter(|_| is_text && are_columns)
 }
 
 /// The `indexes` whose first key is among the `limit` first, or ties with one of them. `None` if that is not cheap to find.

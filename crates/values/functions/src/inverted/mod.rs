@@ -99,6 +99,7 @@ impl OperatorClass {
     pub fn query(self, function: FunctionId, operand: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<Query> {
         match self.strategy(function) {
             _ if operand.is_null() => Ok(Query::Or(Vec::new())),
+            Some(("texticlike", _)) if ty.collation.has_full_case_mapping() => text::like_under_full_mapping(operand),
             Some((_, query)) => query(operand, ctx),
             None if self == Self::Spatial => {
                 let region = spatial::relation(function).map(|relation| Box::new(Region::of(relation, operand)));

@@ -68,13 +68,23 @@ fn regex(pattern: &Datum, options: Options) -> SqlResult<Query> {
     Ok(outline.map_or(Query::All, |patterns| Query::or(patterns.iter().map(|pattern| like(pattern)))))
 }
 
-/// A word in the pattern is padded on the sides where no wildcard can continue it.
+/// ILIKE under a collation whose lower case differs from that of the entries, which is so for `İ` and for a final sigma.
+pub(super) fn like_under_full_mapping(pattern: &Datum) -> SqlResult<Query> {
+    Ok(like_except(FromDatum::from_datum(pattern)?, &['İ', '\u{307}', 'Σ', 'σ', 'ς']))
+}
+
 fn like(pattern: &str) -> Query {
+    like_except(pattern, &[])
+}
+
+/// The characters in `uncertain` count as wildcards. A word in the pattern is padded on the sides where no wildcard can continue it.
+fn like_except(pattern: &str, uncertain: &[char]) -> Query {
     let mut parts = vec![String::from("  ")];
     let mut chars = pattern.chars();
     while let Some(c) = chars.next() {
         let part = parts.last_mut().expect("there is always a part");
         match if c == '\\' { chars.next() } else { Some(c).filter(|c| !matches!(c, '%' | '_')) } {
+            Some(c) if uncertain.contains(&c) => parts.push(String::new()),
             Some(c) if c.is_alphanumeric() => part.push(c),
             Some(_) => part.push_str("  "),
             None => parts.push(String::new()),

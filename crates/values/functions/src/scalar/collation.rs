@@ -9,8 +9,6 @@ use crate::native::{Call, Table, scalar};
 pub(super) const FUNCTIONS: &[Table] = &[&[
     ("pg_collation_for", |call, _| collation_for(call)),
     scalar!("pg_collation_actual_version", |oid: OidArg| Collation::from_oid(Oid(oid.0)).version()),
-    // A database's own collation orders by bytes, so it has no version.
-    scalar!("pg_database_collation_actual_version", |_database: OidArg| Datum::Null),
 ]];
 
 /// 0A000 if the function matches parts of strings and the collation is nondeterministic.

@@ -192,7 +192,7 @@ impl Writer<'_> {
 
     /// The upper half of the first number is the collation, or 0 for the default.
     fn ty(&mut self, ty: SqlType) -> &mut Self {
-        let collation = if ty.collation == Collation::DEFAULT { 0 } else { ty.collation.oid().0 };
+        let collation = if ty.collation == Collation::DEFAULT { 0 } else { ty.collation.id().0 };
         put_uint(self.0, u64::from(collation) << 32 | u64::from(ty.oid.stored()));
         let Some(columns) = ty.element().unwrap_or(ty).record_columns() else {
             stored::put_int(self.0, i64::from(ty.typmod));

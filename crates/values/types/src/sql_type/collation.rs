@@ -1,13 +1,18 @@
 //! Collations. A collation is part of a [`SqlType`], so it reaches every comparison, sort key and index key.
+//!
+//! The default collation of a database with a linguistic order has an id of its own, which encodes the rules. The binder
+//! [resolves](SqlType::resolved) [`Collation::DEFAULT`] to it (docs/internals/decisions/0146).
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::cmp::Ordering;
+use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 use icu_collator::CollatorBorrowed;
 
 use super::SqlType;
-use super::collation_rules::{CollationRules, FIRST_OID, Provider};
+use super::collation_ascii::{AsciiOrder, LEVEL_SEPARATOR};
+use super::collation_rules::{CollationRules, FIRST_DATABASE_ID, FIRST_OID, Provider};
 use crate::Oid;
 use crate::table::StaticMap;
 
@@ -51,30 +56,30 @@ static PREDEFINED: LazyLock<Vec<Predefined>> = LazyLock::new(|| {
 struct Collator {
     rules: CollationRules,
     icu: CollatorBorrowed<'static>,
-    /// The primary weight of each ASCII character, if that is one byte in every context.
-    ascii_weights: OnceCell<[Option<u8>; 128]>,
+    is_turkic: bool,
+    /// Only for plain rules.
+    ascii: Option<AsciiOrder>,
 }
 
-/// It ends the primary weights in a sort key.
-const LEVEL_SEPARATOR: u8 = 1;
-
 impl Collator {
-    /// The abbreviation of a text that begins with eight characters of [`Collator::ascii_weights`].
-    fn ascii_abbreviation(&self, text: &str) -> Option<u64> {
-        let (head, rest) = text.as_bytes().split_first_chunk::<8>()?;
-        // A combining mark could change the weight of the last character.
-        if !self.rules.weighs_ascii_singly() || rest.first().is_some_and(|next| !next.is_ascii()) {
-            return None;
-        }
-        let weights = self.ascii_weights.get_or_init(|| std::array::from_fn(|code| self.only_primary_byte(code as u8)));
-        head.iter().try_fold(0, |word: u64, code| Some(word << 8 | u64::from((*weights.get(usize::from(*code))?)?)))
+    fn new(rules: CollationRules) -> Collator {
+        let icu = rules.collator();
+        let ascii = rules.are_plain().then(|| AsciiOrder::new(&icu));
+        Collator { rules, icu, is_turkic: matches!(rules.tailoring(), "tr" | "az"), ascii }
     }
 
-    fn only_primary_byte(&self, code: u8) -> Option<u8> {
-        let mut key = Vec::new();
-        let Ok(()) = self.icu.write_sort_key_to(char::from(code).encode_utf8(&mut [0; 4]), &mut key);
-        let primaries = key.split(|byte| *byte == LEVEL_SEPARATOR).next()?;
-        if let [weight] = primaries { Some(*weight) } else { None }
+    fn compare(&self, a: &str, b: &str) -> Ordering {
+        self.ascii.as_ref().and_then(|ascii| ascii.compare(a, b)).unwrap_or_else(|| self.icu.compare(a, b))
+    }
+
+    /// ICU's sort key.
+    fn key(&self, text: &str) -> Vec<u8> {
+        let mut key = Vec::with_capacity(3 * text.len() + 8);
+        if self.ascii.as_ref().and_then(|ascii| ascii.put_key(text, &mut key)).is_none() {
+            key.clear();
+            let Ok(()) = self.icu.write_sort_key_to(text, &mut key);
+        }
+        key
     }
 }
 
@@ -86,7 +91,8 @@ impl Collation {
     /// Identifies the sort keys of this build: the versions of the collation data (CLDR) and of the code that reads them.
     pub const VERSION: &str = "49.0.2.4";
 
-    /// The database's collation. Types that are not collatable carry this value too.
+    /// The collation of a database that orders by bytes, and that of any database until it is resolved. Types that are not
+    /// collatable carry this value too.
     pub const DEFAULT: Collation = Collation(0);
     pub const C: Collation = Collation(950);
     pub const POSIX: Collation = Collation(951);
@@ -94,15 +100,51 @@ impl Collation {
     pub const UNICODE_FAST: Collation = Collation(6411);
     const UCS_BASIC: Collation = Collation(12_340);
 
-    /// OID 0, which the catalogs use for "not collatable", gives the default collation.
+    /// The default collation of a database whose locale has these rules. They must be deterministic.
+    pub fn of_database(rules: CollationRules) -> Collation {
+        Collation(FIRST_DATABASE_ID + rules.code())
+    }
+
+    /// Takes an OID or an [id](Collation::id). OID 0, which the catalogs use for "not collatable", gives the default collation.
     #[inline]
     pub fn from_oid(oid: Oid) -> Collation {
         if oid == DEFAULT_OID { Collation::DEFAULT } else { Collation(oid.0) }
     }
 
+    /// Its entry in `pg_collation`.
     #[inline]
     pub fn oid(self) -> Oid {
+        if self.is_default() { DEFAULT_OID } else { Oid(self.0) }
+    }
+
+    /// The number to store. It is the OID, except that it keeps the rules of a database's collation.
+    #[inline]
+    pub fn id(self) -> Oid {
         if self == Collation::DEFAULT { DEFAULT_OID } else { Oid(self.0) }
+    }
+
+    /// Whether it is the collation named `default`, whose operands defer to those with any other.
+    #[inline]
+    pub fn is_default(self) -> bool {
+        self == Collation::DEFAULT || self.is_linguistic_default()
+    }
+
+    /// Whether it is a result of [`Collation::of_database`].
+    #[inline]
+    pub fn is_linguistic_default(self) -> bool {
+        matches!(self.0, FIRST_DATABASE_ID..FIRST_OID)
+    }
+
+    /// Whether it is linguistic, and not the default of a database.
+    #[inline]
+    pub fn is_named_linguistic(self) -> bool {
+        self.is_linguistic() && !self.is_linguistic_default()
+    }
+
+    /// The collation of an operation on a value with this collation and one with `other`.
+    #[inline]
+    pub fn or(self, other: Collation) -> Collation {
+        if self.is_default() && other != Collation::DEFAULT { other } else { self }
     }
 
     /// The built-in collations.
@@ -117,7 +159,7 @@ impl Collation {
 
     /// `None` for a user-defined collation.
     pub fn name(self) -> Option<&'static str> {
-        let bytewise = BYTEWISE.iter().find(|(.., known)| *known == self).map(|(name, ..)| *name);
+        let bytewise = BYTEWISE.iter().find(|(.., known)| known.oid() == self.oid()).map(|(name, ..)| *name);
         bytewise.or_else(|| self.predefined().map(|predefined| &*predefined.name))
     }
 
@@ -150,7 +192,7 @@ impl Collation {
     /// Whether the order differs from that of the bytes.
     #[inline]
     pub fn is_linguistic(self) -> bool {
-        matches!(self.0, FIRST_PREDEFINED..FIRST_USER_OID | FIRST_OID..)
+        matches!(self.0, FIRST_PREDEFINED..FIRST_USER_OID | FIRST_DATABASE_ID..)
     }
 
     /// Whether only identical strings are equal.
@@ -174,8 +216,8 @@ impl Collation {
     }
 
     /// Whether the letter i has a dotted capital, as in Turkish.
-    pub(crate) fn is_turkic(self) -> bool {
-        self.is_linguistic() && self.with_collator(|collator| matches!(collator.rules.tailoring(), "tr" | "az"))
+    pub fn is_turkic(self) -> bool {
+        self.is_linguistic() && self.with_collator(|collator| collator.is_turkic)
     }
 
     #[inline]
@@ -189,14 +231,16 @@ impl Collation {
     }
 
     fn compare_by_rules(self, a: &str, b: &str) -> Ordering {
-        let order = self.with_collator(|collator| collator.icu.compare(a, b));
+        if a == b {
+            return Ordering::Equal;
+        }
+        let order = self.with_collator(|collator| collator.compare(a, b));
         if order.is_eq() && self.is_deterministic() { a.cmp(b) } else { order }
     }
 
     /// Bytes that compare as the string does under a linguistic collation.
     pub(crate) fn sort_key(self, text: &str) -> Vec<u8> {
-        let mut key = Vec::with_capacity(3 * text.len() + 8);
-        let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
+        let mut key = self.with_collator(|collator| collator.key(text));
         if self.is_deterministic() {
             // ICU's keys have no zero bytes, so the text only breaks ties.
             key.push(0);
@@ -205,18 +249,37 @@ impl Collation {
         key
     }
 
+    /// The text of a [`Collation::sort_key`] under a deterministic collation.
+    pub(crate) fn text_in(mut sort_key: Vec<u8>) -> Option<Vec<u8>> {
+        let separator = sort_key.iter().position(|byte| *byte == 0)?;
+        sort_key.drain(..=separator);
+        Some(sort_key)
+    }
+
+    /// Bytes that begin the sort key of every text that begins with `prefix`. They are empty if the rules may weigh the end of the
+    /// prefix together with what follows it, as those for Czech do with `ch`.
+    pub fn sort_key_prefix(self, prefix: &str) -> Vec<u8> {
+        /// In the root order, the primary weights of these characters do not depend on those that follow, except that `и` and a
+        /// breve are `й`. They are Latin, Greek, Cyrillic, more Latin, and Han.
+        const INDEPENDENT: [RangeInclusive<u32>; 5] =
+            [0..=0x24f, 0x386..=0x3ce, 0x400..=0x45f, 0x1e00..=0x1ef9, 0x4e00..=0x9fff];
+        let is_other = |character: char| !INDEPENDENT.iter().any(|range| range.contains(&u32::from(character)));
+        let end = prefix.find(is_other).unwrap_or(prefix.len());
+        let prefix = prefix[..end].trim_end_matches(['и', 'И']);
+        let key = self.with_collator(|collator| collator.rules.weighs_ascii_singly().then(|| collator.key(prefix)));
+        key.into_iter().flatten().take_while(|byte| *byte != LEVEL_SEPARATOR).collect()
+    }
+
     /// The first bytes of the sort key under a linguistic collation. Where two of these differ, they give the order.
     pub fn abbreviation(self, text: &str) -> u64 {
         const PREFIX_CHARS: usize = 48;
         const PRIMARY_BYTES_MIN: usize = 32;
-        if let Some(abbreviation) = self.with_collator(|collator| collator.ascii_abbreviation(text)) {
+        if let Some(abbreviation) = self.with_collator(|collator| collator.ascii.as_ref()?.abbreviation(text)) {
             return abbreviation;
         }
         let key_of = |text: &str| {
             interrupt::advance(16 * text.len());
-            let mut key = Vec::with_capacity(3 * text.len() + 8);
-            let Ok(()) = self.with_collator(|collator| collator.icu.write_sort_key_to(text, &mut key));
-            key
+            self.with_collator(|collator| collator.key(text))
         };
         let text = self.deciding_ascii_prefix(text).unwrap_or(text);
         // Cutting a long text outside a number changes only the last primary weights, so a prefix with many of them suffices.
@@ -239,7 +302,7 @@ impl Collation {
             let locale = self.locale().unwrap_or_default();
             let rules = CollationRules::of_oid(self.0)
                 .unwrap_or_else(|| CollationRules::icu(locale, true).expect("the predefined locales are valid"));
-            Collator { rules, icu: rules.collator(), ascii_weights: OnceCell::new() }
+            Collator::new(rules)
         };
         COLLATORS.with_borrow_mut(|collators| run(collators.entry(self).or_insert_with(create)))
     }
@@ -255,6 +318,30 @@ impl SqlType {
         self.entry().is_some_and(|entry| entry.collation != Oid(0))
     }
 
+    /// The type with `default`, the collation of a database, wherever it or a column of it has [`Collation::DEFAULT`].
+    pub fn resolved(self, default: Collation) -> SqlType {
+        if default == Collation::DEFAULT {
+            return self;
+        }
+        self.map_collations(&|ty| {
+            if ty.collation == Collation::DEFAULT && ty.is_collatable() { default } else { ty.collation }
+        })
+    }
+
+    /// The inverse of [`SqlType::resolved`].
+    pub fn unresolved(self) -> SqlType {
+        self.map_collations(&|ty| if ty.collation.is_default() { Collation::DEFAULT } else { ty.collation })
+    }
+
+    fn map_collations(self, map: &dyn Fn(SqlType) -> Collation) -> SqlType {
+        let Some(columns) = self.element().unwrap_or(self).record_columns() else {
+            return self.with_collation(map(self));
+        };
+        interrupt::checkpoint();
+        let columns = columns.iter().map(|(name, ty)| (name.clone(), ty.map_collations(map)));
+        self.with_typmod(SqlType::record_of(columns).typmod)
+    }
+
     /// A type under which the same values are equal, and which is as cheap to compare as possible.
     #[inline]
     pub fn for_equality(self) -> SqlType {
@@ -266,15 +353,36 @@ impl SqlType {
 mod tests {
     use super::*;
 
+    fn of_database(locale: &str) -> Collation {
+        Collation::of_database(CollationRules::icu(locale, true).unwrap())
+    }
+
     #[test]
-    fn the_table_of_ascii_weights_agrees_with_the_sort_keys() {
-        let collation = Collation::by_name("en-x-icu").unwrap();
-        let by_table = |text: &str| collation.with_collator(|collator| collator.ascii_abbreviation(text));
-        assert!(by_table("0a9zAZmm").is_some());
-        let ascii = || (1..128_u8).map(char::from);
-        for text in ascii().flat_map(|a| ascii().map(move |b| format!("{a}{b}{b}{a}x1{a}{b}"))) {
-            let key = collation.sort_key(&text);
-            assert!(by_table(&text).is_none_or(|word| key.starts_with(&word.to_be_bytes())), "{text:?}");
+    fn the_collation_of_a_database_shows_as_the_default_and_keeps_its_rules() {
+        let swedish = of_database("sv");
+        assert_eq!((swedish.oid(), swedish.name()), (DEFAULT_OID, Some("default")));
+        assert_eq!(Collation::from_oid(swedish.id()), swedish);
+        assert!(swedish.compare("ä", "z").is_gt() && of_database("en").compare("ä", "z").is_lt());
+        assert_eq!([Collation::C, Collation::DEFAULT].map(|other| swedish.or(other)), [Collation::C, swedish]);
+        let row = SqlType::record_of([("a".into(), SqlType::INT4), ("b".into(), SqlType::TEXT_ARRAY)]);
+        let columns = row.resolved(swedish).record_columns().unwrap();
+        assert_eq!((columns[0].1, columns[1].1.collation), (SqlType::INT4, swedish));
+        assert_eq!(row.resolved(swedish).unresolved(), row);
+    }
+
+    #[test]
+    fn the_key_of_a_prefix_begins_those_of_its_texts() {
+        let english = of_database("en-US");
+        let scripts = ('\u{1}'..='\u{4ff}').chain('\u{1e00}'..='\u{1eff}').chain(['中', 'เ', 'ো']);
+        let ends = ["", "a", "H", "·", "\u{306}", "\u{323}\u{306}", "\u{308}", "\u{338}", "\u{345}", "я", "中", "ก"];
+        for prefix in scripts.map(|last| format!("a{last}")) {
+            let start = english.sort_key_prefix(&prefix);
+            assert!(!start.is_empty());
+            for text in ends.map(|end| format!("{prefix}{end}")) {
+                assert!(english.sort_key(&text).starts_with(&start), "{text:?}");
+            }
         }
+        assert!(of_database("cs").sort_key_prefix("abc").is_empty());
+        assert!(of_database("en-u-kn").sort_key_prefix("a1").is_empty());
     }
 }

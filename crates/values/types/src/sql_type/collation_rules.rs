@@ -13,6 +13,9 @@ use sqlstate::{SqlError, SqlResult};
 /// Above the OIDs that the catalog allocates.
 pub(super) const FIRST_OID: u32 = 400_000_000;
 
+/// The ids from here to [`FIRST_OID`] are those of the default collations of databases, one for each set of rules.
+pub(super) const FIRST_DATABASE_ID: u32 = FIRST_OID - CODES;
+
 /// The locales whose order differs from the root's, some with a collation type after the slash. Positions are part of
 /// stored OIDs, so the list only grows at its end.
 const TAILORINGS: &str = "und und/emoji und/eor af am ar ar/compat as az be bg blo bn bn/trad br bs bs-Cyrl ceb chr cs cy \
@@ -50,6 +53,8 @@ const KEYWORDS: [Keyword; 6] = [
     Keyword { key: "kf", legacy_key: "colcasefirst", values: &[&["false", "no"], &["lower"], &["upper"]] },
     Keyword { key: "kn", legacy_key: "colnumeric", values: FLAG },
 ];
+
+const DEFAULT_OPTIONS: [usize; 6] = [2, 0, 1, 0, 0, 0];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Provider {
@@ -119,7 +124,7 @@ impl CollationRules {
         let candidates = tailoring_candidates(locale, kind);
         let position = |wanted: &String| TAILORINGS.split(' ').position(|known| known == wanted);
         let tailoring = candidates.iter().find_map(position).unwrap_or(0);
-        let mut rules = CollationRules { provider, tailoring, options: [2, 0, 1, 0, 0, 0] };
+        let mut rules = CollationRules { provider, tailoring, options: DEFAULT_OPTIONS };
         // The languages whose defaults differ: Thai ignores punctuation, and Danish and Maltese put capitals first.
         match rules.tailoring() {
             "th" => rules.options[1] = 1,
@@ -147,15 +152,19 @@ impl CollationRules {
 
     /// The OIDs that a collation with these rules can have. The catalog takes the first one that is free.
     pub fn oids(self) -> impl Iterator<Item = Oid> {
-        let options = KEYWORDS.iter().zip(self.options);
-        let code = options.fold(self.tailoring, |code, (keyword, choice)| code * keyword.values.len() + choice);
-        let code = code * PROVIDERS.len() + self.provider as usize;
-        (FIRST_OID + code as u32..=u32::MAX).step_by(CODES as usize).map(Oid)
+        (FIRST_OID + self.code()..=u32::MAX).step_by(CODES as usize).map(Oid)
     }
 
-    /// The inverse of [`CollationRules::oids`].
+    /// A number below [`CODES`] that identifies the rules.
+    pub(super) fn code(self) -> u32 {
+        let options = KEYWORDS.iter().zip(self.options);
+        let code = options.fold(self.tailoring, |code, (keyword, choice)| code * keyword.values.len() + choice);
+        (code * PROVIDERS.len() + self.provider as usize) as u32
+    }
+
+    /// The inverse of [`CollationRules::oids`]. It also accepts the id of a database's collation.
     pub(super) fn of_oid(oid: u32) -> Option<CollationRules> {
-        let mut code = (oid.checked_sub(FIRST_OID)? % CODES) as usize;
+        let mut code = (oid.checked_sub(FIRST_DATABASE_ID)? % CODES) as usize;
         let mut digit = |radix: usize| {
             let digit = code % radix;
             code /= radix;
@@ -176,6 +185,11 @@ impl CollationRules {
     pub(super) fn weighs_ascii_singly(self) -> bool {
         let [.., numeric] = self.options;
         self.tailoring == 0 && numeric == 0
+    }
+
+    /// Whether they are the root order without options, as for English, German and French.
+    pub(super) fn are_plain(self) -> bool {
+        self.tailoring == 0 && self.options == DEFAULT_OPTIONS
     }
 
     pub(super) fn collator(self) -> CollatorBorrowed<'static> {

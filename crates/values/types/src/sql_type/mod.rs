@@ -6,6 +6,7 @@
 
 mod category;
 mod collation;
+mod collation_ascii;
 mod collation_rules;
 mod format;
 pub(crate) mod modifier;
@@ -44,7 +45,7 @@ impl std::fmt::Debug for SqlType {
         } else if self.typmod >= 0 {
             write!(f, "({})", self.typmod)?;
         }
-        if self.collation == Collation::DEFAULT { Ok(()) } else { write!(f, " collate {}", self.collation.oid()) }
+        if self.collation == Collation::DEFAULT { Ok(()) } else { write!(f, " collate {}", self.collation.id()) }
     }
 }
 
