@@ -10,7 +10,7 @@ pub enum Locale {
     C,
     /// `C.UTF-8`, Cairn's own: text sorts by code point, and case follows Unicode.
     CUtf8,
-    /// A language and territory, such as `en_US.UTF-8`. A database cannot have one.
+    /// A language and territory, such as `en_US.UTF-8`.
     Regional,
 }
 

@@ -1,9 +1,10 @@
 //! CREATE, ALTER and DROP DATABASE.
 
+mod locale;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catalog::locale::Locale;
 use catalog::{
     Catalog, CommentDescriptor, DatabaseDescriptor, Descriptor, DescriptorKind, ObjectId, builtin, public_schema,
 };
@@ -11,44 +12,36 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
 use types::{Oid, SqlType};
 
+use self::locale::LocaleOptions;
 use crate::editor::{comments, roles, storage};
 use crate::removal::remove;
 use crate::{DatabaseCopy, Editor, branch, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
-    let (mut locale, mut collate, mut ctype, mut template) = (None, None, None, None);
+    let (mut locale, mut template) = (LocaleOptions::default(), None);
     for (option, value) in options(&create.options)? {
         if set_access_option(&mut database, option, value.as_deref())? {
             continue;
         }
         let Some(value) = value else { continue };
+        if let Some(slot) = locale.value_of(option) {
+            *slot = Some(value);
+            continue;
+        }
         match option {
             "owner" => database.owner = roles::named(editor, &value)?.oid,
             "template" => template = Some(value),
             "expires" => database.expires_at = Some(branch::expiry_time(editor, &value)?),
             "encoding" => check_encoding(&value)?,
             "tablespace" => check_tablespace(&value)?,
-            "locale" => locale = Some(value),
-            "lc_collate" => collate = Some(value),
-            "lc_ctype" => ctype = Some(value),
-            // Its locales sort by code point, as every database here does.
-            "locale_provider" if value.eq_ignore_ascii_case("builtin") => {}
-            "builtin_locale" if matches!(value.as_str(), "C" | "C.UTF-8" | "C.UTF8") => {}
-            "locale_provider" => check_one_of(
-                &value,
-                ["libc", "icu"],
-                sqlstate::INVALID_OBJECT_DEFINITION,
-                "unrecognized locale provider",
-            )?,
             "strategy" => check_one_of(
                 &value,
                 ["wal_log", "file_copy"],
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "invalid create database strategy",
             )?,
-            "icu_locale" | "icu_rules" | "builtin_locale" => warn_of_locale(editor, &value),
-            // It only serves to detect changes of a collation library, and Cairn uses none.
+            // Each index records the version of its own sort keys.
             "collation_version" => {}
             "oid" => return Err(SqlError::not_supported("choosing the OID of a database")),
             _ => return Err(unrecognized(option)),
@@ -56,12 +49,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     }
     let template = find_template(editor, template.as_deref().unwrap_or("template1"))?;
     check_free(editor, &database.name)?;
-    let (collate, ctype) = (collate.or_else(|| locale.clone()), ctype.or(locale));
-    database.collate = stored_locale(editor, collate.as_deref())?;
-    database.ctype = if ctype == collate { database.collate.clone() } else { stored_locale(editor, ctype.as_deref())? };
+    let is_blank = create.system_time.is_none() && template.as_ref().is_none_or(|it| is_blank(&editor.catalog, it));
+    locale.apply(editor, &mut database, template.as_deref(), is_blank)?;
     if let Some(template) = template {
-        database.collate = if collate.is_some() { database.collate } else { template.collate.clone() };
-        database.ctype = if ctype.is_some() { database.ctype } else { template.ctype.clone() };
         // Both of PostgreSQL's strategies name a way to copy.
         let has_strategy = create.options.iter().any(|(option, value)| option == "strategy" && value.is_some());
         let (may_branch, system_time) = (!has_strategy && !is_standard(&template.name), create.system_time.as_ref());
@@ -245,30 +235,6 @@ fn unrecognized(option: &str) -> SqlError {
     SqlError::new(sqlstate::SYNTAX_ERROR, format!("option \"{option}\" not recognized"))
 }
 
-/// The locale's name if Cairn sorts as it does; `None` for the default locale.
-///
-/// A regional locale is replaced with a warning and not refused, because the installation scripts of many applications
-/// and dumps made with `--create` name one.
-fn stored_locale(editor: &Editor<'_>, name: Option<&str>) -> SqlResult<Option<String>> {
-    let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
-    match Locale::parse(name) {
-        Some(Locale::C) => Ok(Some("C".to_owned())),
-        Some(Locale::CUtf8) => Ok(Some(name.to_owned())),
-        Some(Locale::Regional) => {
-            warn_of_locale(editor, name);
-            Ok(None)
-        }
-        None => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("invalid locale name: \"{name}\""))),
-    }
-}
-
-fn warn_of_locale(editor: &Editor<'_>, name: &str) {
-    editor.notices().warning(
-        sqlstate::WARNING,
-        format!("locale \"{name}\" is not supported; the database sorts text by code point"),
-    );
-}
-
 fn check_one_of(value: &str, words: [&str; 2], state: &'static str, message: &str) -> SqlResult<()> {
     if words.iter().any(|word| word.eq_ignore_ascii_case(value)) {
         return Ok(());
@@ -300,6 +266,12 @@ fn find_template(editor: &Editor<'_>, name: &str) -> SqlResult<Option<Arc<Databa
 
 fn is_standard(template: &str) -> bool {
     matches!(template, "template0" | "template1")
+}
+
+/// Whether it is a standard template with nothing in it that could depend on its collation.
+fn is_blank(catalog: &Catalog, template: &DatabaseDescriptor) -> bool {
+    is_standard(&template.name)
+        && contents(catalog, template.oid).iter().all(|object| matches!(object, ObjectId::Extension(_)))
 }
 
 fn check_encoding(encoding: &str) -> SqlResult<()> {

@@ -6,7 +6,7 @@
 use functions::Expr;
 use planner::plan::JoinKey;
 use planner::plan::expression::{is_row_free, is_volatile, reads_settings};
-use planner::plan::failure::{can_fail, sort_alike};
+use planner::plan::failure::{can_fail, equate_alike};
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
 use types::{Datum, Row};
@@ -52,7 +52,7 @@ fn sides(term: &PlanRef<Expr>, key: usize, value: usize) -> Option<(PlanRef<Expr
     };
     let (key, value) = (operand(key)?, operand(value)?);
     let is_fixed = !is_row_free(&key) && !can_fail(&key) && !key.any(&mut |part| matches!(part, Expr::Param { .. }));
-    let hash_alike = sort_alike(key.ty().collation, value.ty().collation) && !key.ty().is_row();
+    let hash_alike = equate_alike(key.ty().collation, value.ty().collation) && !key.ty().is_row();
     (is_fixed && is_row_free(&value) && hash_alike && !may_wait(term) && !reads_settings(term)).then_some((key, value))
 }
 

@@ -1,10 +1,10 @@
 //! `pg_collation`.
 
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use catalog::CollationDescriptor;
 use catalog::builtin::{PG_CATALOG, ROOT};
-use catalog::virtual_relations::{VirtualRelation, by_name};
+use catalog::virtual_relations::VirtualRelation;
 use types::{Collation, Oid, Row};
 
 use crate::VirtualContext;
@@ -16,12 +16,12 @@ use crate::selection::Selection;
 const ANY_ENCODING: i32 = -1;
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    static BUILT_IN: LazyLock<Fixed> = LazyLock::new(|| {
-        let relation = by_name(PG_CATALOG, "pg_collation").expect("pg_collation is a relation");
-        Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect())
-    });
-    let mut rows = BUILT_IN.rows(selection);
-    rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(selection.relation, collation)));
+    // One for each layout.
+    static BUILT_IN: [OnceLock<Fixed>; 2] = [OnceLock::new(), OnceLock::new()];
+    let relation = selection.relation;
+    let built_in = || Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect());
+    let mut rows = BUILT_IN[relation.since as usize].get_or_init(built_in).rows(selection);
+    rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(relation, collation)));
     rows
 }
 
@@ -83,6 +83,7 @@ fn one(relation: &VirtualRelation, collation: &CollationDescriptor) -> Row {
         collcollate: libc_locale,
         collctype: libc_locale,
         colliculocale: collation.is_icu.then_some(&collation.locale),
+        colllocale: matches!(provider, 'b' | 'i').then_some(&collation.locale),
         collversion: collation.version.as_ref(),
     }
 }

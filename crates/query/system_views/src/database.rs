@@ -1,7 +1,9 @@
 //! `pg_database` and `pg_extension`.
 
+use std::sync::Arc;
+
 use catalog::builtin::{PG_CATALOG, ROOT};
-use catalog::{DatabaseDescriptor, ExtensionDescriptor};
+use catalog::{DatabaseDescriptor, DatabaseEvent, EventTriggerDescriptor, ExtensionDescriptor, ServerVersion};
 use types::{Oid, Row};
 
 use crate::VirtualContext;
@@ -16,20 +18,31 @@ const TABLESPACE: Oid = Oid(1663);
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let make = |database: &DatabaseDescriptor| {
+        // The tools of PostgreSQL 15 do not know the provider `builtin`, whose locales the C library has too.
+        let (builtin, as_libc) = match database.builtin_locale.as_deref() {
+            locale if selection.relation.since >= ServerVersion::V18 => (locale, None),
+            locale => (None, locale),
+        };
+        let icu = database.icu_locale.as_deref();
+        let is_login = |trigger: &Arc<EventTriggerDescriptor>| trigger.event == DatabaseEvent::Login;
         row! { selection;
             oid: database.oid,
             datname: &database.name,
             datdba: database.owner,
             encoding: UTF8,
-            datlocprovider: 'c',
+            datlocprovider: icu.map(|_| 'i').or(builtin.map(|_| 'b')).unwrap_or('c'),
             datistemplate: database.is_template,
             datallowconn: !database.refuses_connections,
+            dathasloginevt: cx.catalog.event_triggers(database.oid).into_iter().any(is_login),
             datconnlimit: database.connection_limit.unwrap_or(-1),
             datfrozenxid: Oid(0),
             datminmxid: Oid(0),
             dattablespace: TABLESPACE,
-            datcollate: database.collate(),
-            datctype: database.ctype(),
+            datcollate: as_libc.unwrap_or(database.collate()),
+            datctype: as_libc.unwrap_or(database.ctype()),
+            daticulocale: icu,
+            datlocale: icu.or(builtin),
+            datcollversion: cx.catalog.default_collation(database.oid).version(),
         }
     };
     match selection.texts("datname") {

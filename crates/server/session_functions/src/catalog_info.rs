@@ -44,6 +44,9 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
         let is_found = |name| catalog.resolve_collation(path, None, name).is_some_and(|found| found.oid == oid);
         catalog.collation(oid).is_none_or(|collation| is_found(&collation.name))
     }),
+    immediate!("pg_database_collation_actual_version", |session; oid: Oid| {
+        session.catalog.default_collation(oid).version()
+    }),
     immediate!("pg_ts_config_is_visible" | "pg_ts_dict_is_visible", |session; oid: Oid| {
         let (catalog, path) = (&session.catalog, session.path());
         catalog.text_search(path.database, session.object_in(oid)).map(|it| catalog.is_text_search_visible(path, &it))

@@ -129,7 +129,10 @@ pub(super) fn signature(descriptor: &Descriptor) -> Vec<Oid> {
         Descriptor::Type(ty) => match &ty.kind {
             TypeDefinition::Enum(_) | TypeDefinition::Shell => Vec::new(),
             TypeDefinition::Domain(domain) => vec![domain.base.oid],
-            TypeDefinition::Range(range) => [range.subtype].into_iter().chain(range.collation).collect(),
+            TypeDefinition::Range(range) => {
+                let collation = range.collation.map(|id| types::Collation::from_oid(id).oid());
+                [range.subtype].into_iter().chain(collation).collect()
+            }
         },
         Descriptor::TextSearch(object) => {
             object.definition.mappings().iter().flat_map(|(_, dictionaries)| dictionaries).copied().collect()

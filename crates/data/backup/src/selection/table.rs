@@ -12,7 +12,7 @@ use catalog::{
     builtin,
 };
 use sqlstate::{SqlError, SqlResult};
-use types::{NAME_BYTES_MAX, Oid};
+use types::{NAME_BYTES_MAX, Oid, SqlType};
 
 use super::lookup::{EARLIER_TIME, source_database};
 use super::oids::{Renumbering, mentions};
@@ -24,6 +24,9 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     let schema = target_schema(oids.target, &scope.target)?;
     let root = source_table(oids.source, &scope.source)?;
     let mut tables = members(oids.source, root);
+    if oids.source.default_collation(root.database) != oids.target.default_collation(schema.database) {
+        tables.iter().try_for_each(check_independent_of_collation)?;
+    }
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).chain(objects.iter().map(Descriptor::oid)).collect();
     let mut links = omissions::links_to(oids.source, &tables[0], &own, oids.target, schema);
@@ -61,6 +64,24 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
         }
     }
     Ok(Restored { omissions, stored_oids, ..restored })
+}
+
+/// The keys and the bound expressions of a table have the collation of its database, and a restore does not compute them again.
+fn check_independent_of_collation(table: &TableDescriptor) -> SqlResult<()> {
+    let is_affected = |ty: SqlType| ty.is_collatable() && ty.collation.is_default() || ty.has_parts();
+    let stored = (table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
+        .chain(table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions))
+        .chain(table.checks.iter().map(|check| &check.condition))
+        .chain(table.visible_columns().filter_map(|column| column.generated.as_ref()));
+    let mut trees = stored.filter_map(|stored| stored.to_expr().ok());
+    if table.visible_columns().any(|column| is_affected(column.ty))
+        || trees.any(|tree| tree.any(&mut |node| is_affected(node.ty())))
+    {
+        let feature = format!("restoring table \"{}\" into a database with another collation", table.name);
+        return Err(SqlError::not_supported(feature)
+            .with_hint("Restore it into a database with the locale of the original, and copy it with pg_dump."));
+    }
+    Ok(())
 }
 
 /// A partition stays in its own schema, whose privileges may hide it, unless that is gone or the table moves to another.

@@ -29,8 +29,9 @@ impl Deparser<'_> {
         }
         let (form, args) = Form::of(expr)?;
         let mut text = |operand: &'e Expr| match operand {
-            Expr::Const { value, ty: ty @ (SqlType::TEXT | SqlType::JSONPATH) }
-                if form.construct != Construct::Format =>
+            Expr::Const { value, ty }
+                if matches!(ty.unresolved(), SqlType::TEXT | SqlType::JSONPATH)
+                    && form.construct != Construct::Format =>
             {
                 self.literal(value, *ty)
             }

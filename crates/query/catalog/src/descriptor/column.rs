@@ -11,7 +11,8 @@ pub struct ColumnDescriptor {
     /// PostgreSQL's attribute number, from 1; 0 for the hidden row id.
     pub attnum: i16,
     pub name: String,
-    /// The type of the values. For a column of a domain this is the domain's base type. It carries `collation`.
+    /// The type of the values. For a column of a domain this is the domain's base type. It carries `collation`, or else that
+    /// of the database.
     pub ty: SqlType,
     /// The declared type, if that is a domain or an array of a domain.
     pub domain: Option<Oid>,

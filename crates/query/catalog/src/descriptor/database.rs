@@ -1,7 +1,7 @@
 //! Databases, schemas and comments.
 
 use keyspace::TableId;
-use types::Oid;
+use types::{Collation, CollationRules, Oid};
 
 use super::{Acl, BuiltinAcls, DefaultAcl};
 
@@ -27,6 +27,10 @@ pub struct DatabaseDescriptor {
     pub collate: Option<String>,
     /// `LC_CTYPE`; `None` is the default.
     pub ctype: Option<String>,
+    /// Set for the provider ICU. It decides the order instead of `collate`.
+    pub icu_locale: Option<String>,
+    /// Set for the provider `builtin`, whose order is that of the code points.
+    pub builtin_locale: Option<String>,
     pub is_template: bool,
     /// `ALLOW_CONNECTIONS false`.
     pub refuses_connections: bool,
@@ -55,6 +59,8 @@ impl DatabaseDescriptor {
             owner,
             collate: None,
             ctype: None,
+            icu_locale: None,
+            builtin_locale: None,
             is_template: false,
             refuses_connections: false,
             connection_limit: None,
@@ -80,6 +86,17 @@ impl DatabaseDescriptor {
 
     pub fn ctype(&self) -> &str {
         self.ctype.as_deref().unwrap_or(DEFAULT_LOCALE)
+    }
+
+    /// The default collation of its text, which never changes. [`Catalog::default_collation`](crate::Catalog::default_collation)
+    /// caches it.
+    pub fn collation(&self) -> Collation {
+        let rules = match (&self.icu_locale, &self.builtin_locale) {
+            (Some(locale), _) => CollationRules::icu(locale, true).ok(),
+            (None, Some(_)) => None,
+            (None, None) => CollationRules::libc(self.collate()).ok().flatten(),
+        };
+        rules.map_or(Collation::DEFAULT, Collation::of_database)
     }
 
     /// The settings of a role in this database.

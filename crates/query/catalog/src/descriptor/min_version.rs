@@ -19,6 +19,7 @@ type Feature = (u32, fn(&TableDescriptor) -> bool);
 const NEW_FEATURES: &[Feature] = &[
     (V9, |table| table.colocate_with.is_some()),
     (V9, |table| table.own_bound.is_some()),
+    (V9, |table| table.columns.iter().any(|column| column.ty.collation.is_linguistic_default())),
     (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
 ];
 

@@ -1,7 +1,7 @@
 //! The identity of anything that can be dropped or depended on.
 
 use types::text_search::UNACCENT_DICTIONARY;
-use types::{FunctionId, Oid, SqlType, UserTypeId, UserTypeKind, operators};
+use types::{Collation, FunctionId, Oid, SqlType, UserTypeId, UserTypeKind, operators};
 
 use super::{ColumnId, DescriptorId, DescriptorKind, OperatorClass};
 
@@ -92,7 +92,7 @@ impl ObjectId {
 
     /// `None` for a built-in collation.
     pub fn of_collation(collation: Oid) -> Option<ObjectId> {
-        (collation.0 >= FIRST_USER_OID).then_some(ObjectId::Collation(collation))
+        (Collation::from_oid(collation).oid().0 >= FIRST_USER_OID).then_some(ObjectId::Collation(collation))
     }
 
     /// `None` for one of PostgreSQL's own configurations and dictionaries.

@@ -13,6 +13,8 @@ const CHECK_TEXT: u64 = 3;
 const VIEW_TEXT: u64 = 1;
 /// The tag of the [`RelationUse`]s of such a view.
 const VIEW_RELATIONS: u64 = 2;
+/// The tag of a column's collation, if that is the linguistic default of its database.
+const DEFAULT_COLLATION: u64 = 50;
 /// The tag of [`BoundQuery::is_bound`].
 const IS_BOUND: u64 = 5;
 
@@ -44,11 +46,15 @@ impl Value for ColumnDescriptor {
         if let Some(text) = self.default.as_ref().and_then(StoredExpr::text) {
             put_field(DEFAULT_TEXT, &text.to_owned(), out);
         }
+        if self.ty.collation.is_linguistic_default() {
+            put_field(DEFAULT_COLLATION, &self.ty.collation.id(), out);
+        }
     }
 
     fn decode(bytes: &[u8]) -> Option<ColumnDescriptor> {
         let mut column = ColumnDescriptor::read(bytes)?;
-        column.ty = column.collation.map_or(column.ty, |oid| column.ty.with_collation(Collation::from_oid(oid)));
+        let collation = column.collation.or(read_field::<Option<Oid>>(bytes, DEFAULT_COLLATION)?);
+        column.ty = collation.map_or(column.ty, |oid| column.ty.with_collation(Collation::from_oid(oid)));
         column.default = prefer_bound(column.default, read_field(bytes, DEFAULT_TEXT)?);
         Some(column)
     }

@@ -1,9 +1,10 @@
-//! Values that are computed from a table and kept with its descriptor, such as the encoded bounds of its partitions.
+//! Values that are computed from a descriptor and kept with it, such as the encoded bounds of the partitions of a table.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use types::{Collation, Oid};
 
 use super::{Catalog, CatalogReads};
 use crate::descriptor::{Descriptor, DescriptorKind, Table};
@@ -29,6 +30,15 @@ impl Derived {
 }
 
 impl Catalog {
+    /// The collation of a database. It never changes, so the lookup is not recorded, and ALTER DATABASE invalidates no plan.
+    pub fn default_collation(&self, database: Oid) -> Collation {
+        let Some(entry) = self.objects.descriptors.get(&(DescriptorKind::Database, database)) else {
+            return Collation::DEFAULT;
+        };
+        let Descriptor::Database(database) = &entry.descriptor else { return Collation::DEFAULT };
+        *entry.collation.get_or_init(|| database.collation())
+    }
+
     /// The result of `compute`, which must depend only on `table`, on `key` and on the catalog that it is given. It is
     /// reused until one of its lookups gives another result. Each caller should have a key type of its own.
     pub fn derived<K, V>(&self, table: &Table, key: K, compute: impl FnOnce(&Catalog) -> V) -> Arc<V>

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use smallvec::SmallVec;
-use types::{Oid, UserType};
+use types::{Collation, Oid, UserType};
 
 use super::derived::DerivedValues;
 use super::edges::edges_of;
@@ -24,12 +24,20 @@ pub(super) struct Entry {
     pub descriptor: Descriptor,
     /// The type that the descriptor defines, computed on first use.
     pub defined_type: Arc<OnceLock<Arc<UserType>>>,
+    /// The default collation of a database, computed on first use.
+    pub collation: OnceLock<Collation>,
     pub derived: Arc<DerivedValues>,
 }
 
 impl Entry {
     pub fn new(committed: Timestamp, descriptor: Descriptor) -> Entry {
-        Entry { committed, descriptor, defined_type: Arc::default(), derived: Arc::default() }
+        Entry {
+            committed,
+            descriptor,
+            defined_type: Arc::default(),
+            collation: OnceLock::new(),
+            derived: Arc::default(),
+        }
     }
 }
 

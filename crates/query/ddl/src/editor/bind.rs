@@ -75,6 +75,12 @@ impl<'e> DefinitionBinder<'e> {
         Ok((collation != Collation::DEFAULT).then(|| collation.oid()))
     }
 
+    /// The collation of a column of this type without COLLATE. Names sort by their bytes in every database.
+    pub fn default_collation(self, ty: SqlType) -> Collation {
+        let is_text = ty.is_collatable() && !matches!(ty.base(), SqlType::NAME | SqlType::NAME_ARRAY);
+        if is_text { self.catalog.default_collation(self.path.database) } else { Collation::DEFAULT }
+    }
+
     pub fn check_collatable(self, ty: SqlType) -> SqlResult<()> {
         if !self.lookup().definitions().erase_domain(ty).is_collatable() {
             let message = format!("collations are not supported by type {}", self.lookup().type_name(ty.oid));

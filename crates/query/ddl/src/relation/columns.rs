@@ -61,7 +61,7 @@ impl ColumnType {
             ty if ty.record_columns().is_some() => ty.base(),
             _ => planner::bind::declared_output_type(&editor.catalog, query, column),
         };
-        let collation = Some(field.ty.collation).filter(|collation| *collation != Collation::DEFAULT);
+        let collation = Some(field.ty.collation).filter(|collation| !collation.is_default());
         ColumnType { declared, collation: collation.map(Collation::oid), dimensions: None }
     }
 
@@ -88,7 +88,8 @@ impl ColumnType {
 
     pub fn assign_to(self, editor: &Editor<'_>, column: &mut ColumnDescriptor) {
         let base = editor.lookup().definitions().erase_domain(self.declared);
-        column.ty = base.with_collation(self.collation.map_or(Collation::DEFAULT, Collation::from_oid));
+        let default = editor.binder().default_collation(base);
+        column.ty = base.with_collation(self.collation.map_or(default, Collation::from_oid));
         column.domain = (base.oid != self.declared.oid).then_some(self.declared.oid);
         (column.collation, column.dimensions) = (self.collation, self.dimensions);
     }

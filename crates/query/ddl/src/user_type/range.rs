@@ -32,8 +32,13 @@ pub async fn create(editor: &mut Editor<'_>, name: &ObjectName, definitions: &[a
     let difference = list.name("subtype_diff")?.map(|name| difference(editor, &name, subtype)).transpose()?;
     let multirange_name = list.text("multirange_type_name")?.unwrap_or_else(|| multirange_name(name.name.as_str()));
     let collation = editor.binder().bind_collation(subtype.into(), collation.as_deref())?;
-    let range =
+    let mut range =
         RangeDefinition { subtype, collation, multirange_name: multirange_name.clone(), difference, companions: None };
+    let bound = editor.catalog.bound_type(&range);
+    let default = editor.binder().default_collation(bound);
+    if bound.collation.is_default() && default.is_linguistic() {
+        range.collation = Some(default.id());
+    }
     let mut ty = super::new_type(editor, name, UserTypeKind::Range, TypeDefinition::Range(range)).await?;
     if let Some(written) = list.name("multirange_type_name")?
         && let Some(schema) = editor.lookup().qualifier(&written)?

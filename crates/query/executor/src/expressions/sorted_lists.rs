@@ -29,7 +29,7 @@ pub fn sort_lists(expr: &mut Expr, may_read_settings: bool, ctx: &Context) {
     if !may_be_long(expr, ctx) || !may_read_settings && list_reads_settings(expr) {
         return;
     }
-    let is_linguistic = expr.any(&mut |part| part.ty().collation.is_linguistic());
+    let is_nondeterministic = expr.any(&mut |part| !part.ty().collation.is_deterministic());
     let (left, values, equals, negated) = match expr {
         Expr::InList { left, list, equals, negated } => (left, values_of_list(list, ctx), Some(*equals), *negated),
         Expr::AnyAll { left, array, operator, quantifier: Quantifier::All } => {
@@ -42,8 +42,8 @@ pub fn sort_lists(expr: &mut Expr, may_read_settings: bool, ctx: &Context) {
         return;
     };
     if ctx.fast_paths().allow(FastPath::SortedList, values.len())
-        && !is_linguistic
-        && let Some(search) = search(left, element, values, equals)
+        && !is_nondeterministic
+        && let Some(search) = search(left, element.for_equality(), values, equals)
     {
         ctx.fast_paths().count(FastPath::SortedList);
         *expr = if negated { Expr::Not(Box::new(search)) } else { search };

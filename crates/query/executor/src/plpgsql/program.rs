@@ -243,7 +243,7 @@ impl Layout {
         for (id, ty) in arguments.iter().map(|argument| argument.ty).chain([SqlType::BOOL]).enumerate() {
             declared[id] = ty;
         }
-        let of_call = arguments.iter().map(|argument| argument.ty.collation).find(|it| *it != Collation::DEFAULT);
+        let of_call = arguments.iter().map(|argument| argument.ty.collation).find(|it| !it.is_default());
         for (id, variable) in variables.iter().enumerate() {
             // `%TYPE` copies the collation too.
             let mut collation = None;

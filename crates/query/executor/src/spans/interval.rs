@@ -5,7 +5,7 @@ use keyspace::{Key, Span};
 use smallvec::{SmallVec, smallvec};
 use types::keys::{self, KeyColumn};
 use types::modules::inet::Inet;
-use types::{Datum, EvalContext, SqlType};
+use types::{Collation, Datum, EvalContext, SqlType};
 
 use super::convert::Position;
 use planner::plan::KeyBound;
@@ -50,7 +50,7 @@ impl Interval {
             (KeyBound::Supernets { with_subnets, .. }, value) => {
                 self.pieces = value.downcast().map(|network| supernets(network, *with_subnets)).unwrap_or_default();
             }
-            (_, Datum::Text(pattern)) => self.starting_with(bound.prefix(&pattern)),
+            (_, Datum::Text(pattern)) => self.starting_with(bound.prefix(&pattern), column.ty.collation),
             (_, other) => unreachable!("a pattern is text, not {other:?}"),
         }
     }
@@ -75,10 +75,18 @@ impl Interval {
         }
     }
 
-    /// For `abc`: from `abc` up to, but not including, `abd`.
-    fn starting_with(&mut self, prefix: String) {
-        self.upper.extend(text_after(&prefix).map(|after| (Datum::text(after), false)));
-        self.lower.push((Datum::text(prefix), true));
+    /// For `abc`: from `abc` up to, but not including, `abd`. Under a linguistic collation the bounds are sort keys, which are
+    /// encoded as a `bytea` is.
+    fn starting_with(&mut self, prefix: String, collation: Collation) {
+        if !collation.is_linguistic() {
+            self.upper.extend(text_after(&prefix).map(|after| (Datum::text(after), false)));
+            return self.lower.push((Datum::text(prefix), true));
+        }
+        let start = Key::from(collation.sort_key_prefix(&prefix));
+        if !start.is_empty() {
+            self.upper.push((Datum::Bytea(start.prefix_end()[..].into()), false));
+            self.lower.push((Datum::Bytea(start[..].into()), true));
+        }
     }
 
     /// Adds the parts of [`Interval::span`] that can have wanted values.

@@ -7,7 +7,7 @@ use functions::resolve::{ArgSource, CallShape, FunctionMatch, Resolver, is_polym
 use functions::{Expr, ExprDefinitions, Function, FunctionKind};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
-use types::{BuiltIn, Collation, Datum, Definitions, Oid, SqlType, Volatility};
+use types::{BuiltIn, Datum, Definitions, Oid, SqlType, Volatility};
 
 use super::Binder;
 use super::collation::without_collate;
@@ -358,7 +358,7 @@ impl Binder<'_> {
     fn result_type(&self, found: &FunctionMatch, args: &[Expr]) -> SqlType {
         let result = self.definitions().erase_domain(found.result.into());
         if !holds_records(result) {
-            let collation = args.iter().map(|arg| arg.ty().collation).find(|it| *it != Collation::DEFAULT);
+            let collation = args.iter().map(|arg| arg.ty().collation).find(|it| !it.is_default());
             return collation.filter(|_| result.is_collatable()).map_or(result, |it| result.with_collation(it));
         }
         let mut modifiers = args.iter().map(Expr::ty).filter(|ty| holds_records(*ty)).map(|ty| ty.typmod);

@@ -44,6 +44,7 @@ impl Binder<'_> {
 
     /// Gives a newly bound expression the collation of its operands.
     pub(super) fn derive_collation(&mut self, mut expr: Expr, at: ast::At) -> SqlResult<Expr> {
+        self.collate_name(&mut expr);
         if result_type(&mut expr).is_none() {
             return Ok(expr);
         }
@@ -64,11 +65,15 @@ impl Binder<'_> {
     /// Equality needs that only under a nondeterministic collation, and otherwise keeps its indexes.
     pub(super) fn align_collations(&self, operands: &mut [&mut Expr], symbol: &str, at: ast::At) -> SqlResult<()> {
         let collations = || operands.iter().map(|operand| operand.ty().collation);
-        if !collations().any(Collation::is_linguistic) {
+        let overrides_database = self.default_collation.is_linguistic()
+            && matches!(symbol, "<" | "<=" | ">" | ">=" | "~~*" | "!~~*")
+            && collations().any(Collation::is_default)
+            && !collations().all(Collation::is_default);
+        if !overrides_database && !collations().any(Collation::is_named_linguistic) {
             return Ok(());
         }
         let common = self.input_collation(operands.iter().map(|operand| &**operand), at)?.unwrap_or(Collation::DEFAULT);
-        let is_ambiguous = collations().any(|other| other != common && other != Collation::DEFAULT);
+        let is_ambiguous = collations().any(|other| other != common && !other.is_default());
         if is_ambiguous && !operands.iter().any(|operand| is_explicit(operand)) {
             return Err(indeterminate_collation());
         }
@@ -76,7 +81,7 @@ impl Binder<'_> {
             return Ok(());
         }
         for operand in operands {
-            if operand.ty().collation != Collation::DEFAULT || !self.stays_constant(operand) {
+            if !operand.ty().collation.is_default() || !self.stays_constant(operand) {
                 **operand = under_collation(std::mem::replace(*operand, literal::null()), common);
             }
         }
@@ -96,7 +101,7 @@ impl Binder<'_> {
     pub(super) fn impose_explicit_collation(&self, args: &mut [Expr]) {
         let explicit = args.iter().find(|arg| self.findings.has_explicit_collation && is_explicit(arg));
         let Some(collation) = explicit.map(|arg| arg.ty().collation) else { return };
-        for arg in args.iter_mut().filter(|arg| arg.ty().collation != Collation::DEFAULT && !is_explicit(arg)) {
+        for arg in args.iter_mut().filter(|arg| !arg.ty().collation.is_default() && !is_explicit(arg)) {
             *arg = under_collation(std::mem::replace(arg, literal::null()), collation);
         }
     }
@@ -120,11 +125,11 @@ impl Binder<'_> {
             let collation = operand.ty().collation;
             if self.findings.has_explicit_collation && is_explicit(operand) {
                 explicit.push(collation);
-            } else if collation != Collation::DEFAULT {
+            } else if !collation.is_default() {
                 implicit.get_or_insert(collation);
             }
         }
-        if let Some(other) = explicit.iter().find(|other| **other != explicit[0]) {
+        if let Some(other) = explicit.iter().find(|other| other.oid() != explicit[0].oid()) {
             let (first, other) = (self.collation_name(explicit[0]), self.collation_name(*other));
             let message = format!("collation mismatch between explicit collations \"{first}\" and \"{other}\"");
             return Err(self.error_at(at, sqlstate::COLLATION_MISMATCH, message));
@@ -182,7 +187,7 @@ pub(super) fn settles_to(untyped: &Expr, typed: &Expr) -> bool {
 /// Gives a value another collation, if its type has one.
 pub(super) fn under_collation(value: Expr, collation: Collation) -> Expr {
     let ty = value.ty();
-    if !ty.is_collatable() || ty.collation == collation {
+    if !ty.is_collatable() || ty.collation.oid() == collation.oid() {
         return value;
     }
     Expr::Cast { arg: Box::new(value), method: CastMethod::Relabel, ty: ty.with_collation(collation), explicit: false }

@@ -127,7 +127,7 @@ pub fn bind_definition(written: &ast::Expr, kind: Definition<'_>, environment: E
         let message = format!("there is no parameter ${}", binder.params.len());
         return Err(binder.error_at(written.start(), sqlstate::UNDEFINED_PARAMETER, message));
     }
-    Ok(expr)
+    Ok(binder.resolved(expr))
 }
 
 /// Converts a result of [`bind_definition`] to a type, which may be a domain. Returns `None` if the context allows no
@@ -139,12 +139,14 @@ pub fn coerce_definition(
     environment: Environment<'_>,
 ) -> SqlResult<Option<Expr>> {
     let mut binder = Binder { is_definition: true, ..Binder::new(environment) };
-    binder.run(|binder| binder.try_coerce(expr, to, context, 0)).map(Result::ok).map_err(|error| error.at(None))
+    let converted = binder.run(|binder| binder.try_coerce(expr, to, context, 0)).map_err(|error| error.at(None))?;
+    Ok(converted.ok().map(|expr| binder.resolved(expr)))
 }
 
 /// The value of a column that INSERT leaves out: its default, else the default of its domain, else NULL.
 pub fn column_default(catalog: &Catalog, path: &SearchPath, column: &ColumnDescriptor) -> SqlResult<Expr> {
-    Binder::new(Environment::new(catalog, path, "")).run(|binder| binder.default_of(column))
+    Binder::new(Environment::new(catalog, path, ""))
+        .run(|binder| binder.default_of(column).map(|it| binder.resolved(it)))
 }
 
 impl Binder<'_> {

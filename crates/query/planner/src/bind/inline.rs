@@ -19,7 +19,6 @@ use super::scope::{Clause, Scope};
 use super::sets::needs_sets;
 use super::variables::{Variable, VariableConflict, Variables};
 use super::{Binder, Environment};
-use crate::plan::failure::sort_alike;
 
 /// How deeply inlined bodies may be nested. This also stops recursion.
 const DEPTH_MAX: usize = 4;
@@ -151,7 +150,7 @@ impl<'a> Binder<'a> {
             return None;
         }
         // The result has the collation of the arguments, whatever the body states.
-        if !sort_alike(body.ty().collation, call.ty.collation) {
+        if !self.will_sort_alike(body.ty(), call.ty) {
             return None;
         }
         arguments.fill(&mut body);

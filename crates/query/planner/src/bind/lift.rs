@@ -152,6 +152,7 @@ impl Binder<'_> {
             if parameterize(&mut computation, written, source, &mut literals, depth).is_some() && !literals.is_empty() {
                 literals.iter().for_each(|it| *self.literals.constant_copies.entry(it.at).or_default() -= 1);
                 let slot = self.new_slot();
+                let computation = self.resolved(computation);
                 self.literals.lifted.push(Lifted { slot, literals, computation });
                 *bound = Expr::Param { index: slot, ty: bound.ty() };
             }

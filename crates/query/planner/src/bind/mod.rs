@@ -32,6 +32,7 @@ mod comparison;
 mod cte;
 mod ctid;
 mod cursor;
+mod default_collation;
 mod definition;
 mod domain;
 mod environment;
@@ -92,7 +93,7 @@ mod write;
 use catalog::{Catalog, Requirement, Table, TableUse, TableUses};
 use sqlstate::{SqlError, SqlResult};
 use syntax::{ast, position};
-use types::SqlType;
+use types::{Collation, SqlType};
 
 use self::columns::ColumnIds;
 pub use self::cursor::{CurrentOf, CursorKey};
@@ -160,6 +161,8 @@ pub fn bind(statement: &ast::Statement, environment: Environment<'_>) -> SqlResu
 /// The state of binding one statement.
 struct Binder<'a> {
     environment: Environment<'a>,
+    /// The collation of the database.
+    default_collation: Collation,
     /// The type of each `$n`; `None` until it is inferred.
     params: Vec<Option<SqlType>>,
     slots: Slots,
@@ -186,6 +189,7 @@ impl<'a> Binder<'a> {
         let params: Vec<_> = declared.map(|oid| (oid.0 != 0).then_some(SqlType::from(*oid))).collect();
         Binder {
             environment,
+            default_collation: environment.catalog.default_collation(environment.path.database),
             slots: Slots::new(environment.variables.map_or(params.len(), |variables| variables.slots())),
             params,
             ids: ColumnIds::default(),
@@ -231,6 +235,12 @@ impl<'a> Binder<'a> {
         self.read_indexed_literals(&mut plan);
         self.mark_constant_copies();
         self.slots.settle_plan(&mut plan);
+        if self.default_collation != Collation::DEFAULT {
+            self.run(|binder| {
+                default_collation::resolve_collations(&mut plan, binder.default_collation);
+                Ok(())
+            })?;
+        }
         let of_cursors = self.findings.current_of.iter_mut().flat_map(|clause| &mut clause.slots);
         for slot in self.literals.lifted.iter_mut().map(|lifted| &mut lifted.slot).chain(of_cursors) {
             *slot = self.slots.settled(*slot);

@@ -77,7 +77,7 @@ impl Binder<'_> {
             }
         }
         // The pattern operators compare bytes, whatever the collation.
-        if symbol.starts_with('~') && expr.ty().collation.is_linguistic() {
+        if symbol.starts_with('~') && self.final_collation(expr.ty()).is_linguistic() {
             expr = under_collation(expr, Collation::C);
         }
         Ok((expr, descending))

@@ -154,7 +154,8 @@ impl<'a> Binder<'a> {
         let Some(principal) = self.restricted(table, role)? else { return Ok(Vec::new()) };
         let check = |test: Test<'_>| {
             let id = self.new_cte();
-            let rows = self.ids.define(Node::WorkingTable { id }, stored_fields(table));
+            let fields = stored_fields(table).into_iter().map(|field| self.with_stored_type(field)).collect();
+            let rows = self.ids.define(Node::WorkingTable { id }, fields);
             let passing = RowQuery { id, plan: Box::new(self.passing(table, rows, role, &test)?) };
             Ok(PolicyCheck { row, policy: test.name.map(str::to_owned), passing })
         };

@@ -33,7 +33,10 @@ pub fn bind_procedure_call(call: &ast::Call, environment: Environment<'_>) -> Sq
     let mut binder = Binder::new(environment);
     let (mut bound, _) = binder
         .run(|binder| binder.in_level(Scope::default(), Clause::CallArguments, |binder| binder.procedure_call(call)))?;
-    bound.args.iter_mut().for_each(|arg| binder.slots.settle_expr(arg));
+    for arg in &mut bound.args {
+        binder.slots.settle_expr(arg);
+        arg.resolve_collations(binder.default_collation);
+    }
     Ok(BoundCall {
         params: binder.param_types()?,
         variables: binder.findings.variables_read.into_keys().collect(),

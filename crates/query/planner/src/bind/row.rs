@@ -8,7 +8,6 @@ use super::Binder;
 use super::collation::{indeterminate_collation, under_collation};
 use super::literal::is_untyped;
 use super::scope::{Column, Relation};
-use crate::plan::failure::sort_alike;
 use sqlstate::SqlResult;
 use syntax::ast::{self, ExprKind};
 
@@ -189,7 +188,11 @@ impl Binder<'_> {
 
     /// The columns of a composite type, or of a record whose columns are known.
     pub(super) fn row_columns_of(&self, ty: SqlType) -> Option<types::RecordColumns> {
-        self.definitions().columns(ty)
+        let columns = self.definitions().columns(ty)?;
+        if !ty.is_composite() || !self.default_collation.is_linguistic() {
+            return Some(columns);
+        }
+        Some(columns.iter().map(|(name, ty)| (name.clone(), self.stored_type(*ty))).collect())
     }
 
     pub(super) fn has_field(&self, ty: SqlType, name: &str) -> bool {
@@ -226,7 +229,7 @@ impl Binder<'_> {
         let uses_collations = operators::by_function(function).is_some_and(|it| !it.name.starts_with('*'));
         for (index, ((_, a), (_, b))) in a.iter().zip(b.iter()).enumerate() {
             match (&mut *left, &mut *right) {
-                _ if a.oid == b.oid && (!uses_collations || sort_alike(a.collation, b.collation)) => {}
+                _ if a.oid == b.oid && (!uses_collations || self.will_sort_alike(*a, *b)) => {}
                 _ if a.oid == b.oid => return Err(indeterminate_collation()),
                 (Expr::Row { fields, .. }, _) if is_untyped(*a) => {
                     fields[index] = under_collation(self.implicit(fields[index].clone(), b.base(), at)?, b.collation);

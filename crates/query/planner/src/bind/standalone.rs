@@ -40,7 +40,7 @@ pub fn bind_expression(
             }
         })?;
         binder.slots.settle_expr(&mut expr);
-        Ok(level.pending.is_empty().then_some(expr))
+        Ok(level.pending.is_empty().then(|| binder.resolved(expr)))
     })?;
     Ok(expr.map(|expr| BoundExpr { expr, privileges: binder.findings.needs.requirements() }))
 }
@@ -49,7 +49,7 @@ pub fn bind_expression(
 /// one, otherwise through the text form.
 pub fn bind_conversion(from: SqlType, to: SqlType, environment: Environment<'_>) -> SqlResult<Expr> {
     let value = Expr::Column { index: 0, ty: environment.catalog.definitions(environment.path).erase_domain(from) };
-    let convert = |binder: &mut Binder<'_>| binder.convert_for_variable(value, to, 0);
+    let convert = |binder: &mut Binder<'_>| binder.convert_for_variable(value, to, 0).map(|it| binder.resolved(it));
     let bound = Binder::new(environment).run(|binder| binder.in_level(Scope::default(), Clause::SelectList, convert));
     bound.map(|(expr, _)| expr).map_err(|error| error.at(None))
 }
@@ -65,7 +65,7 @@ pub fn bind_alone(catalog: &Catalog, path: &SearchPath, text: &str) -> SqlResult
         return Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, "there is no parameter $1 in AS OF SYSTEM TIME"));
     }
     let ty = expr.ty();
-    Ok((expr, ty))
+    Ok((binder.resolved(expr), ty))
 }
 
 impl Binder<'_> {

@@ -57,7 +57,7 @@ impl Binder<'_> {
         let mut state_value = self.erase_domain(state);
         if state_value.is_collatable() {
             // The final function has no other argument from which to take the collation of the call.
-            let collation = types.iter().map(|ty| ty.collation).find(|it| *it != Collation::DEFAULT);
+            let collation = types.iter().map(|ty| ty.collation).find(|it| !it.is_default());
             state_value = state_value.with_collation(collation.unwrap_or(Collation::DEFAULT));
         }
         let columns = [(state_value, state)].into_iter().chain(args.iter().map(Expr::ty).zip(types)).enumerate();

@@ -179,7 +179,7 @@ impl Binder<'_> {
         let mut fields = Vec::new();
         for (column, source) in relation.visible_columns().zip(relation.positions_among(&former.attributes)) {
             fields.push(match source.map(|index| field_of(&value, index, given[index].1)) {
-                Some(field) if field.ty() == column.ty => field,
+                Some(field) if field.ty() == self.stored_type(column.ty) => field,
                 Some(field) => self.coerce(field, column.declared_type(), CastContext::Assignment, at)?,
                 None => Expr::Const { value: Datum::Null, ty: column.ty },
             });
@@ -197,6 +197,6 @@ impl Binder<'_> {
             Some(columns) => SqlType::record_of(columns.iter().map(|(name, ty)| (name.clone(), erased(*ty)))),
             None => erased(variable.ty),
         };
-        Expr::Param { index: variable.slot, ty }
+        Expr::Param { index: variable.slot, ty: ty.unresolved() }
     }
 }

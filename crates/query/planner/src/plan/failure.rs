@@ -250,6 +250,11 @@ pub fn sort_alike(a: Collation, b: Collation) -> bool {
     a == b || !a.is_linguistic() && !b.is_linguistic()
 }
 
+/// Whether two collations are known to find the same strings equal.
+pub fn equate_alike(a: Collation, b: Collation) -> bool {
+    a == b || !a.is_named_linguistic() && !b.is_named_linguistic()
+}
+
 /// Whether operands of this form rule out the errors of a function, or of its namesakes.
 fn is_total_for(function: FunctionId, args: &[Expr]) -> bool {
     let name = || functions::by_id(function).map_or("", |entry| entry.name);

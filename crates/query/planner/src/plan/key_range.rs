@@ -70,8 +70,8 @@ impl InvertedTerm {
         match operand {
             Datum::Array(array) if self.is_any && array.elements.len() > ANY_ELEMENTS_MAX => Ok(Query::All),
             Datum::Array(array) if self.is_any => {
-                let each =
-                    array.elements.iter().map(|value| self.class.query(self.function, value, array.element, eval));
+                let ty = array.element.with_collation(self.operand.ty().collation);
+                let each = array.elements.iter().map(|value| self.class.query(self.function, value, ty, eval));
                 each.collect::<SqlResult<Vec<Query>>>().map(Query::Or)
             }
             _ => self.class.query(self.function, operand, self.operand.ty(), eval),

@@ -74,7 +74,7 @@ impl ColumnStatistics {
         record([
             Datum::Oid(self.column.0),
             Datum::Oid(self.ty.oid.stored()),
-            Datum::Oid(self.ty.collation.oid().0),
+            Datum::Oid(self.ty.collation.id().0),
             Datum::Float8(self.null_fraction),
             Datum::Float8(self.width),
             Datum::Float8(self.distinct),
@@ -150,7 +150,7 @@ impl GroupStatistics {
             record(
                 self.members
                     .iter()
-                    .map(|(id, ty)| record([id.0, ty.oid.stored(), ty.collation.oid().0].map(Datum::Oid))),
+                    .map(|(id, ty)| record([id.0, ty.oid.stored(), ty.collation.id().0].map(Datum::Oid))),
             ),
             Datum::Bytea(self.kinds.iter().map(|kind| kind.letter() as u8).collect()),
             record(self.distinct.iter().map(|(members, count)| record([set(*members), Datum::Float8(*count)]))),

@@ -58,7 +58,10 @@ without_oids!(bool, i16, i32, i64, u32, u64, f32, String, Bytes, ColumnId, Index
 
 impl Remap for Oid {
     fn remap(&mut self, map: OidMap<'_>) {
-        *self = map(*self);
+        // The id of a database's collation is not the OID of an object.
+        if !types::Collation::from_oid(*self).is_linguistic_default() {
+            *self = map(*self);
+        }
     }
 }
 

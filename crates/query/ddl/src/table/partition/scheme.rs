@@ -116,7 +116,8 @@ fn check_collation(
     ty: SqlType,
 ) -> SqlResult<()> {
     let own = table.key_type(part, scheme.expression(part)).collation;
-    if own != ty.collation && (own.is_linguistic() || ty.collation.is_linguistic()) {
+    let leaves_default = own.is_linguistic_default() && !ty.collation.is_linguistic();
+    if own != ty.collation && !leaves_default && (own.is_linguistic() || ty.collation.is_linguistic()) {
         return Err(SqlError::not_supported("changing to or from a linguistic collation in a partition key")
             .with_hint("Give the column that collation instead."));
     }

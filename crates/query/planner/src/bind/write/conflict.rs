@@ -171,6 +171,7 @@ impl Binder<'_> {
             expr.walk_mut(&mut crate::plan::failure::remove_neutral_cast);
             remove_own_casts_over(self.catalog(), table, expr);
             self.read_deferred(expr, &context);
+            expr.resolve_collations(self.default_collation);
         }
         let classes = items.iter().map(|item| self.operator_class(item)).collect::<SqlResult<Vec<_>>>()?;
         let (mut arbiters, mut has_parameters) = (Vec::new(), false);
@@ -254,7 +255,7 @@ fn has_keys(
     let is_in = |list: &[Expr], expr: &Expr| list.iter().any(|other| canonical(other).same_as(&canonical(expr)));
     let is_part = |(key, class): (&Expr, &Option<&OperatorClass>)| {
         parts.iter().zip(&index.columns).any(|(value, part)| {
-            let collation = part.collation.unwrap_or_else(|| value.ty().collation.oid());
+            let collation = part.collation.map_or_else(|| value.ty().collation, types::Collation::from_oid).oid();
             let collates_alike = !matches!(key, Expr::Collate { ty, .. } if ty.collation.oid() != collation);
             let has_class = class.is_none_or(|class| {
                 let named = part.operator_class.and_then(OperatorClass::by_oid);

@@ -6,6 +6,7 @@ use types::{SqlType, operators};
 
 use super::indexes::Candidate;
 use super::sargs::{Keys, Sarg, SargKind};
+use crate::plan::failure::sort_alike;
 use crate::plan::{Conversion, KeyBound, KeyMatch, KeyRange};
 
 /// The most combinations of values that lists on several columns may make.
@@ -152,8 +153,11 @@ fn bound_test(value: &Expr, bound: &SargKind, column: SqlType) -> Option<Expr> {
         SargKind::Bound(KeyBound::Upper { value, inclusive }) => (if *inclusive { "<=" } else { "<" }, value),
         SargKind::Bound(_) | SargKind::Match(_) => return None,
     };
-    let is_alike =
-        |ty: SqlType| Conversion::between(column, ty) == Some(Conversion::None) && !ty.collation.is_linguistic();
+    let is_alike = |ty: SqlType| {
+        Conversion::between(column, ty) == Some(Conversion::None)
+            && sort_alike(column.collation, ty.collation)
+            && !ty.collation.is_named_linguistic()
+    };
     if ![column, value.ty(), limit.ty()].into_iter().all(is_alike) {
         return None;
     }

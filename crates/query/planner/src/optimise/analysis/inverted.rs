@@ -187,7 +187,7 @@ fn term(
 fn depends_on_collation(function: FunctionId, operands: [&Expr; 2]) -> bool {
     let collations = operands.map(|operand| operand.ty().collation);
     match functions::by_id(function).map_or("", |entry| entry.source) {
-        "texticlike" => collations.iter().any(|collation| collation.is_linguistic()),
+        "texticlike" => collations.iter().any(|collation| collation.is_named_linguistic() || collation.is_turkic()),
         _ => collations.iter().any(|collation| !collation.is_deterministic()),
     }
 }

@@ -17,6 +17,7 @@ pub fn wanted_keys(
 ) -> KeyRanges {
     let Some(scheme) = table.partition_scheme() else { return KeyRanges::All };
     let keys = Keys::new(table, columns, ids).with_expressions(&scheme.expressions).with_limits(Some(limits));
+    let keys = keys.with_collations(&scheme.columns);
     let fit = Fit::of(&scheme.columns, keys.sargs(conditions, 0).iter());
     if fit.is_whole() || !keys.is_searchable(&scheme.columns) { KeyRanges::All } else { KeyRanges::Some(fit.ranges) }
 }

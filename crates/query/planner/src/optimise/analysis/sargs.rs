@@ -95,7 +95,10 @@ impl<'t> Keys<'t> {
                 && matches!(ty.base(), SqlType::TEXT | SqlType::VARCHAR)
                 && !sort_alike(collation, ty.collation)
                 && ty.collation.is_deterministic()
-                && key.iter().chain(primary).filter(|other| other.column == part.column).count() == 1
+                // Entries repeat a part of the primary key only after a nondeterministic collation.
+                && let has_no_copy = ty.collation.is_linguistic_default() && collation.is_deterministic()
+                && let suffix = if has_no_copy { &[][..] } else { primary }
+                && key.iter().chain(suffix).filter(|other| other.column == part.column).count() == 1
             {
                 self.collated_parts.push((part.column, collation));
             }
@@ -146,6 +149,16 @@ impl<'t> Keys<'t> {
         };
         let part = self.uncollated_part(arg).filter(|_| (arg.ty().oid, arg.ty().typmod) == (ty.oid, ty.typmod))?;
         sort_alike(self.collation_of(part)?, ty.collation).then_some(part)
+    }
+
+    /// Like [`Keys::key_part`], for a condition that does not depend on the order of `expr`. Under the collation of a database, a
+    /// part with any other deterministic collation serves it too.
+    fn unordered_part(&self, expr: &Expr) -> Option<ColumnId> {
+        self.key_part(expr).or_else(|| {
+            let is_eligible = !self.collated_parts.is_empty() && expr.ty().collation.is_linguistic_default();
+            let part = is_eligible.then(|| self.uncollated_part(expr))??;
+            self.collation_of(part)?.is_deterministic().then_some(part)
+        })
     }
 
     fn collation_of(&self, part: ColumnId) -> Option<Collation> {
@@ -239,7 +252,8 @@ impl<'t> Keys<'t> {
             }
             // IS NULL of a row value tests its fields.
             Expr::IsNull { arg, negated } if !arg.ty().is_row() => {
-                let column = self.key_part(arg).filter(|column| !(*negated && self.is_declared_not_null(*column)))?;
+                let column =
+                    self.unordered_part(arg).filter(|column| !(*negated && self.is_declared_not_null(*column)))?;
                 (column, if *negated { SargKind::Bound(KeyBound::NotNull) } else { SargKind::Match(KeyMatch::Null) })
             }
             Expr::IsBool { arg, value: Some(value), negated: false } => (self.key_part(arg)?, is(*value)),
@@ -264,20 +278,22 @@ impl<'t> Keys<'t> {
             found(column, SargKind::Bound(KeyBound::Range { relation, value: value.clone() }), false);
             return Some(());
         }
-        let (column, conversion) = self.compared(operand, value.ty())?;
+        let symbol = operators::conventional(function)?.name;
+        let (column, conversion) = self.compared(operand, value.ty(), matches!(symbol, "<" | "<=" | ">" | ">="))?;
         let collation = self.type_of(column)?.collation;
         let exact = conversion != Conversion::Widened;
         let lower = |inclusive| SargKind::Bound(KeyBound::Lower { value: value.clone(), inclusive });
         let upper = |inclusive| SargKind::Bound(KeyBound::Upper { value: value.clone(), inclusive });
         let is_network = value.ty().base() == SqlType::INET;
-        let is_bytewise = value.ty().base() == SqlType::TEXT && sort_alike(collation, Collation::C);
-        match operators::conventional(function)?.name {
+        let is_text = value.ty().base() == SqlType::TEXT;
+        let is_bytewise = is_text && sort_alike(collation, Collation::C);
+        match symbol {
             "=" if exact => found(column, SargKind::Match(KeyMatch::Value(value.clone())), true),
             "=" => {
                 found(column, lower(true), false);
                 found(column, upper(true), false);
             }
-            _ if !sort_alike(collation, value.ty().collation) && value.ty().collation != Collation::DEFAULT => {}
+            _ if !sort_alike(collation, value.ty().collation) && !value.ty().collation.is_default() => {}
             name @ (">" | ">=") => found(column, lower(name == ">="), exact),
             name @ ("<" | "<=") => found(column, upper(name == "<="), exact),
             name @ ("~>~" | "~>=~") if is_bytewise => found(column, lower(name == "~>=~"), exact),
@@ -293,14 +309,18 @@ impl<'t> Keys<'t> {
                 found(column, SargKind::Bound(KeyBound::Lower { value: first, inclusive: true }), false);
                 found(column, SargKind::Bound(KeyBound::Upper { value: last, inclusive: true }), false);
             }
-            name @ ("~~" | "~" | "^@") if is_bytewise => {
+            name @ ("~~" | "~" | "^@") if is_bytewise || is_text && collation.is_linguistic_default() => {
                 let bound = match name {
                     "~~" => KeyBound::Like(value.clone()),
                     "~" => KeyBound::Regex(value.clone()),
                     _ => KeyBound::StartsWith(value.clone()),
                 };
-                if !matches!(value, Expr::Const { value: Datum::Text(pattern), .. } if bound.prefix(pattern).is_empty())
-                {
+                // A letter stands for the prefix of a pattern that is not known yet.
+                let prefix = match value {
+                    Expr::Const { value: Datum::Text(pattern), .. } => bound.prefix(pattern),
+                    _ => "a".to_owned(),
+                };
+                if !prefix.is_empty() && (is_bytewise || !collation.sort_key_prefix(&prefix).is_empty()) {
                     found(column, SargKind::Bound(bound), false);
                 }
             }
@@ -311,18 +331,19 @@ impl<'t> Keys<'t> {
 
     /// The column that `operand` is, if a value of type `value` equals at most one of its keys.
     pub fn matched(&self, operand: &Expr, value: SqlType) -> Option<ColumnId> {
-        let (column, conversion) = self.compared(operand, value)?;
+        let (column, conversion) = self.compared(operand, value, false)?;
         (conversion != Conversion::Widened && self.preserves(column, KeyFidelity::Equality)).then_some(column)
     }
 
     /// The column that `operand` is, if the order of its keys serves a comparison with a value of type `value`.
-    fn compared(&self, operand: &Expr, value: SqlType) -> Option<(ColumnId, Conversion)> {
+    fn compared(&self, operand: &Expr, value: SqlType, uses_collation: bool) -> Option<(ColumnId, Conversion)> {
         let column = match without_range_test(operand) {
             // The cast is the conversion that the comparison of the two types makes itself.
             Expr::Cast { arg, ty, .. } if *ty == value.base() && is_later_datetime(arg.ty().base(), *ty) => {
                 self.key_part(arg)?
             }
-            other => self.key_part(other)?,
+            other if uses_collation => self.key_part(other)?,
+            other => self.unordered_part(other)?,
         };
         Some((column, Conversion::between(self.type_of(column)?, value)?))
     }

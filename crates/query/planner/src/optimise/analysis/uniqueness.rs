@@ -7,14 +7,14 @@
 
 use catalog::IndexColumn;
 use functions::Expr;
-use types::{Collation, Datum, KeyFidelity, SqlType, operators};
+use types::{Datum, KeyFidelity, SqlType, operators};
 
 use super::indexes::TableScan;
 use super::nulls::add_rejected_columns;
 use super::sargs::{conditions_of, plain_column, without_widening};
 use crate::optimise::logical::{ColumnSet, refers_to};
 use crate::plan::expression::{is_row_free, is_volatile};
-use crate::plan::failure::sort_alike;
+use crate::plan::failure::equate_alike;
 use crate::plan::{ApplyKind, Conversion, JoinKind, Node, Plan, deeper};
 
 /// Whether no two rows agree in all these output columns. With no columns: whether there is at most one row.
@@ -53,7 +53,7 @@ pub fn may_tell_equals_apart(expr: &Expr) -> bool {
 pub fn matches_one_group(key: &Expr, value: &Expr) -> bool {
     let (ty, collation) = (without_widening(key).ty(), value.ty().collation);
     matches!(Conversion::between(ty, value.ty()), Some(Conversion::None | Conversion::Rounded))
-        && (sort_alike(ty.collation, collation) || collation == Collation::DEFAULT && is_row_free(value))
+        && (equate_alike(ty.collation, collation) || collation.is_default() && is_row_free(value))
 }
 
 /// The columns that are known to be equal, or not NULL, in two output rows and in the input rows that produced them.

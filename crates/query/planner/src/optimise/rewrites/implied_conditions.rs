@@ -109,7 +109,8 @@ fn equated(condition: &Expr) -> Option<(&Expr, &Expr)> {
 fn compare_alike(a: SqlType, b: SqlType) -> bool {
     let is_integer = |ty: SqlType| matches!(ty.base(), SqlType::INT2 | SqlType::INT4 | SqlType::INT8);
     let is_one_type = a.base() == b.base() && !a.is_row();
-    is_integer(a) && is_integer(b) || is_one_type && !a.collation.is_linguistic() && !b.collation.is_linguistic()
+    is_integer(a) && is_integer(b)
+        || is_one_type && !a.collation.is_named_linguistic() && !b.collation.is_named_linguistic()
 }
 
 /// Collects the conditions that list the values of the output column `id` other than NULL, restated for `operand`.

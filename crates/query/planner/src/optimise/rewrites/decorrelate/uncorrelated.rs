@@ -23,7 +23,7 @@ use crate::optimise::analysis::uniqueness::{is_unique_on, matches_one_group};
 use crate::optimise::logical::{Column, ColumnSet, Definitions, PassContext, column};
 use crate::optimise::rewrites::pull_up::null_without_match;
 use crate::plan::expression::{columns, conjunction, constant, is_row_free, is_volatile};
-use crate::plan::failure::{can_fail, can_fail_by_row, sort_alike};
+use crate::plan::failure::{can_fail, can_fail_by_row, equate_alike};
 use crate::plan::{Apply, ApplyKind, Field, JoinKey, JoinKind, Node, Plan};
 
 pub struct Uncorrelated {
@@ -126,7 +126,7 @@ fn mark_join(apply: &Apply, cx: &mut PassContext<'_>) -> Option<Uncorrelated> {
     let Correlation { keys, of_outer } = Correlation::of(conditions, apply)?;
     let hashes = |key: &JoinKey| {
         let (left, right) = (key.left.ty(), key.right.ty());
-        JoinKey::hashes(key.equals) && sort_alike(left.collation, right.collation) && !right.is_row()
+        JoinKey::hashes(key.equals) && equate_alike(left.collation, right.collation) && !right.is_row()
     };
     if !keys.iter().all(hashes) {
         return None;
