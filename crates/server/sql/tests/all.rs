@@ -9,6 +9,7 @@ mod compiled;
 mod concurrent_writes;
 mod copies;
 mod copy;
+mod database_collation;
 mod ddl;
 mod ddl_beside_writers;
 mod explain;
