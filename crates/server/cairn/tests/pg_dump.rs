@@ -18,6 +18,10 @@ const HARBOUR_PROBES: [(&str, &str); 4] = [
     ("TRUNCATE log; CALL unload(1); UPDATE laden SET load = 70; TABLE log", "60.3\nloaded up\n"),
 ];
 
+/// The commands of psql that describe objects, apart from those for foreign tables.
+const DESCRIBE_COMMANDS: &str = "d+ da dA+ dAc+ dAf+ dAo+ dAp+ db+ dc+ dconfig+ dC+ dd dD+ ddp des+ det+ deu+ dew+ df+ dF+ dFd+ \
+    dFp+ dFt+ dg+ di+ dl+ dL+ dm+ dn+ do+ dO+ dp dP+ dPi+ dPtn+ drds drg dRp dRp+ dRs+ ds+ dt+ dT+ du+ dv+ dx dx+ dX dy+ l+ z";
+
 /// Runs a client program, which must succeed without a warning, and returns its output.
 #[track_caller]
 fn client(program: &str, arguments: &[&str]) -> String {
@@ -147,14 +151,29 @@ fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
 #[test]
 #[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
 fn every_feature_survives_postgresql_18_and_a_backup() {
+    every_feature_survives("15");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
+fn every_feature_survives_postgresql_18_at_server_version_18() {
+    every_feature_survives("18");
+}
+
+fn load_every_feature(url: &str) {
+    for file in [LIBRARY, HARBOUR, "tests/pg_dump/events.sql", "tests/pg_dump/hotel.sql"] {
+        psql(url, "-f", file);
+    }
+}
+
+fn every_feature_survives(server_version: &str) {
     let folder = tempfile::tempdir().expect("a folder can be made");
     let (external, script) = (folder.path().join("external"), folder.path().join("dump.sql"));
     std::fs::create_dir(&external).expect("a folder can be made");
     let node = process::Node::start(&folder.path().join("node"), &["--external-dir", text(&external)]);
+    psql(&node.url, "-c", &format!("ALTER SYSTEM SET server_version = {server_version}"));
     let [original, returned] = ["original", "returned"].map(|name| database(&node, name));
-    for file in [LIBRARY, HARBOUR, "tests/pg_dump/events.sql", "tests/pg_dump/hotel.sql"] {
-        psql(&original, "-f", file);
-    }
+    load_every_feature(&original);
     let pg_dump = scratch_postgres::path_of("pg_dump");
     let lines = |url: &str| sorted_lines(&client(text(&pg_dump), &[url]));
     psql(&original, "-c", "BACKUP TO 'file:all'");
@@ -172,4 +191,48 @@ fn every_feature_survives_postgresql_18_and_a_backup() {
     assert_eq!(lines(&again), lines(&postgres.url));
     let probes = "TABLE stays ORDER BY 1; SELECT name, lo_get(card) FROM guests ORDER BY id; TABLE items; TABLE plans";
     assert_eq!(psql(&returned, "-c", probes), psql(&original, "-c", probes));
+    // A dump that lacks the not-null constraints would still be equal to the next one.
+    let not_null = "SELECT table_schema, table_name, column_name FROM information_schema.columns JOIN pg_tables
+                    ON (table_schema, table_name) = (schemaname, tablename)
+                    WHERE is_nullable = 'NO' AND table_schema !~ '^(pg_|information_schema)'";
+    let of_postgres = sorted_lines(&psql(&postgres.url, "-c", not_null));
+    let of_cairn = sorted_lines(&psql(&original, "-c", not_null));
+    assert!(!of_cairn.is_empty() && of_cairn.iter().all(|column| of_postgres.contains(column)), "{of_postgres:#?}");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 18 in CAIRN_POSTGRES_BIN; scripts/test-long runs it"]
+fn psql_and_pg_dumpall_18_read_the_catalogs_of_version_18() {
+    let (_folder, node) = process::temporary_node(&[]);
+    psql(&node.url, "-c", "ALTER ROLE root SET server_version = 18");
+    let url = database(&node, "described");
+    load_every_feature(&url);
+    let objects = "SET client_min_messages = error; CREATE PUBLICATION of_guests FOR TABLE guests;
+        CREATE SUBSCRIPTION idle CONNECTION 'host=127.0.0.1 port=1' PUBLICATION p WITH (connect = false);
+        CREATE ROLE boss CREATEROLE; CREATE ROLE crew; CREATE ROLE mate; SET ROLE boss; GRANT crew TO mate WITH SET FALSE";
+    psql(&url, "-c", objects);
+
+    let program = scratch_postgres::path_of("psql");
+    let with_patterns = ["d+ public.*", "d+ pg_class", "d+ pg_stat_io", "dconfig *"];
+    for command in DESCRIBE_COMMANDS.split(' ').chain(with_patterns) {
+        client(text(&program), &["-Xq", "-d", &url, "-c", &format!("\\{command}")]);
+    }
+    let dump = client(text(&scratch_postgres::path_of("pg_dumpall")), &["-d", &node.url]);
+    assert!(dump.contains("GRANT crew TO mate WITH INHERIT TRUE, SET FALSE GRANTED BY root"), "{dump}");
+    assert!(dump.contains("CREATE SUBSCRIPTION idle") && !dump.contains("server_version"), "{dump}");
+}
+
+#[test]
+fn a_connection_chooses_the_version_that_its_pg_dump_knows() {
+    let (_folder, node) = process::temporary_node(&[]);
+    let url = database(&node, "newer");
+    psql(&url, "-c", "CREATE TABLE t (n int NOT NULL); ALTER DATABASE newer SET server_version = 18");
+    let with_version = |version: u32| format!("{url}?options=-c%20server_version%3D{version}");
+    let reported = |url: &str| psql(url, "-c", "\\echo :SERVER_VERSION_NUM");
+    assert_eq!([reported(&url), reported(&with_version(15))], ["180000\n", "150000\n"]);
+
+    let dump = client("pg_dump", &["--create", &with_version(15)]);
+    assert!(dump.contains("n integer NOT NULL") && !dump.contains("server_version"), "{dump}");
+    let refused = Command::new("psql").args(["-X", "-c", "", &with_version(16)]).output().expect("psql starts");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("invalid value for parameter"), "{refused:?}");
 }

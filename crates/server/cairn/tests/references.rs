@@ -16,6 +16,7 @@ const SETTINGS: &str = "
          LATERAL (SELECT nullif(boot_val, '') || coalesce(' ' || unit, '') AS initial,
                          CASE WHEN context = 'user' THEN 'any role' WHEN context = 'superuser' THEN 'superuser'
                               WHEN name LIKE '%.%' OR name = 'max_prepared_transactions' THEN 'ALTER SYSTEM'
+                              WHEN name = 'server_version' THEN 'a default, or the connection'
                               ELSE 'read-only' END AS set_by) shown
     WHERE short_desc NOT LIKE 'Accepted for compatibility%' ORDER BY lower(name) COLLATE \"C\"";
 
