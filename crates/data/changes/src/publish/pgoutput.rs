@@ -19,7 +19,7 @@ use super::route::{Route, SentColumn};
 use crate::Lsn;
 use crate::stream::{Selection, TextStyle, Truncated};
 
-const VERSION_MAX: u32 = 3;
+const VERSION_MAX: u32 = 4;
 
 /// Types from this OID on differ between servers, so their names are sent.
 const FIRST_UNSTABLE_OID: u32 = 10_000;
@@ -96,7 +96,10 @@ impl PgOutput {
                 "binary" => is_binary = is_on()?,
                 "messages" => sends_messages = is_on()?,
                 // These options are accepted and ignored, because transactions are sent only after their commit.
+                "streaming" if text.eq_ignore_ascii_case("parallel") => {}
                 "streaming" | "two_phase" => is_on().map(drop)?,
+                "origin" if text.eq_ignore_ascii_case("any") => {}
+                "origin" => return Err(SqlError::not_supported(format!("pgoutput with origin = {text}"))),
                 _ => return Err(invalid(&format!("unrecognized pgoutput option: {name}"))),
             }
         }

@@ -1,9 +1,10 @@
 //! The functions of logical replication.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
-use catalog::Published;
+use catalog::ServerVersion;
 use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
 use changes::{Lsn, TextStyle};
 use env::BoxFuture;
@@ -13,11 +14,12 @@ use executor::change_notes::{self, Kind, LogicalMessage};
 use futures::FutureExt;
 use gateway::Effect;
 use keyspace::Timestamp;
-use session_functions::{Argument, Call, Entry, Table, Waiting, bind_arguments, void, waiting};
+use session_functions::{Argument, Call, Entry, Table, Waiting, bind_arguments, records, void, waiting};
 use sqlstate::{SqlError, SqlResult};
 use system_views::listed_columns_and_filter;
+use system_views::row::{Int2Vector, ToDatum};
 use txn::{Isolation, TxnOptions};
-use types::{ArrayValue, Datum, EvalContext, FunctionId, SqlType};
+use types::{ArrayValue, Datum, EvalContext, FunctionId, Oid, Row, SqlType};
 
 use super::{SessionContext, StatementContext};
 
@@ -26,7 +28,14 @@ const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
     waiting!("pg_logical_slot_peek_changes", |call| changes(call, Format::Text, false).await),
     waiting!("pg_logical_slot_get_binary_changes", |call| changes(call, Format::Binary, true).await),
     waiting!("pg_logical_slot_peek_binary_changes", |call| changes(call, Format::Binary, false).await),
-    waiting!("pg_get_publication_tables", |call; name: &str| publication_tables(call.session, name)),
+    waiting!("pg_get_publication_tables", |call; name: &str| {
+        records(publication_tables(call.session, &[name])?.into_iter().map(|row| row[1..].to_vec()))
+    }),
+    waiting!("tables_of_publications", |call; names: &ArrayValue| {
+        let names = names.elements.iter().filter(|name| !name.is_null());
+        let names = names.map(Argument::read).collect::<SqlResult<Vec<&str>>>()?;
+        records(publication_tables(call.session, &names)?)
+    }),
     waiting!("pg_current_wal_lsn" | "pg_current_wal_insert_lsn" | "pg_current_wal_flush_lsn", |call| {
         Lsn::after(call.session.server().config.txn.timestamp().await?.at).to_datum()
     }),
@@ -50,6 +59,7 @@ const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
         emit_message(call.session, call.ctx, is_transactional, prefix, content).await
     }),
     waiting!("pg_current_snapshot", |call| current_snapshot(call.session, call.ctx, call.function.result.into()).await),
+    waiting!("pg_ls_replslotdir", |call; name: &str| slot_files(call.session, name).await),
     waiting!("pg_control_system", |call| control_system(call.session).await),
 ];
 
@@ -139,16 +149,29 @@ pub fn text_style(cx: &StatementContext) -> TextStyle {
     TextStyle { settings: active.eval.clone(), encoding: active.client_encoding }
 }
 
-fn publication_tables(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
-    let catalog = cx.catalog();
-    let publication = catalog.require_publication(cx.state().database.oid, name)?;
-    let row = |published: Published<'_>| {
+fn publication_tables(cx: &StatementContext, names: &[&str]) -> SqlResult<Vec<Row>> {
+    let (catalog, mut found) = (cx.catalog(), Vec::new());
+    for name in names {
+        let publication = catalog.require_publication(cx.state().database.oid, name)?;
+        found.extend(catalog.published_tables(publication).into_iter().map(|published| (publication, published)));
+    }
+    // If one publication has a partition and another its ancestor, the rows are sent only as the ancestor's.
+    let partitioned = found.iter().map(|(_, published)| published.table).filter(|table| !table.stores_rows());
+    let roots: BTreeSet<Oid> = partitioned.map(|table| table.oid).collect();
+    found.retain(|(_, published)| catalog.ancestors(published.table).iter().all(|it| !roots.contains(&it.oid)));
+    // From version 18 on, a subscriber would take NULL to include the generated columns.
+    let lists_all_columns = cx.state().active().server_version >= ServerVersion::V18;
+    let rows = found.into_iter().map(|(publication, published)| {
         let entry = publication.entry(published.table.oid);
-        let [columns, filter] =
+        let [mut columns, filter] =
             entry.map_or([Datum::Null, Datum::Null], |entry| listed_columns_and_filter(published.table, entry));
-        Datum::tuple([Datum::Oid(published.table.oid.0), columns, published.filter.map_or(Datum::Null, |_| filter)])
-    };
-    Ok(Datum::array(SqlType::RECORD, catalog.published_tables(publication).into_iter().map(row).collect()))
+        if lists_all_columns {
+            columns = ToDatum::to_datum(Int2Vector(published.sent_columns().map(|column| column.attnum).collect()));
+        }
+        let filter = published.filter.map_or(Datum::Null, |_| filter);
+        vec![Datum::Oid(publication.oid.0), Datum::Oid(published.table.oid.0), columns, filter]
+    });
+    Ok(rows.collect())
 }
 
 /// A transactional message gets its LSN at the commit, so the result is only a position before that.
@@ -185,6 +208,15 @@ async fn current_snapshot(cx: &StatementContext, ctx: &Context, ty: SqlType) -> 
     }
     let text = last.0.lock().1.clone();
     Datum::parse(&text, ty, &EvalContext::detached())
+}
+
+/// A slot is stored in the cluster, and has no files.
+async fn slot_files(cx: &StatementContext, name: &str) -> SqlResult<Datum> {
+    let (slots, _) = changes::publish::list(&cx.server().job_service()?.changes).await?;
+    if !slots.iter().any(|slot| slot.name == name) {
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("replication slot \"{name}\" does not exist")));
+    }
+    Ok(session_functions::records([]))
 }
 
 async fn control_system(cx: &StatementContext) -> SqlResult<Datum> {
