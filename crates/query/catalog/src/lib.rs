@@ -16,10 +16,12 @@ pub mod builtin;
 mod deparse;
 mod descriptor;
 mod format;
+pub mod generated_name;
 mod initial;
 pub mod locale;
 mod lsn;
 pub mod quote;
+mod server_version;
 mod snapshot;
 pub mod sql_json;
 mod system_column;
@@ -34,10 +36,11 @@ pub use deparse::{Deparser, action_keywords};
 pub use descriptor::*;
 pub use initial::{public_schema, public_schema_acl, superuser};
 pub use lsn::Lsn;
+pub use server_version::ServerVersion;
 pub use snapshot::{
     Catalog, CatalogDefinitions, CatalogReads, ColocationGroup, DescriptorSet, KeyLimits, LeadingColumn, Mark,
-    NameMatch, Named, Principal, Protection, Published, RequiredColumns, Requirement, RoleUse, RowTracer, SearchPath,
-    ValueEncoding, check_job_count, check_other_nodes, converts_to_json,
+    NameMatch, Named, NotNull, Principal, Protection, Published, RequiredColumns, Requirement, RoleUse, RowTracer,
+    SearchPath, ValueEncoding, check_job_count, check_other_nodes, converts_to_json,
 };
 pub use system_column::SystemColumn;
 pub use table_use::{TableUse, TableUses};

@@ -4,6 +4,7 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, builtin};
+use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     AlterRole, CreateRole, DropObjects, MembershipOptions, Name, RoleChange, RoleName, RoleOption, SetVariable,
@@ -111,7 +112,21 @@ fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<Str
             .notice(sqlstate::SUCCESSFUL_COMPLETION, "empty string is not a valid password, clearing password");
         return Ok(None);
     }
-    (editor.cx.hash_password)(password).map(Some)
+    let stored = (editor.cx.hash_password)(password);
+    if is_md5(&stored) {
+        if editor.cx.txn.cluster_version() < V9 {
+            return Err(SqlError::needs_cluster_version("an MD5 password hash", V9));
+        }
+        // Only version 18 has the setting.
+        if editor.cx.settings.current_setting("md5_password_warnings").is_ok_and(|value| value == "on") {
+            editor.notices().warning(sqlstate::DEPRECATED_FEATURE, "setting an MD5-encrypted password");
+        }
+    }
+    Ok(Some(stored))
+}
+
+fn is_md5(stored: &str) -> bool {
+    stored.starts_with("md5")
 }
 
 /// A time as the session reads it, in a form that means the same in every session.
@@ -257,6 +272,12 @@ pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
         editor.current_role().require_superuser("rename superusers")?;
     }
     require_create_role(editor, "permission denied to rename role")?;
-    editor.save(RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) });
+    let mut role = RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) };
+    // The hash includes the name. The empty text matches no password, whereas a role without one may be trusted.
+    if let Some(hash) = role.password.as_mut().filter(|stored| is_md5(stored)) {
+        hash.clear();
+        editor.notices().notice(sqlstate::SUCCESSFUL_COMPLETION, "MD5 password cleared because of role rename");
+    }
+    editor.save(role);
     Ok(())
 }

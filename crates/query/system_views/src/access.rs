@@ -1,10 +1,10 @@
 //! ACL columns, and the catalogs of policies, default privileges and dependencies on roles.
 
 use catalog::builtin::{self, PG_CATALOG};
-use catalog::virtual_relations::{self, VirtualRelation};
+use catalog::virtual_relations::VirtualRelation;
 use catalog::{
     AclClass, AclItem, Catalog, DefaultAcl, DescriptorKind, ObjectId, PUBLIC_ROLE, PolicyDescriptor, RoleUse,
-    Securable, StoredQuery, Table,
+    Securable, ServerVersion, StoredQuery, Table,
 };
 use sqlstate::SqlResult;
 use types::{Datum, Oid, Row, SqlType};
@@ -51,6 +51,11 @@ pub fn acl_array(catalog: &Catalog, items: &[AclItem]) -> Datum {
     array(SqlType::ACLITEM, items.iter().map(text).collect())
 }
 
+/// [`acl_array`] for items that may be those of a table.
+pub fn acl_array_in(version: ServerVersion, catalog: &Catalog, items: &[AclItem]) -> Datum {
+    acl_array(catalog, &items.iter().map(|item| item.shown_in(version)).collect::<Vec<_>>())
+}
+
 /// The position of the ACL column, if the catalog has one and it is used, and the object whose OID is in the first column.
 fn acl_column(selection: &Selection<'_>) -> Option<(usize, fn(Oid) -> Securable)> {
     let (column, object): (&str, fn(Oid) -> Securable) = match selection.relation.table.name.as_str() {
@@ -85,7 +90,8 @@ pub(super) fn fill_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>, rows
             _ => object.clone().canonical() == object,
         };
         let protection = cx.catalog.protection(cx.database(), &object).filter(|_| is_own);
-        row[acl_at] = protection.and_then(|it| Some(acl_array(cx.catalog, &it.shown()?))).unwrap_or_default();
+        row[acl_at] =
+            protection.and_then(|it| Some(acl_array_in(cx.path.version, cx.catalog, &it.shown()?))).unwrap_or_default();
     }
 }
 
@@ -151,7 +157,7 @@ fn default_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> 
         AclClass::LargeObject => 'L',
                         _ => 'r',
                     },
-                    defaclacl: acl_array(cx.catalog, &entry.items),
+                    defaclacl: acl_array_in(cx.path.version, cx.catalog, &entry.items),
                 }
     };
     cx.catalog.default_acls(cx.database()).map(make).collect()
@@ -161,14 +167,19 @@ fn default_acls(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> 
 fn initial_privileges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of_builtin =
         |object: Securable, class: Oid, oid: Oid| Some((class, oid, builtin::acls::initial(&object).items?));
-    let relations =
-        virtual_relations::all().iter().map(|relation| &relation.table).filter(|table| table.schema == PG_CATALOG);
+    let relations = cx.system_relations().filter(|table| table.schema == PG_CATALOG);
     let relations =
         relations.filter_map(|table| of_builtin(Securable::Relation(table.oid), class::RELATION, table.oid));
     let public =
         cx.catalog.schema(cx.database(), "public").map(|it| (class::SCHEMA, it.oid, catalog::public_schema_acl()));
     let make = |Address { class, object, .. }: Address, kind: char, items: &[AclItem]| {
-        row! { selection; objoid: object, classoid: class, objsubid: 0_i32, privtype: kind, initprivs: acl_array(cx.catalog, items) }
+        row! { selection;
+            objoid: object,
+            classoid: class,
+            objsubid: 0_i32,
+            privtype: kind,
+            initprivs: acl_array_in(cx.path.version, cx.catalog, items),
+        }
     };
     let initial = relations.chain(of_builtin(Securable::Schema(PG_CATALOG), class::SCHEMA, PG_CATALOG)).chain(public);
     let mut rows: Vec<Row> = initial.map(|(class, oid, items)| make(Address::new(class, oid), 'i', &items)).collect();

@@ -130,6 +130,13 @@ impl Address {
         let (catalog, oid) = (deparser.catalog, self.object);
         Some(match self.class {
             class::RULE => format!("rule _RETURN on {}", Address::of_relation(view_of_rule(oid)).describe(deparser)?),
+            class::CONSTRAINT if let Some(owner) = catalog.implied_not_null(deparser.path.database, oid) => {
+                let Some(table) = catalog.table(owner.oid()) else {
+                    return Some(format!("constraint {}", catalog.user_type(owner.oid())?.implied_not_null()?.1));
+                };
+                let name = catalog.not_null_constraints(table).into_iter().find(|it| it.oid == oid)?.name;
+                format!("constraint {name} on {}", Address::of_relation(table.oid).describe(deparser)?)
+            }
             class::ROLE => format!("role {}", catalog.role_by_oid(oid)?.name),
             class::DATABASE => format!("database {}", catalog.database_by_oid(oid)?.name),
             class::TYPE => format!("type {}", deparser.registered_name(SqlType::REGTYPE, oid)?),

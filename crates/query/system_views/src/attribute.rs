@@ -26,7 +26,7 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
     for Class { table, index } in classes {
         match index {
             Some(index) => out.add_index(table, index),
-            None => out.add_table(table),
+            None => out.add_table(cx, table),
         }
     }
     out.rows
@@ -39,19 +39,22 @@ struct Attributes<'a> {
 }
 
 impl Attributes<'_> {
-    fn add_table(&mut self, table: &Table) {
+    fn add_table<'c>(&mut self, cx: &VirtualContext<'c>, table: &'c Table) {
+        let (owner, table) = (table.oid, cx.layout(table));
         let acl = |column: &ColumnDescriptor| {
             table.granted_columns().find(|(id, _)| table.attnum_of(*id) == column.attnum).map(|(_, items)| items)
         };
         for system in SystemColumn::ALL.into_iter().rev().filter(|_| table.has_system_columns()) {
             let column = ColumnDescriptor::new(system.id(), system.attnum(), system.name(), system.ty());
-            let column = ColumnDescriptor { not_null: true, statistics_target: Some(0), ..column };
-            self.add(table.oid, &column, 0, true, acl(&column));
+            let column = ColumnDescriptor { not_null: true, ..column };
+            self.add(owner, &column, 0, true, acl(&column));
         }
         for column in table.columns.iter().filter(|column| !column.hidden) {
             let parents = self.catalog.parents_with_column(table, &column.name);
             let is_local = parents == 0 || !column.inherited && table.partition_of.is_none();
-            self.add(table.oid, column, parents, is_local, acl(column));
+            let is_flagged = !column.not_null && cx.shows_not_null(table, column);
+            let flagged = is_flagged.then(|| ColumnDescriptor { not_null: true, ..column.clone() });
+            self.add(owner, flagged.as_ref().unwrap_or(column), parents, is_local, acl(column));
         }
     }
 
@@ -88,10 +91,13 @@ impl Attributes<'_> {
             attrelid: owner,
             attname: &column.name,
             atttypid: if column.dropped { Oid(0) } else { ty.oid },
-            attstattarget: if column.dropped { 0 } else { column.statistics_target.unwrap_or(-1) },
+            attstattarget: match column.dropped || column.attnum < 0 {
+                true => self.selection.statistics_target(None, 0),
+                false => self.selection.statistics_target(column.statistics_target, -1),
+            },
             attlen: layout.len,
             attnum: column.attnum,
-            attndims: column.dimensions.unwrap_or(is_array.into()),
+            attndims: self.selection.narrowed(column.dimensions.unwrap_or(is_array.into())),
             attcacheoff: -1,
             atttypmod: ty.typmod,
             attbyval: layout.by_value,
@@ -113,7 +119,7 @@ impl Attributes<'_> {
             attgenerated: if column.is_virtual { 'v' } else if column.generated.is_some() { 's' } else { '\0' },
             attisdropped: column.dropped,
             attislocal: is_local,
-            attinhcount: parents as i32,
+            attinhcount: self.selection.narrowed(parents as i32),
             attcollation: column.collation.unwrap_or_else(|| type_collation(self.catalog, ty)),
             attacl: acl.map(|items| acl_array(self.catalog, items)),
             attoptions: Some(options.collect::<Vec<_>>()).filter(|options| !options.is_empty()),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catalog::{
-    IndexDescriptor, NameMatch, Named, RoutineDescriptor, SchemaDescriptor, Table, TypeDescriptor, builtin,
+    IndexDescriptor, NameMatch, Named, NotNull, RoutineDescriptor, SchemaDescriptor, Table, TypeDescriptor, builtin,
     virtual_relations,
 };
 use types::Oid;
@@ -91,7 +91,8 @@ impl<'a> VirtualContext<'a> {
     /// The relation or index with this OID, even if the whole view does not list it.
     pub(crate) fn class(&self, oid: Oid) -> Option<Class<'a>> {
         let of_index = || self.catalog.index(oid).map(|(table, index)| Class { table, index: Some(index) });
-        self.catalog.table(oid).map(|table| Class { table, index: None }).or_else(of_index)
+        let is_relation = builtin::listed_oid(oid) == oid && builtin::exists_in(self.path.version, oid);
+        self.catalog.table(oid).filter(|_| is_relation).map(|table| Class { table, index: None }).or_else(of_index)
     }
 
     /// The user relations whose OID is selected in `column`.
@@ -118,13 +119,12 @@ impl<'a> VirtualContext<'a> {
             }
             (Some(schemas), Some(_)) if self.are_few(schemas) => self.classes_in(schemas),
             (_, Some(name)) => {
-                let system = virtual_relations::all().iter().map(|relation| &relation.table);
                 let own = self.found_by_name(name, |it| self.catalog.relations_by_name(self.database(), it));
                 let is_selected = |table: &&Table| match &schemas {
                     Some(schemas) => schemas.binary_search(&table.schema).is_ok(),
                     None => self.is_listed(table.schema),
                 };
-                let system = system.filter(|table| name.admits_text(&table.name));
+                let system = self.system_relations().filter(|table| name.admits_text(&table.name));
                 system.chain(own).filter(is_selected).flat_map(Class::with_indexes).collect()
             }
         };
@@ -196,6 +196,24 @@ impl<'a> VirtualContext<'a> {
         let mut found = self.found_by_name(name, |it| self.catalog.relations_by_constraint_name(self.database(), it));
         found.retain(|table| schemas.as_ref().is_none_or(|schemas| schemas.binary_search(&table.schema).is_ok()));
         found
+    }
+
+    /// Like [`VirtualContext::constrained_relations`], also for implied not-null constraints, whose names no index has.
+    pub(crate) fn relations_with_not_null(&self, schema: Option<&Filter>, name: Option<&Filter>) -> Vec<&'a Table> {
+        let is_stored = |names: &[Arc<str>]| !names.iter().any(|name| NotNull::may_be_generated(name));
+        let Some(name) = name.filter(|name| name.texts().is_some_and(is_stored)) else {
+            return self.owners(schema, None);
+        };
+        if schema.is_some_and(|filter| self.are_few(&self.selected_schemas(filter))) {
+            return self.owners(schema, None);
+        }
+        // A descendant in any schema may inherit a stored name.
+        let tables = self.constrained_relations(None, Some(name)).into_iter();
+        let passes_on =
+            |table: &Table| table.checks.iter().any(|check| check.not_null && name.admits_text(&check.name));
+        let heirs =
+            |table: &'a Table| if passes_on(table) { self.catalog.with_descendants(table) } else { vec![table] };
+        in_oid_order(tables.flat_map(heirs))
     }
 
     /// A table, followed by those whose foreign keys reference it.

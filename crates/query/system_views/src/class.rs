@@ -2,8 +2,8 @@
 
 use std::cell::LazyCell;
 
-use catalog::virtual_relations;
 use catalog::{IndexDescriptor, Persistence, RelationKind, SchemaDescriptor, Table, TableDescriptor};
+use catalog::{builtin, virtual_relations};
 use types::{Oid, Row, SqlType};
 
 use crate::candidates::{Class, sort_as_in_view};
@@ -18,7 +18,7 @@ const HEAP: Oid = Oid(2);
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let (schema, name) = (selection.filter("relnamespace"), selection.filter("relname"));
     let of_row_types = || {
-        let relation = |ty: &Oid| SqlType::from(*ty).user_id().map(|id| id.object);
+        let relation = |ty: &Oid| SqlType::from(*ty).user_id().map(|id| builtin::listed_oid(id.object));
         Some(sorted(selection.valid_oids("reltype")?.iter().filter_map(relation).collect()))
     };
     let classes = match selection.oids("oid").map(<[Oid]>::to_vec).or_else(of_row_types) {
@@ -93,15 +93,15 @@ fn relation_options(cx: &VirtualContext<'_>, table: &TableDescriptor) -> Option<
     if relkind(table) == 'p' { None } else { option_list(&options) }
 }
 
-fn relation(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescriptor) -> Row {
-    let kind = relkind(table);
+fn relation(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table) -> Row {
+    let (kind, layout) = (relkind(table), builtin::layout_in(cx.path.version, table));
     let builtin = virtual_relations::by_oid(table.oid);
     let size = LazyCell::new(|| statistics::size(cx, table).unwrap_or(if kind == 'S' { (1, 1.0) } else { (0, -1.0) }));
     row! { selection;
         oid: table.oid,
         relname: &table.name,
         relnamespace: table.schema,
-        reltype: table.row_type().unwrap_or_default(),
+        reltype: layout.row_type().unwrap_or_default(),
         reloftype: Oid(0),
         relowner: table.owner,
         relam: if matches!(kind, 'r' | 'm') { HEAP } else { Oid(0) },
@@ -110,13 +110,14 @@ fn relation(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDes
         relpages: size.0,
         reltuples: size.1,
         relallvisible: 0,
+        relallfrozen: 0,
         reltoastrelid: Oid(0),
         relhasindex: table.named_indexes().next().is_some(),
         relisshared: builtin.is_some_and(|relation| relation.is_shared),
         relpersistence: persistence(table),
         relkind: kind,
-        relnatts: table.columns.iter().filter(|column| !column.hidden).count() as i16,
-        relchecks: table.listed_checks().count() as i16,
+        relnatts: layout.columns.iter().filter(|column| !column.hidden).count() as i16,
+        relchecks: table.listed_checks().filter(|check| !(check.not_null && cx.is_version_18())).count() as i16,
         relhasrules: matches!(kind, 'v' | 'm'),
         relhastriggers: has_triggers(table),
         relhassubclass: has_partitions(table) || table.had_children,
@@ -147,6 +148,7 @@ fn index(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescri
         relpages: 1,
         reltuples: statistics::size(cx, table).map_or(0.0, |(_, rows)| rows),
         relallvisible: 0,
+        relallfrozen: 0,
         reltoastrelid: Oid(0),
         relhasindex: false,
         relisshared: false,

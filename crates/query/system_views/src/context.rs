@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use catalog::builtin::CAIRN;
+use catalog::virtual_relations::VirtualRelation;
 use catalog::{
-    Catalog, DatabaseDescriptor, Deparser, RoutineDescriptor, SchemaDescriptor, SearchPath, SequenceDescriptor, Table,
-    TableDescriptor, TypeDescriptor, builtin, virtual_relations,
+    Catalog, ColumnDescriptor, DatabaseDescriptor, Deparser, RoutineDescriptor, SchemaDescriptor, SearchPath,
+    SequenceDescriptor, ServerVersion, Table, TableDescriptor, TypeDescriptor, builtin, virtual_relations,
 };
 use env::BoxFuture;
 use planner::statistics::TableStatistics;
@@ -28,6 +29,27 @@ pub struct VirtualContext<'a> {
 impl<'a> VirtualContext<'a> {
     pub fn database(&self) -> Oid {
         self.path.database
+    }
+
+    /// True if the session's `server_version` is 18. That decides which rows a view has, but not its layout.
+    pub(crate) fn is_version_18(&self) -> bool {
+        self.path.version >= ServerVersion::V18
+    }
+
+    /// The descriptor with the columns that the session sees in a relation.
+    pub(crate) fn layout(&self, table: &'a Table) -> &'a Table {
+        builtin::layout_in(self.path.version, table)
+    }
+
+    /// Version 18 also counts a constraint that is NOT VALID or NO INHERIT.
+    pub(crate) fn shows_not_null(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> bool {
+        column.not_null || self.is_version_18() && table.stored_not_null(column).is_some()
+    }
+
+    /// The system relations of the session's version.
+    pub(crate) fn system_relations(&self) -> impl Iterator<Item = &'a Table> + use<'a> {
+        let (version, all): (_, &'a [VirtualRelation]) = (self.path.version, virtual_relations::all());
+        all.iter().filter(move |relation| relation.since <= version).map(|relation| &relation.table)
     }
 
     pub(crate) fn database_descriptor(&self) -> Option<&'a DatabaseDescriptor> {
@@ -61,7 +83,9 @@ impl<'a> VirtualContext<'a> {
     }
 
     pub(crate) fn relations_in(&self, schema: Oid) -> Vec<&'a Table> {
-        self.unshadowed(self.catalog.relations_in(schema))
+        let mut relations = self.catalog.relations_in(schema);
+        relations.retain(|table| builtin::exists_in(self.path.version, table.oid));
+        self.unshadowed(relations)
     }
 
     /// Keeps one relation for each name: the one to which the name resolves.
@@ -72,7 +96,7 @@ impl<'a> VirtualContext<'a> {
 
     /// The listed system relations, and the user relations of this database.
     pub(crate) fn all_relations(&self) -> impl Iterator<Item = &'a Table> {
-        let (system, cx) = (virtual_relations::all().iter().map(|relation| &relation.table), *self);
+        let (system, cx) = (self.system_relations(), *self);
         system.filter(move |table| cx.is_listed(table.schema)).chain(self.own_relations())
     }
 

@@ -32,7 +32,10 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
     edges.extend(user_types.flat_map(|ty| {
         let multirange = ty.multirange().map(|(oid, _)| oid);
         let of_range = multirange.map(|oid| (Address::new(class::TYPE, oid), Address::new(class::TYPE, ty.oid), 'i'));
-        [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range)
+        let not_null = ty.implied_not_null().filter(|_| cx.is_version_18());
+        let of_domain =
+            not_null.map(|(oid, _)| (Address::new(class::CONSTRAINT, oid), Address::new(class::TYPE, ty.oid), 'a'));
+        [ty.oid].into_iter().chain(multirange).filter_map(array_edge).chain(of_range).chain(of_domain)
     }));
     if selection.admits_letter("deptype", 'e')
         && selection.oids("objid").is_none_or(|oids| oids.iter().any(|oid| is_built_in(*oid)))
@@ -68,7 +71,9 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
 fn graph_edges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Edge> {
     let catalog = cx.catalog;
     let objects = |oids: Vec<Oid>| -> Option<Vec<(Oid, ObjectId)>> {
-        let find = |oid: Oid| Some((oid, catalog.object(oid).or_else(|| catalog.object(view_of_rule(oid)))?));
+        let derived =
+            |oid: Oid| catalog.implied_not_null(cx.database(), oid).or_else(|| catalog.object(view_of_rule(oid)));
+        let find = |oid: Oid| Some((oid, catalog.object(oid).or_else(|| derived(oid))?));
         if oids.len() <= LOOKUPS_MAX { oids.into_iter().map(find).collect() } else { None }
     };
     // Built-in objects depend only on extensions.
@@ -137,6 +142,9 @@ fn listed_edges(cx: &VirtualContext<'_>, mut stored: Vec<Dependency>, relations:
     let mut edges: Vec<Edge> = stored.into_iter().filter_map(|edge| translate(catalog, edge)).collect();
     edges.extend(relations.iter().filter_map(|table| on_colocation_target(catalog, table)));
     edges.extend(relations.iter().flat_map(|table| implied_by(table)));
+    if cx.is_version_18() {
+        edges.extend(relations.iter().flat_map(|table| on_not_null_columns(table)));
+    }
     edges
 }
 
@@ -216,6 +224,14 @@ fn implied_by(table: &TableDescriptor) -> Vec<Edge> {
         (ty, _) => (ty, relation, 'i'),
     });
     [rule('i'), rule('n'), row_type, table.row_type().and_then(array_edge)].into_iter().flatten().collect()
+}
+
+/// The edges from the implied not-null constraints of a table.
+fn on_not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = Edge> {
+    table.visible_columns().filter_map(move |column| {
+        let referenced = Address { column: column.attnum.into(), ..Address::of_relation(table.oid) };
+        Some((Address::new(class::CONSTRAINT, table.implied_not_null(column)?), referenced, 'a'))
+    })
 }
 
 /// The edge that makes `pg_dump` create a table after the one that its `colocate_with` names. It does not restrict DROP.

@@ -20,7 +20,7 @@ pub(super) fn objects(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
             stxname: &object.name,
             stxnamespace: object.schema,
             stxowner: object.owner,
-            stxstattarget: object.target.unwrap_or(-1),
+            stxstattarget: selection.statistics_target(object.target, -1),
             stxkeys: Int2Vector(attnums(object, table)),
             stxkind: kinds(object),
             stxexprs: (!object.expressions.is_empty()).then_some(NodeTree::StatisticsKeys(object.oid)),

@@ -16,6 +16,7 @@ const TABLESPACE: &str = include_str!("../data/tablespace.tsv");
 
 /// These list objects, activities and statistics that Cairn does not have.
 const EMPTY: &[&str] = &[
+    "pg_aios",
     "pg_conversion",
     "pg_file_settings",
     "pg_foreign_data_wrapper",
@@ -29,6 +30,7 @@ const EMPTY: &[&str] = &[
     "pg_seclabel",
     "pg_seclabels",
     "pg_shseclabel",
+    "pg_stat_io",
     "pg_stat_progress_analyze",
     "pg_stat_progress_basebackup",
     "pg_stat_progress_cluster",

@@ -32,9 +32,9 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &TableDescript
         indisexclusion: !index.exclusion.is_empty(),
         indimmediate: !index.deferrable,
         indisclustered: index.clustered,
-        indisvalid: is_valid(cx, table, index),
+        indisvalid: is_valid(cx, table, index) && !index.marked_invalid,
         indcheckxmin: index.state == IndexState::Newer,
-        indisready: true,
+        indisready: !index.marked_unready,
         indislive: true,
         indisreplident: table.replica_index == Some(index.oid),
         indkey: Int2Vector(columns.map(|id| table.column(id).map_or(0, |column| column.attnum)).collect()),
@@ -66,7 +66,8 @@ impl Key<'_> {
         let of_expression =
             || self.expression.map(StoredExpr::ty).filter(|ty| ty.is_collatable()).map(|ty| ty.collation.oid());
         let of_column = || self.table.column(self.part.column).map(|column| column.collation_oid());
-        self.part.collation.or_else(of_expression).or_else(of_column).unwrap_or_default()
+        let of_part = self.part.collation.map(|id| types::Collation::from_oid(id).oid());
+        of_part.or_else(of_expression).or_else(of_column).unwrap_or_default()
     }
 
     /// The type of the index entries, if the operator class has one of its own.

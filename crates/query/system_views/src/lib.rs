@@ -49,7 +49,7 @@ use types::{Oid, Row};
 
 use self::visibility::Viewer;
 
-pub use access::acl_array;
+pub use access::{acl_array, acl_array_in};
 pub use address::{Address, class as address_class};
 pub use context::{ViewHost, VirtualContext};
 pub use description::{description, shared_description};

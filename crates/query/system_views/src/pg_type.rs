@@ -40,14 +40,15 @@ fn user_type_oids(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Oid
         return elements.iter().copied().filter_map(array_of).collect();
     }
     if let Some(relations) = selection.valid_oids("typrelid") {
-        return relations.iter().filter_map(|oid| cx.catalog.table(*oid)?.row_type()).collect();
+        return relations.iter().filter_map(|oid| cx.layout(cx.catalog.table(*oid)?).row_type()).collect();
     }
     let name = selection.filter("typname").and_then(with_element_names);
     let mut oids = Vec::new();
     // The array of a row type is a base type.
     if selection.admits_letter("typtype", 'c') || selection.admits_letter("typtype", 'b') {
         let classes = cx.classes(selection.filter("typnamespace"), name.as_ref());
-        oids.extend(classes.iter().filter(|class| class.index.is_none()).filter_map(|class| class.table.row_type()));
+        let tables = classes.iter().filter(|class| class.index.is_none()).map(|class| cx.layout(class.table));
+        oids.extend(tables.filter_map(|table| table.row_type()));
     }
     for ty in cx.types_named(name.as_ref()) {
         if [ty.schema, ty.multirange_schema()].into_iter().any(|schema| selection.admits_oid("typnamespace", schema)) {
@@ -167,6 +168,9 @@ fn kind_of(ty: SqlType) -> (char, &'static str) {
 fn user_type(cx: &VirtualContext<'_>, selection: &Selection<'_>, ty: SqlType) -> Option<Row> {
     let (id, catalog) = (ty.user_id()?, cx.catalog);
     let (schema, name) = catalog.type_identity(cx.database(), ty.oid).filter(|(schema, _)| cx.has_schema(*schema))?;
+    if !catalog::builtin::exists_in(cx.path.version, id.object) {
+        return None;
+    }
     let is_shell = catalog.is_shell(ty.element().unwrap_or(ty).oid);
     let (kind, prefix) = if is_shell { ('p', "shell") } else { kind_of(ty) };
     if is_shell && id.is_array || !selection.admits_letter("typtype", kind) || !selection.admits_text("typname", &name)
@@ -197,7 +201,7 @@ fn user_type(cx: &VirtualContext<'_>, selection: &Selection<'_>, ty: SqlType) ->
         typispreferred: false,
         typisdefined: !is_shell,
         typdelim: catalog.base_type(ty.element().unwrap_or(ty)).entry().map_or(',', |entry| entry.delimiter),
-        typrelid: if ty.is_composite() { id.object } else { Oid(0) },
+        typrelid: if ty.is_composite() { catalog::builtin::listed_oid(id.object) } else { Oid(0) },
         typsubscript: support(prefix, "subscript_handler"),
         typelem: ty.element().map_or(Oid(0), |element| element.oid),
         typarray: ty.array().filter(|_| !is_shell).map_or(Oid(0), |array| array.oid),
@@ -250,7 +254,8 @@ pub(super) fn ranges(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
     };
     let of_user = |ty: &TypeDescriptor| {
         let TypeDefinition::Range(range) = &ty.kind else { return None };
-        let collation = range.collation.unwrap_or_else(|| type_collation(cx.catalog, range.subtype.into()));
+        let collation = range.collation.map(|id| types::Collation::from_oid(id).oid());
+        let collation = collation.unwrap_or_else(|| type_collation(cx.catalog, range.subtype.into()));
         let class = OperatorClass::default_for(IndexMethod::BTree, cx.catalog.base_type(range.subtype.into()))?.oid;
         Some([
             ty.oid,

@@ -36,6 +36,7 @@ fn publication(selection: &Selection<'_>, publication: &PublicationDescriptor) -
         pubdelete: publishes(PublishedAction::Delete),
         pubtruncate: publishes(PublishedAction::Truncate),
         pubviaroot: publication.via_root,
+        pubgencols: 'n',
     }
 }
 

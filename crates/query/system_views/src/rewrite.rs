@@ -37,7 +37,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
     let of_rules = || Some(selection.oids("oid")?.iter().copied().map(view_of_rule).collect());
     let relations: Vec<&Table> = match selection.oids("ev_class").map(<[Oid]>::to_vec).or_else(of_rules) {
         Some(oids) => {
-            oids.into_iter().filter_map(|oid| cx.catalog.table(oid)).filter(|it| cx.has_schema(it.schema)).collect()
+            let classes = oids.into_iter().filter_map(|oid| cx.class(oid)).filter(|class| class.index.is_none());
+            classes.map(|class| class.table).filter(|it| cx.has_schema(it.schema)).collect()
         }
         None => cx.all_relations().collect(),
     };

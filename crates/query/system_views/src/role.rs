@@ -1,6 +1,6 @@
 //! `pg_authid`, `pg_roles` and the other catalogs of roles.
 
-use catalog::RoleDescriptor;
+use catalog::{Membership, RoleDescriptor, builtin};
 use types::{Datum, EvalContext, Oid, Row, SqlType};
 
 use crate::VirtualContext;
@@ -41,7 +41,7 @@ pub(super) fn authid(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
             rolreplication: role.replication,
             rolbypassrls: role.bypass_rls,
             rolconnlimit: role.connection_limit,
-            rolpassword: role.password.as_ref(),
+            rolpassword: role.password.as_ref().filter(|stored| !stored.is_empty()),
             rolvaliduntil: valid_until(role),
         }
     };
@@ -95,7 +95,7 @@ pub(super) fn shadow(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
             usesuper: role.superuser,
             userepl: role.replication,
             usebypassrls: role.bypass_rls,
-            passwd: role.password.as_ref(),
+            passwd: role.password.as_ref().filter(|stored| !stored.is_empty()),
             valuntil: valid_until(role),
             useconfig: config(&role.settings),
         }
@@ -116,13 +116,26 @@ pub(super) fn groups(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
     found(cx, selection, "grosysid", "groname").into_iter().filter(|role| !role.login).map(make).collect()
 }
 
+/// From version 16 on, `pg_dumpall` fails unless each grantor has the admin option, by a chain of grants that begins with the
+/// bootstrap superuser. That role therefore stands for any grantor that does not have the option at first hand.
+fn shown_grantor(cx: &VirtualContext<'_>, membership: &Membership) -> Oid {
+    let admin_grantor = |member: Oid| {
+        let mut memberships = cx.catalog.role_by_oid(member)?.member_of.iter();
+        Some(memberships.find(|it| it.role == membership.role && it.admin)?.grantor)
+    };
+    let has_option = || admin_grantor(membership.grantor).is_some_and(|above| admin_grantor(above).is_none());
+    if !cx.is_version_18() || has_option() { membership.grantor } else { builtin::ROOT }
+}
+
 pub(super) fn members(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let of = |role: &RoleDescriptor| {
-        let make = |membership: &catalog::Membership| {
+        let make = |membership: &Membership| {
             row! { selection;
+                // A membership has no stored OID.
+                oid: Oid(0x8000_0000 | role.oid.0.wrapping_mul(65_599).wrapping_add(membership.role.0)),
                 roleid: membership.role,
                 member: role.oid,
-                grantor: membership.grantor,
+                grantor: shown_grantor(cx, membership),
                 admin_option: membership.admin,
                 inherit_option: membership.is_inherited_by(role),
                 set_option: !membership.forbids_set,

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-use catalog::Map;
 use catalog::virtual_relations::VirtualRelation;
+use catalog::{Map, ServerVersion};
 use env::sync::RwLock;
 use hashbrown::HashMap;
 use types::modules::inet::Inet;
@@ -80,24 +80,21 @@ pub fn inet(host: IpAddr) -> Datum {
     Datum::custom(Inet { address, width, prefix: width, is_cidr: false })
 }
 
-/// The positions of these columns in a relation's row.
-pub(super) fn positions(relation: &VirtualRelation, names: &[&str]) -> Vec<usize> {
-    let table = &relation.table;
-    let position = |name: &&str| {
-        let name = name.strip_prefix("r#").unwrap_or(name);
-        let position = table.columns.iter().position(|column| column.name == name);
-        position.unwrap_or_else(|| panic!("{} has no column {name}", table.name))
-    };
-    names.iter().map(position).collect()
+/// The position of a column in a relation's row. `None` if only a later layout has it.
+pub(super) fn position_in_layout(relation: &VirtualRelation, name: &str) -> Option<usize> {
+    let name = name.strip_prefix("r#").unwrap_or(name);
+    let newest = &relation.layout_in(ServerVersion::V18).table;
+    assert!(newest.column_named(name).is_some(), "{} has no column {name}", newest.name);
+    relation.table.columns.iter().position(|column| column.name == name)
 }
 
 /// A row of a virtual relation: the named columns, NULL in all others. The first argument is the relation, or a [`Selection`]
 /// of it. The expressions of the columns that a selection does not use are not evaluated, so they must not decide whether the
-/// row exists.
+/// row exists. Columns that only a later layout has are skipped.
 #[macro_export]
 macro_rules! virtual_row {
     ($shape:expr; $($name:ident: $value:expr),* $(,)?) => {{
-        static POSITIONS: $crate::row::Positions = $crate::row::Positions::new();
+        static POSITIONS: $crate::row::Positions = [std::sync::OnceLock::new(), std::sync::OnceLock::new()];
         let mut builder = $crate::row::RowBuilder::new($shape, &POSITIONS, &[$(stringify!($name)),*]);
         $(if let Some(column) = builder.next_column() {
             *column = $crate::row::ToDatum::to_datum($value);
@@ -135,28 +132,29 @@ impl Shape for Selection<'_> {
     }
 }
 
-/// The relation of one use of [`row!`], and the positions of the columns that it names.
+/// The relation of one use of [`row!`], and the positions of the columns that it names, for each layout.
 #[doc(hidden)]
-pub type Positions = OnceLock<(Oid, Vec<usize>)>;
+pub type Positions = [OnceLock<(Oid, Vec<Option<usize>>)>; 2];
 
 #[doc(hidden)]
 pub struct RowBuilder<'a, S> {
     shape: &'a S,
-    positions: std::slice::Iter<'static, usize>,
+    positions: std::slice::Iter<'static, Option<usize>>,
     row: Row,
 }
 
 impl<'a, S: Shape> RowBuilder<'a, S> {
     pub fn new(shape: &'a S, known: &'static Positions, names: &[&str]) -> RowBuilder<'a, S> {
         let relation = shape.relation();
-        let (of, found) = known.get_or_init(|| (relation.table.oid, positions(relation, names)));
+        let find = || (relation.table.oid, names.iter().map(|name| position_in_layout(relation, name)).collect());
+        let (of, found) = known[relation.since as usize].get_or_init(find);
         assert!(*of == relation.table.oid, "each use of the macro builds rows of one relation");
         RowBuilder { shape, positions: found.iter(), row: vec![Datum::Null; relation.table.columns.len()] }
     }
 
     /// The next of the named columns, if it needs a value.
     pub fn next_column(&mut self) -> Option<&mut Datum> {
-        let position = *self.positions.next()?;
+        let position = (*self.positions.next()?)?;
         self.shape.needs(position).then(|| &mut self.row[position])
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use catalog::virtual_relations::VirtualRelation;
-use catalog::{ColumnId, NameMatch, SearchPath};
+use catalog::{ColumnId, NameMatch, SearchPath, ServerVersion};
 use planner::plan::view_request::{Restriction, ViewRequest};
 use types::{Datum, Oid};
 
@@ -78,6 +78,20 @@ impl<'a> Selection<'a> {
 
     pub(crate) fn use_all_columns(&mut self) {
         self.used.fill(true);
+    }
+
+    /// A value of a column that is `int4` in the first layout of its relation, and `int2` in that of version 18.
+    pub(crate) fn narrowed(&self, value: i32) -> Datum {
+        match self.relation.since {
+            ServerVersion::V15 => Datum::Int4(value),
+            ServerVersion::V18 => Datum::Int2(i16::try_from(value).unwrap_or(i16::MAX)),
+        }
+    }
+
+    /// `attstattarget` or `stxstattarget`. The layout of version 18 has NULL where the first one has `default`.
+    pub(crate) fn statistics_target(&self, target: Option<i32>, default: i32) -> Datum {
+        let default = (self.relation.since == ServerVersion::V15).then_some(default);
+        target.filter(|target| *target >= 0).or(default).map_or(Datum::Null, |target| self.narrowed(target))
     }
 
     // ---- rows ----

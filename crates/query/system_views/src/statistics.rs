@@ -6,7 +6,7 @@ use types::{Datum, Row, SqlType};
 
 use crate::VirtualContext;
 use crate::attribute::index_column_names;
-use crate::row::{ToDatum, array, positions, row};
+use crate::row::{ToDatum, array, position_in_layout, row};
 use crate::selection::Selection;
 
 const PAGE_BYTES: f64 = 8192.0;
@@ -70,7 +70,7 @@ pub(super) fn with_distribution(mut row: Row, selection: &Selection<'_>, known: 
         ("most_common_elem_freqs", elements.1),
     ];
     for (name, value) in columns {
-        row[positions(selection.relation, &[name])[0]] = value;
+        row[position_in_layout(selection.relation, name).expect("every layout has the column")] = value;
     }
     row
 }

@@ -18,6 +18,7 @@ mod stat;
 mod statements;
 mod subscription;
 mod usage;
+mod wait_events;
 
 use std::sync::Arc;
 
@@ -117,12 +118,13 @@ async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>, server: Option<&S
     }
     Ok(Some(match table.name.as_str() {
         "pg_stat_database" | "pg_stat_database_conflicts" => monitoring::databases(cx, selection).await,
-        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_wal" => {
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_checkpointer" | "pg_stat_wal" => {
             monitoring::server(selection, server.map(|server| server.started_at))
         }
+        "pg_stat_ssl" => sessions::ssl(cx, selection).await,
         "pg_stat_gssapi" => sessions::gssapi(cx, selection).await,
         "pg_stat_activity" => sessions::activity(cx, selection).await?,
-        "pg_stat_statements" => pg_stat_statements(cx.views, &cx.catalog.principal(cx.database(), cx.user), true).await,
+        "pg_stat_statements" => statements::rows(cx.views, &cx.reader(), &table.columns, true).await,
         "pg_stat_statements_info" => statements::info(cx, selection).await,
         "pg_settings" => all_settings(cx.views, cx.session, &cx.reader()),
         "pg_locks" => locks::pg_locks(cx, selection, server).await?,
@@ -134,6 +136,7 @@ async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>, server: Option<&S
         "pg_stat_progress_create_index" => progress::create_index(cx, selection).await,
         "pg_prepared_statements" => stat::prepared(cx, selection),
         "pg_prepared_xacts" => prepared_xacts::rows(cx, selection, server).await?,
+        "pg_wait_events" => wait_events::rows(selection),
         "pg_cursors" => stat::cursors(cx, selection),
         _ => return Ok(usage::relations(cx, selection).await),
     }))

@@ -32,6 +32,10 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
             wal_status: slot.status(now, retention),
             safe_wal_size: slot.safe_distance(now, retention),
             two_phase: false,
+            conflicting: false,
+            invalidation_reason: slot.is_lost.then_some("wal_removed"),
+            failover: false,
+            synced: false,
         }
     };
     Ok(slots.iter().map(row).collect())

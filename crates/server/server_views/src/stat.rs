@@ -50,12 +50,13 @@ pub(crate) fn prepared(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<R
         .unwrap_or_default()
         .into_iter()
         .map(|statement| {
-            let types = statement.parameter_types.iter().map(|oid: &Oid| oid.to_datum()).collect();
+            let types = |oids: Vec<Oid>| array(SqlType::REGTYPE, oids.into_iter().map(ToDatum::to_datum).collect());
             row! { selection.relation;
                 name: statement.name,
                 statement: statement.statement,
                 prepare_time: Datum::TimestampTz(statement.prepared_at),
-                parameter_types: array(SqlType::REGTYPE, types),
+                parameter_types: types(statement.parameter_types),
+                result_types: statement.result_types.map(types),
                 from_sql: statement.from_sql,
                 generic_plans: 0_i64,
                 custom_plans: 0_i64,

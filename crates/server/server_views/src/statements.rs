@@ -23,15 +23,25 @@ fn ms(micros: f64) -> Datum {
     Datum::Float8(micros / 1000.0)
 }
 
-/// A role sees the figures of all statements, but the texts and ids only of its own. Planning is a part of the execution
-/// time, and the columns about blocks, WAL and JIT are 0.
+/// The function has the columns of the view's first layout.
 pub fn pg_stat_statements<'a>(
     views: &'a Views,
     viewer: &'a Principal<'a>,
     shows_text: bool,
 ) -> BoxFuture<'a, Vec<Row>> {
+    let view = by_name(PG_CATALOG, "pg_stat_statements").expect("it is a relation");
+    rows(views, viewer, &view.table.columns, shows_text)
+}
+
+/// A role sees the figures of all statements, but the texts and ids only of its own. Planning is a part of the execution
+/// time, and the columns about blocks, WAL and JIT are 0.
+pub(crate) fn rows<'a>(
+    views: &'a Views,
+    viewer: &'a Principal<'a>,
+    columns: &'a [ColumnDescriptor],
+    shows_text: bool,
+) -> BoxFuture<'a, Vec<Row>> {
     Box::pin(async move {
-        let columns = &by_name(PG_CATALOG, "pg_stat_statements").expect("it is a relation").table.columns;
         let sees_all = viewer.is_superuser() || viewer.has_privileges_of(roles::READ_ALL_STATS);
         let make = |statement: Statement| {
             let is_visible = sees_all || Oid(statement.user) == viewer.role;
@@ -49,6 +59,7 @@ pub fn pg_stat_statements<'a>(
                 "mean_exec_time" => ms(statement.mean_micros()),
                 "stddev_exec_time" => ms(statement.deviation_micros()),
                 "rows" => statement.rows.to_datum(),
+                "stats_since" | "minmax_stats_since" => Datum::TimestampTz(statement.first_run),
                 _ => usage::zero(column),
             };
             columns.iter().map(value).collect()

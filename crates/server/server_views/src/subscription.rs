@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catalog::{SubscribedTable, SubscriptionDescriptor};
+use catalog::{ColumnDescriptor, ServerVersion, SubscribedTable, SubscriptionDescriptor};
 use changes::Lsn;
 use changes::subscribe::{JOB_KIND, Progress, Status};
 use jobs::JobState;
@@ -12,7 +12,7 @@ use system_views::Selection;
 use system_views::row::row;
 use types::{Datum, Oid, Row};
 
-use crate::ViewContext;
+use crate::{ViewContext, usage};
 
 pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec<Row>> {
     let databases = cx.catalog.databases();
@@ -70,13 +70,20 @@ async fn definition(
         subowner: subscription.owner,
         subenabled: subscription.enabled,
         subbinary: false,
-        substream: false,
+        substream: match selection.relation.since {
+            ServerVersion::V15 => Datum::Bool(false),
+            ServerVersion::V18 => Datum::text("f"),
+        },
         subtwophasestate: 'd',
         subdisableonerr: subscription.disable_on_error,
         subconninfo: cx.catalog.is_superuser(cx.user).then_some(&subscription.connection),
         subslotname: subscription.slot.as_ref(),
         subsynccommit: &subscription.synchronous_commit,
         subpublications: subscription.publications.clone(),
+        subpasswordrequired: true,
+        subrunasowner: false,
+        subfailover: false,
+        suborigin: "any",
     })
 }
 
@@ -110,6 +117,7 @@ fn worker(selection: &Selection<'_>, subscription: &SubscriptionDescriptor, stat
     row! { selection.relation;
         subid: subscription.oid,
         subname: &subscription.name,
+        worker_type: status.session.map(|_| if status.copying.is_some() { "table synchronization" } else { "apply" }),
         pid: status.session.map(|session| session as i32),
         relid: status.copying.map(Oid),
         received_lsn: lsn(status.received),
@@ -120,11 +128,14 @@ fn worker(selection: &Selection<'_>, subscription: &SubscriptionDescriptor, stat
     }
 }
 
+/// Conflicts are counted among the errors, and not by their kind.
 fn errors(selection: &Selection<'_>, subscription: &SubscriptionDescriptor, status: &Status) -> Row {
-    row! { selection.relation;
-        subid: subscription.oid,
-        subname: &subscription.name,
-        apply_error_count: status.apply_errors as i64,
-        sync_error_count: status.sync_errors as i64,
-    }
+    let value = |column: &ColumnDescriptor| match column.name.as_str() {
+        "subid" => Datum::Oid(subscription.oid.0),
+        "subname" => Datum::text(subscription.name.as_str()),
+        "apply_error_count" => Datum::Int8(status.apply_errors as i64),
+        "sync_error_count" => Datum::Int8(status.sync_errors as i64),
+        _ => usage::zero(column),
+    };
+    selection.relation.table.columns.iter().map(value).collect()
 }

@@ -1,6 +1,8 @@
 //! Tests that hold for every system view, those of the catalog and those of the server.
 
-use catalog::{Catalog, CheckDescriptor, ColumnDescriptor, StoredExpr, builtin, testing, virtual_relations};
+use catalog::{
+    Catalog, CheckDescriptor, ColumnDescriptor, ServerVersion, StoredExpr, builtin, testing, virtual_relations,
+};
 use planner::plan::view_request::Restriction;
 use types::{Datum, Oid, SqlType};
 
@@ -43,12 +45,16 @@ fn restrictions(value: &Datum) -> Vec<(Restriction, Box<dyn Fn(&Datum) -> bool +
 /// A restriction must select the same rows through an index as it would by filtering, also if no other column is built.
 #[test]
 fn every_relation_is_supported_or_refused_and_its_lookups_are_complete() {
+    ServerVersion::ALL.into_iter().for_each(check_relations);
+}
+
+fn check_relations(version: ServerVersion) {
     let (catalog, views) = (catalog(), Views::default());
-    let path = catalog.search_path(DB, "root", &["public"]);
+    let path = catalog.search_path(DB, "root", &["public"]).with_version(version);
     let host = ServerViews::without_session(&views);
     let cx = VirtualContext { catalog: &catalog, path: &path, user: Oid(10), host: &host };
     for relation in virtual_relations::all() {
-        let table = &relation.table;
+        let table = &relation.layout_in(version).table;
         let select = |request: &ViewRequest| futures::executor::block_on(system_views::rows(&cx, table.oid, request));
         let all = match select(&ViewRequest::default()) {
             Ok(all) => all,

@@ -30,7 +30,8 @@ const PRIVATE: [&str; 18] = [
 ];
 
 /// The relations of `pg_catalog` that need `pg_read_all_stats`.
-const MEMORY_VIEWS: [&str; 2] = ["pg_backend_memory_contexts", "pg_shmem_allocations"];
+const MEMORY_VIEWS: [&str; 4] =
+    ["pg_aios", "pg_backend_memory_contexts", "pg_shmem_allocations", "pg_shmem_allocations_numa"];
 
 /// The relations of `cairn` that every role may read. The others show keys and statements of all roles.
 const PUBLIC_IN_CAIRN: [&str; 4] = ["branches", "fast_paths", "nodes", "settings"];
@@ -83,7 +84,10 @@ fn callers(function: FunctionId) -> Option<&'static [Oid]> {
         | "pg_ls_replslotdir"
         | "pg_ls_tmpdir"
         | "pg_ls_waldir" => Some(&[roles::MONITOR]),
-        "lo_export"
+        "bt_index_check"
+        | "bt_index_parent_check"
+        | "gin_index_check"
+        | "lo_export"
         | "lo_import"
         | "pg_backup_start"
         | "pg_backup_stop"
@@ -125,7 +129,8 @@ fn callers(function: FunctionId) -> Option<&'static [Oid]> {
         | "pg_switch_wal"
         | "pg_wal_replay_pause"
         | "pg_wal_replay_resume"
-        | "pgstattuple_count" => Some(&[]),
+        | "pgstattuple_count"
+        | "verify_heapam" => Some(&[]),
         _ => None,
     }
 }

@@ -11,6 +11,7 @@ use std::sync::{Arc, LazyLock};
 use types::Oid;
 
 use crate::descriptor::{CAIRN_SCHEMA, Descriptor, SchemaDescriptor, Table};
+use crate::server_version::ServerVersion;
 
 pub const PG_CATALOG: Oid = Oid(11);
 pub const INFORMATION_SCHEMA: Oid = Oid(13_207);
@@ -58,6 +59,21 @@ pub fn is_builtin_schema(oid: Oid) -> bool {
 
 pub fn relation(oid: Oid) -> Option<&'static Table> {
     virtual_relations::by_oid(oid).map(|relation| &relation.table)
+}
+
+/// False for a system relation of a later server version.
+pub fn exists_in(version: ServerVersion, relation: Oid) -> bool {
+    virtual_relations::by_oid(relation).is_none_or(|relation| relation.since <= version)
+}
+
+/// The descriptor with the columns that a relation has in a server version. Only that of a system relation can be another.
+pub fn layout_in(version: ServerVersion, table: &Table) -> &Table {
+    virtual_relations::by_oid(table.oid).map_or(table, |relation| &relation.layout_in(version).table)
+}
+
+/// The OID under which `pg_class` lists a relation, of which `oid` may be a later layout.
+pub fn listed_oid(oid: Oid) -> Oid {
+    virtual_relations::by_oid(oid).map_or(oid, |relation| relation.listed_oid)
 }
 
 /// The extension to which a built-in view of this name belongs.

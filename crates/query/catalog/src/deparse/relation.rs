@@ -53,6 +53,13 @@ impl Deparser<'_> {
             text + clause(check.no_inherit, " NO INHERIT") + validity(check.validated, check.not_enforced)
         };
         let check = |condition: String, check: &CheckDescriptor| with_attributes(format!("CHECK ({condition})"), check);
+        match self.catalog.implied_not_null(self.path.database, oid) {
+            Some(ObjectId::Column { table, column }) => {
+                return Some(format!("NOT NULL {}", column_list(self.catalog.table(table)?, &[column])));
+            }
+            Some(_) => return Some("NOT NULL".to_owned()),
+            None => {}
+        }
         let Some(table) = self.catalog.constraint(oid) else {
             let (_, found) = self.catalog.domain_constraint(oid)?;
             return Some(check(self.value_expression(&found.condition), found));

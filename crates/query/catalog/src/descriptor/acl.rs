@@ -4,6 +4,8 @@ use std::ops::{BitAnd, BitOr, BitOrAssign, Sub};
 
 use types::Oid;
 
+use crate::server_version::ServerVersion;
+
 /// The grantee that stands for every role.
 pub const PUBLIC_ROLE: Oid = Oid(0);
 
@@ -120,6 +122,17 @@ impl AclItem {
         AclItem { grantee, grantor, privileges, grantable: Privileges::NONE }
     }
 
+    /// The item as a server version shows it. The owner of a table always has MAINTAIN, which only version 18 lists among the
+    /// owner's default privileges.
+    pub fn shown_in(self, version: ServerVersion) -> AclItem {
+        let is_of_table_owner =
+            self.grantee == self.grantor && self.privileges.intersects(Privileges::TRUNCATE | Privileges::TRIGGER);
+        match version >= ServerVersion::V18 && is_of_table_owner {
+            true => AclItem { privileges: self.privileges | Privileges::MAINTAIN, ..self },
+            false => self,
+        }
+    }
+
     /// Merges each item into the first one that has the same grantee and grantor.
     pub fn merge(items: &mut Vec<AclItem>) {
         for item in std::mem::take(items) {
@@ -187,7 +200,7 @@ pub enum AclClass {
 }
 
 impl AclClass {
-    /// The meaning of ALL PRIVILEGES.
+    /// The meaning of ALL PRIVILEGES in PostgreSQL 15.
     pub fn all(self) -> Privileges {
         use Privileges as P;
         match self {
@@ -204,7 +217,7 @@ impl AclClass {
         }
     }
 
-    /// The privileges that can be granted by name. MAINTAIN is not part of ALL, which means what it does in PostgreSQL 15.
+    /// The privileges that can be granted by name. They are the meaning of ALL PRIVILEGES in PostgreSQL 18.
     pub fn valid(self) -> Privileges {
         if self == AclClass::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
     }

@@ -44,7 +44,16 @@ impl Catalog {
 
     /// A built-in or user type by its name. `schema` is the qualifier as written, and `_name` is the array of `name`.
     pub fn resolve_type(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
-        self.searched(path, schema).into_iter().find_map(|schema| self.any_type_in(path.database, schema, name))
+        self.searched(path, schema).into_iter().find_map(|schema| self.type_on(path, schema, name))
+    }
+
+    /// Like [`Catalog::any_type_in`]. The row type of a system relation is that of the path's server version.
+    fn type_on(&self, path: &SearchPath, schema: Oid, name: &str) -> Option<Oid> {
+        let found = self.any_type_in(path.database, schema, name)?;
+        let id = UserTypeId::of(found).filter(|id| id.kind == UserTypeKind::Composite);
+        let Some((id, table)) = id.and_then(|id| Some((id, builtin::relation(id.object)?))) else { return Some(found) };
+        let object = builtin::layout_in(path.version, table).oid;
+        builtin::exists_in(path.version, table.oid).then(|| UserTypeId { object, ..id }.oid())
     }
 
     /// The type that the name in a function call means, for a cast. As for functions, the temporary schema is searched only if
@@ -52,7 +61,7 @@ impl Catalog {
     pub fn resolve_called_type(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
         match schema {
             Some(_) => self.resolve_type(path, schema, name),
-            None => path.permanent().find_map(|schema| self.any_type_in(path.database, schema, name)),
+            None => path.permanent().find_map(|schema| self.type_on(path, schema, name)),
         }
     }
 

@@ -100,7 +100,7 @@ impl Catalog {
 
     /// A relation or index by its name.
     pub fn resolve_name(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Named> {
-        let found = self.searched(path, schema).into_iter().find_map(|schema| self.name_in(schema, name));
+        let found = self.searched(path, schema).into_iter().find_map(|schema| self.name_on(path, schema, name));
         found.filter(|found| self.is_found_by_old_name(path, found.oid()))
     }
 
@@ -108,6 +108,11 @@ impl Catalog {
     pub(super) fn is_found_by_old_name(&self, path: &SearchPath, object: Oid) -> bool {
         self.later.moved.is_empty()
             || path.role.is_none_or(|role| self.principal(path.database, role).may_use_new_schema_of(object))
+    }
+
+    /// Like [`Catalog::name_in`], without the system relations of later server versions.
+    fn name_on(&self, path: &SearchPath, schema: Oid, name: &str) -> Option<Named> {
+        self.name_in(schema, name).filter(|found| builtin::exists_in(path.version, found.oid()))
     }
 
     pub fn name_in(&self, schema: Oid, name: &str) -> Option<Named> {
@@ -130,7 +135,7 @@ impl Catalog {
 
     /// True if the unqualified name finds the relation in this schema (`pg_table_is_visible`).
     pub fn is_visible(&self, path: &SearchPath, schema: Oid, name: &str) -> bool {
-        path.schemas.iter().find(|schema| self.name_in(**schema, name).is_some()) == Some(&schema)
+        path.schemas.iter().find(|schema| self.name_on(path, **schema, name).is_some()) == Some(&schema)
     }
 
     /// The quoted name of a relation or index, with its schema unless the search path finds it.

@@ -58,9 +58,14 @@ impl Descriptor {
 }
 
 impl Securable {
-    /// The object whose ACL applies: the element of an array type, or the range of a multirange.
+    /// The object whose ACL applies: the element of an array type, the range of a multirange, or the system relation of
+    /// a layout.
     pub fn canonical(self) -> Securable {
-        let Securable::Type(oid) = self else { return self };
+        let oid = match self {
+            Securable::Type(oid) => oid,
+            Securable::Relation(oid) => return Securable::Relation(builtin::listed_oid(oid)),
+            other => return other,
+        };
         let ty = SqlType::from(oid);
         let is_array = types::by_oid(oid).is_none_or(|entry| entry.is_array());
         let element = ty.element().filter(|_| is_array).unwrap_or(ty).oid;

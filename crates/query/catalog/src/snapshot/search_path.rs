@@ -6,6 +6,7 @@ use types::Oid;
 use super::Catalog;
 use crate::builtin::{self, PG_CATALOG};
 use crate::descriptor::{Privileges, Securable, TableDescriptor};
+use crate::server_version::ServerVersion;
 
 /// The alias of the session's temporary schema.
 pub(super) const TEMPORARY_ALIAS: &str = "pg_temp";
@@ -24,6 +25,8 @@ pub struct SearchPath {
     temporary: Option<Oid>,
     /// The setting lists `pg_temp` before any existing schema, so new objects are temporary.
     pub creates_temporary: bool,
+    /// It decides which system relations are found, and which columns they have.
+    pub version: ServerVersion,
 }
 
 impl SearchPath {
@@ -35,6 +38,10 @@ impl SearchPath {
     /// The path of an empty setting, under which only built-in objects need no schema.
     pub fn empty(database: Oid) -> SearchPath {
         SearchPath { database, schemas: vec![PG_CATALOG], implicit: 1, ..SearchPath::default() }
+    }
+
+    pub fn with_version(self, version: ServerVersion) -> SearchPath {
+        SearchPath { version, ..self }
     }
 
     /// The existing schemas that the setting lists (`current_schemas(false)`).

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use catalog::{Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, SystemColumn, TableDescriptor};
+use catalog::{
+    Acl, AclClass, AclItem, ColumnId, PUBLIC_ROLE, Privileges, Securable, ServerVersion, SystemColumn, TableDescriptor,
+};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{GrantObjects, Name, ObjectKind, ObjectName, PrivilegeChange, RoleName};
 use types::Oid;
@@ -21,6 +23,7 @@ pub struct Change<'a> {
     /// The privileges without a column list; `None` is ALL.
     on_object: Option<Privileges>,
     on_columns: Vec<(Privileges, &'a [Name])>,
+    all_includes_maintain: bool,
 }
 
 impl<'a> Change<'a> {
@@ -45,12 +48,14 @@ impl<'a> Change<'a> {
                 ));
             }
         }
-        Ok(Change { written, grantees, on_object: (!written.privileges.is_empty()).then_some(on_object), on_columns })
+        let on_object = (!written.privileges.is_empty()).then_some(on_object);
+        let all_includes_maintain = written.revoke || editor.path.version >= ServerVersion::V18;
+        Ok(Change { written, grantees, on_object, on_columns, all_includes_maintain })
     }
 
     /// The privileges on a whole object of this class. Fails for one that the class does not have.
     pub fn on_object(&self, class: AclClass, kind: &str) -> SqlResult<Privileges> {
-        let privileges = self.on_object.unwrap_or(if self.written.revoke { class.valid() } else { class.all() });
+        let privileges = self.on_object.unwrap_or(if self.all_includes_maintain { class.valid() } else { class.all() });
         check_valid(privileges, class.valid(), kind).map(|()| privileges)
     }
 

@@ -1,12 +1,13 @@
 //! Not-null constraints that have a name, or are NOT VALID or NO INHERIT.
 //!
 //! These are checks with [`CheckDescriptor::not_null`]. The flag of the column stays the only thing that plans rely on, and is
-//! set once the constraint is valid and inheritable. Any other NOT NULL is only that flag, as in PostgreSQL 15.
+//! set once the constraint is valid and inheritable. Any other NOT NULL is only that flag, which implies a constraint
+//! ([`catalog::NotNull`]).
 
-use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, StoredExpr, TableDescriptor};
+use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, ServerVersion, StoredExpr, TableDescriptor};
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name};
+use syntax::ast::{ColumnConstraint, ColumnConstraintKind, Name, ObjectKind, ObjectReference};
 
 use crate::relation::checks::CheckSpec;
 use crate::relation::{checks, columns, rewrite};
@@ -65,11 +66,33 @@ pub fn on_column(table: &TableDescriptor, column: ColumnId) -> Option<&CheckDesc
 }
 
 /// The NOT NULL column whose constraint has this name. An unnamed constraint matches the name that PostgreSQL 18 would choose.
-pub fn column_flagged_by<'t>(table: &'t TableDescriptor, constraint: &str) -> Option<&'t ColumnDescriptor> {
+pub fn column_flagged_by<'t>(
+    editor: &Editor<'_>,
+    table: &'t TableDescriptor,
+    constraint: &str,
+) -> Option<&'t ColumnDescriptor> {
+    if editor.path.version >= ServerVersion::V18
+        && let Some(listed) = editor.catalog.not_null_constraints(table).into_iter().find(|it| it.name == constraint)
+    {
+        return Some(listed.column).filter(|column| column.not_null);
+    }
     table.visible_columns().filter(|column| column.not_null).find(|column| match on_column(table, column.id) {
         Some(check) => check.name == constraint,
         None => default_name(table, &column.name) == constraint && !names::has_constraint(table, constraint),
     })
+}
+
+/// Stores the implied constraint that a RENAME or COMMENT names, if it names one. The statement reports any other error.
+pub async fn store_implied(editor: &mut Editor<'_>, object: &ObjectReference) -> SqlResult<()> {
+    let Some(name) = object.member.as_ref().filter(|_| object.kind == ObjectKind::Constraint) else { return Ok(()) };
+    let Ok(table) = editor.lookup().user_relation(&object.name) else { return Ok(()) };
+    let column = column_flagged_by(editor, &table, name.as_str());
+    let Some(column) = column.filter(|column| table.implied_not_null(column).is_some()) else { return Ok(()) };
+    let mut changed = TableDescriptor::clone(&table);
+    let spec = CheckSpec { name: Some(name), no_inherit: false, validated: true, not_enforced: false };
+    add(editor, &mut changed, &column.name, spec).await?;
+    editor.save_table(changed);
+    Ok(())
 }
 
 /// Makes the flags of the columns and the constraints agree, after a statement has strengthened either.

@@ -43,6 +43,10 @@ pub fn apply(editor: &Editor<'_>, routine: &mut RoutineDescriptor, options: &[Ro
                 return Err(SqlError::invalid_parameter("ROWS is not applicable when function does not return a set"));
             }
             RoutineOption::Rows(rows) => routine.rows = Some(positive(*rows, "ROWS")?),
+            RoutineOption::Set(variable) if variable.name.eq_ignore_ascii_case("server_version") => {
+                let message = "parameter \"server_version\" cannot be set after connection start";
+                return Err(SqlError::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
+            }
             RoutineOption::Set(variable) => settings::assign(editor, &mut routine.settings, variable)?,
             RoutineOption::Support(_) => return Err(SqlError::not_supported("a planner support function")),
             RoutineOption::Window => return Err(SqlError::not_supported("a user-defined window function")),

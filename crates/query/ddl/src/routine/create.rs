@@ -198,7 +198,7 @@ fn check_body(editor: &Editor<'_>, routine: &RoutineDescriptor) -> SqlResult<()>
         let user = editor.catalog.role_by_oid(editor.cx.user).map_or("", |role| &role.name);
         let schemas: Vec<String> =
             value.split(',').filter_map(|schema| split_name(schema.trim()).ok()?.pop()).collect();
-        editor.catalog.search_path(editor.database(), user, &schemas)
+        editor.catalog.search_path(editor.database(), user, &schemas).with_version(editor.path.version)
     });
     editor.cx.bodies.validate_routine(
         &editor.catalog,

@@ -1,6 +1,6 @@
 //! `CREATE TABLE … (LIKE source [INCLUDING …])`.
 
-use catalog::{RelationKind, Table, TableDescriptor};
+use catalog::{RelationKind, Table, TableDescriptor, builtin};
 use sqlstate::SqlResult;
 use syntax::ast::{LikeOption, ObjectName, SequenceOption};
 
@@ -18,7 +18,7 @@ pub struct LikeSource<'a> {
 
 impl<'a> LikeSource<'a> {
     pub fn new(editor: &Editor<'_>, name: &ObjectName, options: &'a [LikeOption]) -> SqlResult<LikeSource<'a>> {
-        let source = editor.lookup().relation(name)?;
+        let source = builtin::layout_in(editor.path.version, &editor.lookup().relation(name)?).clone();
         if matches!(source.kind, RelationKind::Sequence(_)) {
             return Err(lookup::wrong_relation_kind(
                 format!("relation \"{}\" is invalid in LIKE clause", source.name),

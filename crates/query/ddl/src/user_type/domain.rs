@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use catalog::{
-    Catalog, CheckDescriptor, DomainDefinition, ObjectId, SearchPath, StoredExpr, Table, TypeDefinition, TypeDescriptor,
+    Catalog, CheckDescriptor, DomainDefinition, ObjectId, SearchPath, ServerVersion, StoredExpr, Table, TypeDefinition,
+    TypeDescriptor,
 };
 use functions::Expr;
 use planner::bind::Definition;
@@ -101,7 +102,9 @@ pub async fn alter(editor: &mut Editor<'_>, name: &ObjectName, change: &DomainCh
             format!("constraint \"{name}\" of domain \"{}\" does not exist", ty.name),
         )
     };
+    let implied = ty.implied_not_null().filter(|_| editor.path.version >= ServerVersion::V18).map(|(_, name)| name);
     match change {
+        DomainChange::DropConstraint { name, .. } if implied.as_ref() == Some(&name.text) => domain.not_null = false,
         DomainChange::SetDefault(default) => {
             domain.default = Some(StoredExpr::new(editor.binder().bind_default(default, &ty.name, domain.base)?))
         }

@@ -53,7 +53,7 @@ pub async fn refresh(editor: &mut Editor<'_>, name: &ObjectName, concurrently: b
     *populated = with_data;
     if !editor.principal().has_privileges_of(old.owner) {
         // The bodies of inlined functions are bound here, and will run as the owner.
-        editor.path = SearchPath::empty(old.database);
+        editor.path = SearchPath::empty(old.database).with_version(editor.path.version);
     }
     editor.path.role = Some(old.owner);
     let query = with_data.then(|| editor.binder().bind_refresh(query)).transpose()?;

@@ -3,7 +3,7 @@
 //! The host generates all rows at the first call. It is told which columns are read, and how the plan's keys and a join's
 //! [hint](KeyHint) restrict the rows.
 
-use catalog::{ColumnId, SystemColumn, Table};
+use catalog::{ColumnId, SystemColumn, Table, builtin};
 use env::FastPath;
 use planner::plan::view_request::{Restriction, ViewRequest};
 use planner::plan::{Node, ViewKey, ViewTest};
@@ -89,7 +89,7 @@ fn source(ctx: &Context, table: &Table, id: ColumnId) -> SqlResult<Source> {
             let missing = || SqlError::new(sqlstate::INTERNAL_ERROR, "a scan reads a column that does not exist");
             return position.map(Source::Position).ok_or_else(missing);
         }
-        Some(SystemColumn::TableOid) => Datum::Oid(table.oid.0),
+        Some(SystemColumn::TableOid) => Datum::Oid(builtin::listed_oid(table.oid).0),
         // Clients that cache catalog rows compare `xmin`, so it changes with any DDL.
         Some(SystemColumn::Xmin) => {
             Datum::xid(ctx.shared.catalog.version().map_or(ctx.txn().id().0, |version| version.0))

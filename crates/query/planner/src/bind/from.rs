@@ -1,7 +1,8 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnDescriptor, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn, Table, TableDescriptor, TableUse,
+    ColumnDescriptor, PolicyCommand, Privileges, Referent, RelationKind, ServerVersion, StoredQuery, SystemColumn,
+    Table, TableDescriptor, TableUse,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -88,6 +89,8 @@ impl Binder<'_> {
             },
             TableRef::Query { query, lateral, alias, at } => {
                 let beside = if *lateral { left.clone() } else { Scope::default() };
+                let needs_alias = self.environment.path.version < ServerVersion::V18 && self.expansion.stored.is_none();
+                let alias = alias.clone().or_else(|| (!needs_alias).then(|| StoredQuery::implied_alias(*at)));
                 let is_locked = alias.as_ref().is_some_and(|alias| self.level().locked.includes(&alias.name));
                 let bind = |binder: &mut Self| binder.query_in_from(query, is_locked);
                 let ((scope, plan), bindings) = self.beside(beside, |binder| {
@@ -138,7 +141,8 @@ impl Binder<'_> {
         let (id, relation) = relations.find(|(_, relation)| relation.name == name.text)?;
         let columns = relation.table.visible_columns();
         let origin = |attnum: i16| Some((relation.table.oid, attnum));
-        let fields = columns.map(|it| Field { name: it.name.clone(), ty: it.ty, origin: origin(it.attnum) });
+        let fields =
+            columns.map(|it| Field { name: it.name.clone(), ty: self.stored_type(it.ty), origin: origin(it.attnum) });
         Some(self.ids.define(Node::WorkingTable { id }, fields.collect()))
     }
 
@@ -202,7 +206,7 @@ impl Binder<'_> {
             }
             _ => Node::Scan(Scan::with_key_limits(self.catalog(), table, columns)),
         };
-        self.ids.define(node, stored_fields(table))
+        self.ids.define(node, stored_fields(table).into_iter().map(|field| self.with_stored_type(field)).collect())
     }
 
     fn cannot_sample(&self, name: &ast::ObjectName) -> SqlError {
@@ -309,7 +313,7 @@ impl Binder<'_> {
     pub(super) fn table_scope(&self, table: &TableDescriptor, alias: Option<&str>) -> Scope {
         let columns = table.row_columns().map(|column| Column {
             hidden: column.hidden,
-            ..Column::of_field(self.ids.allocate(), &stored_field(table, column))
+            ..Column::of_field(self.ids.allocate(), &self.with_stored_type(stored_field(table, column)))
         });
         Scope::of(Relation {
             table: Some(table.oid),

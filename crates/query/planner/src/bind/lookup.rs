@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catalog::{CatalogDefinitions, ObjectId, Referent, StoredQuery, Table};
+use catalog::{CatalogDefinitions, ObjectId, Referent, StoredQuery, Table, builtin};
 use functions::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use functions::{Domain, ExprDefinitions, Function, Operator};
 use sqlstate::{SqlError, SqlResult};
@@ -178,9 +178,13 @@ impl<'a> Binder<'a> {
                 [database].into_iter().chain(&name.schema).chain([&name.name]).cloned().collect();
             self.check_database(database, &parts, name.at())?;
         }
+        let path = self.environment.path;
         let found = match self.referent(name.at()) {
             Some(Referent::Relation(relation)) => self.catalog().table(relation.oid),
-            _ => self.catalog().resolve_relation(self.environment.path, schema, name.name.as_str()),
+            _ => {
+                let named = self.catalog().resolve_relation(path, schema, name.name.as_str());
+                named.map(|table| builtin::layout_in(path.version, table))
+            }
         };
         let Some(table) = found else {
             self.check_usage(schema, name.at())?;

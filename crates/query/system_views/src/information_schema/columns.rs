@@ -12,7 +12,7 @@ use crate::updatable::is_column_updatable;
 use crate::{VirtualContext, collation};
 
 pub(super) fn columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let tables = relations(cx, selection, "table_schema", "table_name").into_iter();
+    let tables = relations(cx, selection, "table_schema", "table_name").into_iter().map(|table| cx.layout(table));
     let columns = tables.flat_map(|table| table.visible_columns().map(move |column| (table, column)));
     let selected = columns.filter(|(_, column)| selection.admits_text("column_name", &column.name));
     selected.map(|(table, column)| one(cx, selection, table, column)).collect()
@@ -33,7 +33,7 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column
         column_name: &column.name,
         ordinal_position: i32::from(column.attnum),
         column_default: (column.identity.is_none() && column.generated.is_none()).then(text).flatten(),
-        is_nullable: yes_or_no(!column.not_null && !definition.is_some_and(|domain| domain.not_null)),
+        is_nullable: yes_or_no(!cx.shows_not_null(table, column) && !definition.is_some_and(|domain| domain.not_null)),
         data_type: ty.name,
         character_maximum_length: size.characters,
         character_octet_length: size.bytes,

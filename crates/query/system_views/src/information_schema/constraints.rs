@@ -15,22 +15,23 @@ use crate::class::relkind;
 use crate::row::row;
 use crate::selection::{Filter, Selection};
 
-/// The standard treats NOT NULL as a check constraint. PostgreSQL builds its name from OIDs.
-fn not_null_name(table: &TableDescriptor, column: &ColumnDescriptor) -> String {
-    match table.checks.iter().find(|check| check.is_plain_not_null() && check.columns == [column.id]) {
+/// The standard treats NOT NULL as a check constraint. Version 15 builds its name from OIDs.
+fn not_null_columns<'a>(cx: &VirtualContext<'_>, table: &'a TableDescriptor) -> Vec<(String, &'a ColumnDescriptor)> {
+    if cx.is_version_18() {
+        let plain = cx.catalog.not_null_constraints(table).into_iter().filter(|it| it.column.not_null);
+        return plain.map(|it| (it.name, it.column)).collect();
+    }
+    let name = |column: &ColumnDescriptor| match table.stored_not_null(column) {
         Some(check) => check.name.clone(),
         None => format!("{}_{}_{}_not_null", table.schema, table.oid, column.attnum),
-    }
+    };
+    let columns = table.visible_columns().filter(|column| table.is_table() && column.not_null);
+    columns.map(|column| (name(column), column)).collect()
 }
 
 fn is_enforced(table: &TableDescriptor, name: &str) -> bool {
     table.check_named(name).is_none_or(|check| !check.not_enforced)
         && !table.foreign_keys.iter().any(|key| key.not_enforced && key.name == name)
-}
-
-fn not_null_columns(table: &TableDescriptor) -> impl Iterator<Item = &ColumnDescriptor> {
-    let is_table = table.is_table();
-    table.visible_columns().filter(move |column| is_table && column.not_null)
 }
 
 /// The indexes of PRIMARY KEY and UNIQUE constraints. The standard has no exclusion constraints.
@@ -40,6 +41,9 @@ fn key_indexes(table: &TableDescriptor) -> impl Iterator<Item = &IndexDescriptor
 
 /// At least the tables that have a constraint which is selected by `constraint_schema` and `constraint_name`.
 fn constrained<'a>(cx: &VirtualContext<'a>, selection: &Selection<'_>) -> Vec<&'a Table> {
+    if cx.is_version_18() {
+        return cx.relations_with_not_null(selection.filter("constraint_schema"), selection.filter("constraint_name"));
+    }
     // The index of names lacks those that are built from OIDs.
     let is_indexed = |name: &&Filter| name.texts().is_some_and(|all| !all.iter().any(|it| it.ends_with("_not_null")));
     cx.constrained_relations(
@@ -102,8 +106,8 @@ pub(super) fn table_constraints(cx: &VirtualContext<'_>, selection: &Selection<'
         for key in table.listed_foreign_keys() {
             rows.push(make(table, &key.name, "FOREIGN KEY", key.deferrable, key.initially_deferred));
         }
-        for column in not_null_columns(table) {
-            rows.push(make(table, &not_null_name(table, column), "CHECK", false, false));
+        for (name, _) in not_null_columns(cx, table) {
+            rows.push(make(table, &name, "CHECK", false, false));
         }
         rows
     };
@@ -154,13 +158,16 @@ pub(super) fn key_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) ->
 }
 
 /// `(constraint's table, constraint, table that is used, columns that are used)`
-type Use<'a> = (&'a Table, &'a str, &'a Table, Vec<ColumnId>);
+type Use<'a> = (&'a Table, String, &'a Table, Vec<ColumnId>);
 
-fn check_uses<'a>(tables: &[&'a Table]) -> Vec<Use<'a>> {
+fn check_uses<'a>(cx: &VirtualContext<'_>, tables: &[&'a Table]) -> Vec<Use<'a>> {
     let mut uses = Vec::new();
     for table in tables.iter().copied() {
         for check in table.listed_checks() {
-            uses.push((table, check.name.as_str(), table, check.columns.clone()));
+            uses.push((table, check.name.clone(), table, check.columns.clone()));
+        }
+        if cx.is_version_18() {
+            uses.extend(not_null_columns(cx, table).into_iter().map(|(name, it)| (table, name, table, vec![it.id])));
         }
     }
     uses
@@ -170,11 +177,11 @@ fn key_uses<'a>(cx: &VirtualContext<'a>, tables: &[&'a Table]) -> Vec<Use<'a>> {
     let mut uses = Vec::new();
     for table in tables.iter().copied() {
         for index in key_indexes(table) {
-            uses.push((table, index.name.as_str(), table, index.columns.iter().map(|key| key.column).collect()));
+            uses.push((table, index.name.clone(), table, index.columns.iter().map(|key| key.column).collect()));
         }
         for key in table.listed_foreign_keys() {
             if let Some(target) = cx.catalog.table(key.target) {
-                uses.push((table, key.name.as_str(), target, key.target_columns.clone()));
+                uses.push((table, key.name.clone(), target, key.target_columns.clone()));
             }
         }
     }
@@ -183,7 +190,7 @@ fn key_uses<'a>(cx: &VirtualContext<'a>, tables: &[&'a Table]) -> Vec<Use<'a>> {
 
 pub(super) fn used_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
     let (tables, mut rows) = (using(cx, selection), Vec::new());
-    for (owner, constraint, table, columns) in check_uses(&tables).into_iter().chain(key_uses(cx, &tables)) {
+    for (owner, constraint, table, columns) in check_uses(cx, &tables).into_iter().chain(key_uses(cx, &tables)) {
         for column in columns.iter().filter_map(|id| table.column(*id)) {
             rows.push(row! { selection;
                 table_catalog: cx.database_name(),
@@ -192,7 +199,7 @@ pub(super) fn used_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -
                 column_name: &column.name,
                 constraint_catalog: cx.database_name(),
                 constraint_schema: cx.schema_name(owner.schema),
-                constraint_name: constraint,
+                constraint_name: &constraint,
             });
         }
     }
@@ -250,21 +257,22 @@ pub(super) fn checks(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<
             check_clause: clause,
         }
     };
+    let enclosed = |clause: String| if cx.is_version_18() { clause } else { format!("({clause})") };
     let (principal, mut listed) = (cx.catalog.principal(cx.database(), cx.user), Vec::new());
     for table in constrained(cx, selection).into_iter().filter(|table| principal.has_privileges_of(table.owner)) {
         for check in table.listed_checks() {
             let clause = cx.deparser().expression(&check.condition, table);
-            listed.push((table.schema, check.name.clone(), format!("({clause})")));
+            listed.push((table.schema, check.name.clone(), enclosed(clause)));
         }
-        for column in not_null_columns(table) {
-            let clause = format!("{} IS NOT NULL", quote_ident(&column.name));
-            listed.push((table.schema, not_null_name(table, column), clause));
+        for (name, column) in not_null_columns(cx, table) {
+            listed.push((table.schema, name, format!("{} IS NOT NULL", quote_ident(&column.name))));
         }
     }
     for (ty, domain) in all_domains(cx).filter(|(ty, _)| principal.has_privileges_of(ty.owner)) {
-        let clause =
-            |check: &catalog::CheckDescriptor| format!("({})", cx.deparser().value_expression(&check.condition));
+        let clause = |check: &catalog::CheckDescriptor| enclosed(cx.deparser().value_expression(&check.condition));
         listed.extend(domain.checks.iter().map(|check| (ty.schema, check.name.clone(), clause(check))));
+        let not_null = ty.implied_not_null().filter(|_| cx.is_version_18());
+        listed.extend(not_null.map(|(_, name)| (ty.schema, name, "VALUE IS NOT NULL".to_owned())));
     }
     listed.sort_unstable();
     listed.dedup();

@@ -38,7 +38,8 @@ pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Ro
             dtd_identifier: format!("a{number}"),
         });
     };
-    let tables = relations(cx, selection, "object_schema", "object_name").into_iter().map(|table| ("TABLE", table));
+    let tables =
+        relations(cx, selection, "object_schema", "object_name").into_iter().map(|table| ("TABLE", cx.layout(table)));
     for (kind, table) in tables.chain(composites(cx).map(|composite| ("USER-DEFINED TYPE", composite))) {
         for column in table.visible_columns() {
             add(kind, table.schema, &table.name, column.attnum.into(), column.declared_type(), column.collation);

@@ -71,7 +71,12 @@ pub(super) fn domain_constraints(cx: &VirtualContext<'_>, selection: &Selection<
             initially_deferred: "NO",
         }
     };
-    all_domains(cx).flat_map(|(ty, domain)| domain.checks.iter().map(move |check| make(ty, &check.name))).collect()
+    let mut rows = Vec::new();
+    for (ty, domain) in all_domains(cx) {
+        rows.extend(ty.implied_not_null().filter(|_| cx.is_version_18()).map(|(_, name)| make(ty, &name)));
+        rows.extend(domain.checks.iter().map(|check| make(ty, &check.name)));
+    }
+    rows
 }
 
 pub(super) fn domain_columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {

@@ -207,6 +207,9 @@ pub(super) fn drop(
 }
 
 pub(super) fn validate(editor: &mut Editor<'_>, table: &Table, name: &Name) -> SqlResult<()> {
+    if not_null::column_flagged_by(editor, table, name.as_str()).is_some() {
+        return Ok(());
+    }
     let mut changed = TableDescriptor::clone(table);
     let checks = changed.checks.iter_mut().map(|check| (&check.name, check.not_enforced, &mut check.validated));
     let keys = changed.foreign_keys.iter_mut().map(|key| (&key.name, key.not_enforced, &mut key.validated));
@@ -233,7 +236,7 @@ pub(super) async fn set_inherit(editor: &mut Editor<'_>, table: &Table, name: &N
             format!("not-null constraint \"{name}\" on partitioned table \"{}\" cannot be NO INHERIT", table.name);
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
-    if let Some(column) = not_null::column_flagged_by(table, name.as_str()) {
+    if let Some(column) = not_null::column_flagged_by(editor, table, name.as_str()) {
         if inherit {
             return Ok(());
         }

@@ -90,7 +90,7 @@ async fn alter_tree(
         check_applies(&table, action)?;
         recursion::check_action(editor, &table, action, only)?;
     }
-    let actions: Vec<_> = actions.iter().map(|action| by_column(&table, action)).collect();
+    let actions: Vec<_> = actions.iter().map(|action| by_column(editor, &table, action)).collect();
     if !only {
         recursion::drop_inherited_defaults(editor, &table, &actions);
     }
@@ -109,9 +109,9 @@ async fn alter_tree(
 }
 
 /// Turns the drop of a plain not-null constraint into DROP NOT NULL.
-fn by_column(table: &TableDescriptor, action: &AlterTableAction) -> AlterTableAction {
+fn by_column(editor: &Editor<'_>, table: &TableDescriptor, action: &AlterTableAction) -> AlterTableAction {
     if let AlterTableAction::DropConstraint { name, .. } = action
-        && let Some(column) = not_null::column_flagged_by(table, name.as_str())
+        && let Some(column) = not_null::column_flagged_by(editor, table, name.as_str())
     {
         return AlterTableAction::AlterColumn {
             name: Name::new(column.name.clone(), name.at),

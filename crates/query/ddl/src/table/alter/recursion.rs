@@ -161,7 +161,7 @@ const ADDED_BELOW: &str = "constraint must be added to child tables too";
 const REMOVED_BELOW: &str = "cannot remove constraint from only the partitioned table when partitions exist";
 
 fn inherits_constraint(editor: &Editor<'_>, table: &TableDescriptor, name: &str) -> bool {
-    if let Some(column) = not_null::column_flagged_by(table, name) {
+    if let Some(column) = not_null::column_flagged_by(editor, table, name) {
         let parents = editor.catalog.parent_tables(table);
         return parents.iter().any(|parent| parent.column_named(&column.name).is_some_and(|it| it.not_null));
     }

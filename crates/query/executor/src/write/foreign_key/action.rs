@@ -30,7 +30,7 @@ async fn apply(ctx: &Context, changes: &KeyChanges, queue: &mut AfterQueue) -> S
         ReferentialAction::NoAction => key.check_no_action(ctx, &changes.old).await.map(|()| Vec::new()),
         // Unlike NO ACTION, RESTRICT does not accept another parent under the old key.
         ReferentialAction::Restrict => match Children::first_parent(ctx, key, &changes.old).await? {
-            Some(parent) => Err(key.still_referenced(ctx, &changes.old[parent])),
+            Some(parent) => Err(key.restricted(ctx, &changes.old[parent])),
             None => Ok(Vec::new()),
         },
         ReferentialAction::Cascade | ReferentialAction::SetNull | ReferentialAction::SetDefault => {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use catalog::{ColumnId, ForeignKeyDescriptor, ReferentialAction, Table};
+use catalog::{ColumnId, ForeignKeyDescriptor, ReferentialAction, ServerVersion, Table};
 use functions::Expr;
 use functions::resolve::{Coercion, Resolver};
 use keyspace::Key;
@@ -239,6 +239,17 @@ impl ForeignKey {
         let key = describe(ctx, &self.parent.table, &self.descriptor.target_columns, parent_key);
         violation(ctx, child, constraint, message)
             .with_detail(format!("Key {key} is still referenced from table \"{}\".", child.name))
+    }
+
+    /// The error of RESTRICT, which has its own SQLSTATE from PostgreSQL 18 on.
+    pub(super) fn restricted(&self, ctx: &Context, parent_key: &[Datum]) -> SqlError {
+        let mut error = self.still_referenced(ctx, parent_key);
+        let version = ctx.shared.host.environment().setting("server_version_num");
+        if version.and_then(|number| number.parse::<i64>().ok()) >= Some(ServerVersion::V18.number()) {
+            error.0.state = sqlstate::RESTRICT_VIOLATION;
+            error.0.message = error.0.message.replacen("violates foreign", "violates RESTRICT setting of foreign", 1);
+        }
+        error
     }
 
     fn child_violation(&self, ctx: &Context) -> SqlError {
