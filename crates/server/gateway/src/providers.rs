@@ -81,6 +81,8 @@ pub struct PreparedRow {
     pub statement: String,
     pub prepared_at: i64,
     pub parameter_types: Vec<Oid>,
+    /// `None` if the statement returns no rows.
+    pub result_types: Option<Vec<Oid>>,
     pub from_sql: bool,
 }
 

@@ -239,6 +239,7 @@ impl SessionView for Registry {
                 advisory_owner: owner.advisory.0,
                 progress: activity.progress,
                 resource_group: session.active().resource_group.as_deref().map(str::to_owned),
+                tls: session.tls.get().cloned(),
                 is_queued: session.is_queued.load(Ordering::Relaxed),
             }
         };
@@ -297,9 +298,8 @@ impl SessionView for Registry {
 
     fn settings(&self, session: u32) -> Vec<SettingRow> {
         let Some(session) = self.find(session) else { return Vec::new() };
-        let visible = settings::definitions().iter().enumerate().filter(|(_, definition)| !definition.hidden);
         let mut rows: Vec<SettingRow> =
-            session.settings(|settings| visible.map(|(at, _)| setting_row(settings, SettingId(at as u16))).collect());
+            session.settings(|settings| settings.listed().into_iter().map(|id| setting_row(settings, id)).collect());
         for row in &mut rows {
             if let Some(value) = session.transaction_setting(&row.name) {
                 value.clone_into(&mut row.setting);

@@ -36,7 +36,7 @@ pub struct ServerConfig {
     pub env: Env,
     pub node: NodeId,
     pub txn: TxnClient,
-    /// Cairn's own version, behind the 15.0 in `server_version`.
+    /// Cairn's own version, behind PostgreSQL's in `server_version`.
     pub version: String,
     /// The memory budget of all statements together. Each may use `statement_memory` of it.
     pub memory: Budget,

@@ -78,7 +78,9 @@ impl Environment for Functions {
         }
         let at_start: &Functions = self.at_start.get_or_init(|| {
             let (database, role) = (self.state.database.oid, self.state.role().oid);
-            let settings = self.settings.unchanged(|schemas| self.catalog.search_path_of(database, role, schemas));
+            let version = self.settings.at_start().server_version;
+            let path = |schemas: &[String]| self.catalog.search_path_of(database, role, schemas).with_version(version);
+            let settings = self.settings.unchanged(path);
             Box::new(Functions { settings, ..self.with_catalog(self.catalog.clone()) })
         });
         Some((at_start.settings.eval(), at_start as &dyn Environment))

@@ -150,7 +150,8 @@ impl Functions {
     pub fn path(&self) -> &SearchPath {
         self.settings.path(|| {
             let active = self.state.active();
-            self.catalog.search_path_of(self.state.database.oid, self.state.role().oid, &active.search_path)
+            let path = self.catalog.search_path_of(self.state.database.oid, self.state.role().oid, &active.search_path);
+            path.with_version(active.server_version)
         })
     }
 

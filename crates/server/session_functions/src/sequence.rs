@@ -13,7 +13,7 @@ use gateway::sequence::Blocks;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Keep, LockMode, LockWait, SequenceState};
-use types::{FunctionId, Oid};
+use types::{Datum, FunctionId, Oid};
 
 use self::expected::ExpectedCalls;
 use crate::table::{Entry, Immediate, Waiting, immediate};
@@ -24,10 +24,13 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     immediate!("lastval", |session| session.lastval().map_err(eval_error)),
 ];
 
-pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[waiting!("pg_sequence_last_value", |call; sequence: Oid| {
-    let state = call.session.sequence_state(sequence).await?;
-    state.is_called.then_some(state.last_value)
-})];
+pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[
+    waiting!("pg_sequence_last_value", |call; sequence: Oid| {
+        let state = call.session.sequence_state(sequence).await?;
+        state.is_called.then_some(state.last_value)
+    }),
+    waiting!("pg_get_sequence_data", |call; sequence: Oid| call.session.sequence_data(sequence).await),
+];
 
 /// A read-only transaction may not call these.
 pub(crate) const CHANGES: &[Entry<Waiting<Functions>>] = &[
@@ -167,6 +170,16 @@ impl Functions {
         let (_, sequence) = self.find_local(oid)?;
         self.require_on_sequence(oid, Privileges::USAGE | Privileges::SELECT)?;
         self.server.sequence_state(sequence).await
+    }
+
+    /// The fields are NULL unless the object is a sequence that the role may read, so `pg_dump` can call it for all.
+    async fn sequence_data(&self, oid: Oid) -> SqlResult<Datum> {
+        let may_read = self.principal().has(&Securable::Relation(oid), Privileges::SELECT);
+        let Some((_, sequence)) = self.find_local(oid).ok().filter(|_| may_read) else {
+            return Ok(Datum::tuple([Datum::Null, Datum::Null]));
+        };
+        let state = self.server.sequence_state(sequence).await?;
+        Ok(Datum::tuple([Datum::Int8(state.last_value), Datum::Bool(state.is_called)]))
     }
 
     fn currval(&self, oid: Oid) -> SqlResult<i64> {

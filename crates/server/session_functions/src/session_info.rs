@@ -30,7 +30,8 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     }),
     immediate!("pgsql_version", |session| {
         let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
-        format!("PostgreSQL 15.0 (Cairn {}) on {arch}-{os}, distributed", session.server.config.version)
+        let major = session.settings.at_start().server_version.major();
+        format!("PostgreSQL {major}.0 (Cairn {}) on {arch}-{os}, distributed", session.server.config.version)
     }),
     immediate!("pg_backend_pid", |session| session.state.id as i32),
     // Each transaction has an id from its start.

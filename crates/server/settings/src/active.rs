@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog::ServerVersion;
 use syntax::ast::IsolationLevel;
 use types::encoding::{Converter, Encoding};
 use types::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
@@ -13,6 +14,7 @@ use crate::{Settings, Value, split_identifiers};
 
 #[derive(Clone, Debug)]
 pub struct Active {
+    pub server_version: ServerVersion,
     pub statement_timeout: Option<Duration>,
     pub lock_timeout: Option<Duration>,
     pub transaction_timeout: Option<Duration>,
@@ -71,6 +73,7 @@ pub struct Tracking {
 impl Active {
     pub(crate) fn defaults() -> Active {
         Active {
+            server_version: ServerVersion::default(),
             statement_timeout: None,
             lock_timeout: None,
             transaction_timeout: None,
@@ -112,7 +115,9 @@ impl Active {
         };
         let flag = |id| *settings.get(id) == Value::Bool(true);
         let limit = |id| Some(number(id)).filter(|ms| *ms > 0).map(|ms| Duration::from_millis(ms as u64));
+        let is_chosen = |version: &ServerVersion| version.number() == number(IDS.server_version_num);
         Active {
+            server_version: ServerVersion::ALL.into_iter().find(is_chosen).unwrap_or_default(),
             statement_timeout: limit(IDS.statement_timeout),
             lock_timeout: limit(IDS.lock_timeout),
             transaction_timeout: limit(IDS.transaction_timeout),

@@ -1,10 +1,12 @@
 //! Settings whose values have a grammar of their own: checked, and written in one canonical form.
 
+use catalog::ServerVersion;
 use sqlstate::{SqlError, SqlResult};
 use types::encoding::Encoding;
 use types::{NAME_BYTES_MAX, TimeZone};
 
 use crate::definition::{Context, Definition};
+use crate::ids::IDS;
 use crate::value::Value;
 
 /// The limit for the text of a built-in setting. A list takes thirty times its length in memory, which is charged to no budget.
@@ -37,6 +39,7 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
         "client_encoding" => client_encoding(text)?,
         "DateStyle" => date_style(text, current)?,
         "TimeZone" => time_zone(text)?,
+        "server_version" => return server_version(text).map(|_| value.clone()),
         "search_path" => {
             split_identifiers(text).ok_or_else(|| invalid(definition, text).with_detail("List syntax is invalid."))?;
             return Ok(value);
@@ -57,6 +60,11 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
 
 pub(crate) fn invalid(definition: &Definition, text: &str) -> SqlError {
     SqlError::invalid_parameter(format!("invalid value for parameter \"{}\": \"{text}\"", definition.name))
+}
+
+pub(crate) fn server_version(text: &str) -> SqlResult<ServerVersion> {
+    let found = ServerVersion::ALL.into_iter().find(|version| version.major().to_string() == text);
+    found.ok_or_else(|| invalid(IDS.server_version.definition(), text).with_hint("Available values: 15, 18."))
 }
 
 /// Whether a value of `restrict_nonsystem_relation_kind` names views. There are no foreign tables to restrict.

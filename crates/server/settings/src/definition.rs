@@ -1,7 +1,9 @@
 //! The table of settings: the names, types and ranges of PostgreSQL 15 (data/settings.tsv), with Cairn's defaults,
-//! its own settings, and the meaning of each that has an effect.
+//! its own settings, and the meaning of each that has an effect. data/settings_18.tsv has those that PostgreSQL 18 adds.
 
 use std::sync::LazyLock;
+
+use catalog::ServerVersion;
 
 /// The definition of a setting.
 #[derive(Debug)]
@@ -14,8 +16,10 @@ pub struct Definition {
     pub boot: &'static str,
     /// Its value is a list (`SET search_path = a, b`).
     pub list: bool,
-    /// ParameterStatus tells clients of its changes.
-    pub report: bool,
+    /// The first version that has it.
+    pub since: ServerVersion,
+    /// The first version in which ParameterStatus tells clients of its changes.
+    pub reported_since: Option<ServerVersion>,
     /// Not in SHOW ALL.
     pub hidden: bool,
     /// Only members of `pg_read_all_settings` may see its value.
@@ -34,7 +38,7 @@ impl Definition {
     pub fn is_cluster_wide(&self) -> bool {
         matches!(self.context, Context::User | Context::Superuser)
             || self.name.contains('.')
-            || self.name == "max_prepared_transactions"
+            || matches!(self.name, "max_prepared_transactions" | "server_version")
     }
 }
 
@@ -172,13 +176,17 @@ const REPORTED: [&str; 13] = [
     "TimeZone",
 ];
 
-const HIDDEN: [&str; 5] = ["default_with_oids", "is_superuser", "role", "seed", "session_authorization"];
+const REPORTED_SINCE_18: [&str; 2] = ["scram_iterations", "search_path"];
 
-/// Those with `GUC_SUPERUSER_ONLY` in PostgreSQL 15.
-const CONFIDENTIAL: [&str; 21] = [
+const HIDDEN: [&str; 6] =
+    ["default_with_oids", "is_superuser", "role", "seed", "session_authorization", "ssl_renegotiation_limit"];
+
+/// Those with `GUC_SUPERUSER_ONLY` in PostgreSQL.
+const CONFIDENTIAL: [&str; 25] = [
     "config_file",
     "data_directory",
     "dynamic_library_path",
+    "extension_control_path",
     "extension_destdir",
     "external_pid_file",
     "hba_file",
@@ -187,15 +195,18 @@ const CONFIDENTIAL: [&str; 21] = [
     "krb_server_keyfile",
     "log_directory",
     "log_filename",
+    "oauth_validator_libraries",
     "primary_conninfo",
     "session_preload_libraries",
     "shared_preload_libraries",
     "ssl_ciphers",
     "ssl_dh_params_file",
     "ssl_ecdh_curve",
+    "ssl_groups",
     "ssl_max_protocol_version",
     "ssl_min_protocol_version",
     "ssl_passphrase_command",
+    "ssl_tls13_ciphers",
     "unix_socket_directories",
 ];
 
@@ -211,10 +222,15 @@ const LISTS: [&str; 9] = [
     "log_destination",
 ];
 
-static DEFINITIONS: LazyLock<Vec<Definition>> =
-    LazyLock::new(|| include_str!("../data/settings.tsv").lines().map(read).collect());
+static DEFINITIONS: LazyLock<Vec<Definition>> = LazyLock::new(|| {
+    let of_15 = include_str!("../data/settings.tsv").lines().map(|line| read(line, ServerVersion::V15));
+    let of_18 = include_str!("../data/settings_18.tsv").lines().map(|line| read(line, ServerVersion::V18));
+    let mut all: Vec<Definition> = of_15.chain(of_18).collect();
+    all.sort_by_cached_key(|definition| definition.name.to_ascii_lowercase());
+    all
+});
 
-fn read(line: &'static str) -> Definition {
+fn read(line: &'static str, since: ServerVersion) -> Definition {
     let mut fields = line.split('\t');
     let mut next = || fields.next().unwrap_or("");
     let (name, unit, category, context, kind) = (next(), Unit::read(next()), next(), next(), next());
@@ -237,9 +253,13 @@ fn read(line: &'static str) -> Definition {
         "superuser" => Context::Superuser,
         _ => Context::User,
     };
-    let (list, report, hidden) = (LISTS.contains(&name), REPORTED.contains(&name), HIDDEN.contains(&name));
+    let (list, hidden) = (LISTS.contains(&name), HIDDEN.contains(&name));
+    let reported_since = match REPORTED.contains(&name) {
+        true => Some(ServerVersion::V15),
+        false => REPORTED_SINCE_18.contains(&name).then_some(ServerVersion::V18),
+    };
     let confidential = CONFIDENTIAL.contains(&name);
-    Definition { name, category, context, kind, boot, list, report, hidden, confidential, meaning }
+    Definition { name, category, context, kind, boot, list, since, reported_since, hidden, confidential, meaning }
 }
 
 #[cfg(test)]
@@ -249,8 +269,9 @@ mod tests {
     #[test]
     fn the_table_is_sorted_and_complete() {
         let names: Vec<_> = definitions().iter().map(|definition| definition.name.to_ascii_lowercase()).collect();
-        assert!(names.is_sorted(), "look-ups search by halves");
-        assert_eq!(definitions().iter().filter(|definition| definition.report).count(), REPORTED.len());
+        assert!(names.is_sorted_by(|a, b| a < b), "look-ups search by halves, and no name occurs twice");
+        let reported = definitions().iter().filter(|definition| definition.reported_since.is_some());
+        assert_eq!(reported.count(), REPORTED.len() + REPORTED_SINCE_18.len());
         assert_eq!(find("timezone"), Some(SettingId::of("TimeZone")));
         assert_eq!(find("no_such_setting"), None);
     }

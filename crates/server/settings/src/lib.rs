@@ -22,6 +22,7 @@ mod startup;
 mod support;
 mod system_time;
 mod value;
+mod version;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,6 +48,7 @@ pub use self::session_memory::{ITEM_BYTES, SessionMemory};
 pub use self::startup::parse_options;
 pub use self::system_time::system_time;
 pub use self::value::{Identity, Value};
+pub use self::version::{SERVER_VERSION, check_storable, choose_version};
 
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";
@@ -169,11 +171,15 @@ impl Settings {
 
     /// Sets the value that the session starts with, and that RESET goes back to.
     fn set_at_start(&mut self, catalog: &Catalog, name: &str, text: &str, source: Source) -> SqlResult<()> {
-        let Some(id) = definition::find(name) else {
+        let Some(id) = self.find(name) else {
             check_custom(name)?;
             self.custom_start.insert(name.to_ascii_lowercase(), text.into());
             return Ok(());
         };
+        // The version is among the server's own values, because it decides which other settings exist.
+        if id == IDS.server_version {
+            return check::server_version(text).map(drop);
+        }
         check::may_set(id.definition(), source == Source::Client)?;
         let value = self.parse(catalog, id, text)?;
         // A stored value was authorized when it was stored, but a membership may have been revoked since.
@@ -187,7 +193,7 @@ impl Settings {
 
     /// `SET [LOCAL] name = text` and `set_config`. Roles are looked up in `catalog`. 42704 for an unknown name.
     pub fn set(&mut self, catalog: &Catalog, name: &str, text: &str, local: bool) -> SqlResult<()> {
-        let Some(id) = definition::find(name) else { return self.put_custom(name, Some(text), local) };
+        let Some(id) = self.find(name) else { return self.put_custom(name, Some(text), local) };
         check::may_set(id.definition(), false)?;
         let value = self.parse(catalog, id, text)?;
         self.authorize(catalog, id, Some(&value))?;
@@ -197,7 +203,7 @@ impl Settings {
 
     /// `SET name TO DEFAULT`, `RESET name`.
     pub fn reset(&mut self, catalog: &Catalog, name: &str, local: bool) -> SqlResult<()> {
-        let Some(id) = definition::find(name) else { return self.put_custom(name, None, local) };
+        let Some(id) = self.find(name) else { return self.put_custom(name, None, local) };
         check::may_set(id.definition(), false)?;
         self.authorize(catalog, id, None)?;
         self.put(id, None, local);
@@ -345,14 +351,14 @@ impl Settings {
 
     fn start_of(&self, id: SettingId) -> Option<&(Value, Source)> {
         match self.start.get(&id) {
-            Some(own) if own.1 != Source::Server => Some(own),
+            Some(own) if own.1 != Source::Server || id == IDS.server_version => Some(own),
             of_server => self.cluster.values.get(&id).or(of_server),
         }
     }
 
     /// SHOW. Fails with 42704 for an unknown name.
     pub fn show(&self, name: &str) -> SqlResult<String> {
-        match definition::find(name) {
+        match self.find(name) {
             Some(id) => Ok(self.get(id).show(id.definition())),
             None => self.custom(name).map(|text| text.to_string()).ok_or_else(|| unrecognized(name)),
         }
@@ -385,10 +391,14 @@ impl Settings {
 
     /// Settings that ParameterStatus reports, with their values.
     pub fn reported(&self) -> impl Iterator<Item = (SettingId, &'static str, String)> + '_ {
-        definitions().iter().enumerate().filter(|(_, definition)| definition.report).map(|(at, definition)| {
-            let id = SettingId(at as u16);
-            (id, definition.name, self.get(id).show(definition))
-        })
+        let version = self.active.server_version;
+        let is_reported = move |definition: &Definition| definition.reported_since.is_some_and(|it| it <= version);
+        definitions().iter().enumerate().filter(move |(_, definition)| is_reported(definition)).map(
+            |(at, definition)| {
+                let id = SettingId(at as u16);
+                (id, definition.name, self.get(id).show(definition))
+            },
+        )
     }
 
     // ---- transactions ----

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, ServerVersion};
 use sqlstate::{SqlError, SqlResult};
 
 use crate::ids::IDS;
-use crate::{ClusterValues, SessionMemory, Settings, Source, Value, definition};
+use crate::{ClusterValues, SessionMemory, Settings, Source, Value, check, definition};
 
 impl Settings {
     /// `fixed` are the server's own values, `client` those of the start-up message. An invalid value of the client is an
@@ -51,6 +51,12 @@ impl Settings {
 
 /// Checks the assignment of an `ALTER ROLE … SET` or `ALTER DATABASE … SET`, and returns the name to store.
 pub fn stored_name(catalog: &Catalog, name: &str, text: &str) -> SqlResult<String> {
-    Settings::new(&[]).set(catalog, name, text, false)?;
+    if definition::find(name) == Some(IDS.server_version) {
+        check::server_version(text)?;
+    } else {
+        // The sessions that get the value may have a later version than this one.
+        let newest = ServerVersion::V18.number().to_string();
+        Settings::new(&[("server_version_num", newest.as_str())]).set(catalog, name, text, false)?;
+    }
     Ok(definition::find(name).map_or(name, |id| id.definition().name).to_owned())
 }

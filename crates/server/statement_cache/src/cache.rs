@@ -311,6 +311,7 @@ mod tests {
         Arc::new(PlanSettings {
             database: DATABASE,
             user: Oid(tenant % 10),
+            server_version: catalog::ServerVersion::V15,
             row_security: true,
             restricts_views: false,
             search_path: vec![format!("tenant{}", tenant / 10)],

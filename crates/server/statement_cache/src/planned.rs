@@ -4,11 +4,11 @@ use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, Securable, TableUses};
+use catalog::{Catalog, CatalogReads, Securable, ServerVersion, TableUses};
 use env::FastPath;
 use executor::{Formats, RowWrite, SettingUse};
 use functions::Expr;
-use planner::bind::{Bound, CurrentOf, CursorKey};
+use planner::bind::{Bound, CatalogColumn, CurrentOf, CursorKey};
 use planner::plan::{Field, KeyMatch, KeyRange, KeyRanges, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
@@ -49,6 +49,8 @@ pub struct Planned {
     /// For a cursor's query: the trailing columns that identify its rows in their tables.
     pub cursor_keys: Vec<CursorKey>,
     pub current_of: Vec<CurrentOf>,
+    /// See [`Bound::catalog_columns`].
+    pub catalog_columns: Vec<CatalogColumn>,
     /// Why the role of the plan's settings may not run it. PREPARE succeeds all the same.
     pub denial: Option<SqlError>,
     /// The routines on which that role needs EXECUTE to run it.
@@ -75,6 +77,7 @@ pub struct Planned {
 pub struct PlanSettings {
     pub database: Oid,
     pub user: Oid,
+    pub server_version: ServerVersion,
     pub row_security: bool,
     pub restricts_views: bool,
     pub search_path: Vec<String>,
@@ -122,6 +125,7 @@ impl Planned {
         let formats = Arc::<Formats>::default();
         Planned {
             declarations: bound.declarations,
+            catalog_columns: bound.catalog_columns,
             has_dependent_literals: bound.has_dependent_literals,
             row_write: RowWrite::of(&plan, catalog, &formats),
             needs_client: AtomicBool::new(calls_volatile_routine),
@@ -203,7 +207,7 @@ impl Planned {
     /// The result columns; `None` for a statement that returns no rows.
     pub fn fields(&self) -> Option<&[Field]> {
         let width = self.cursor_keys.first().map_or(self.plan.fields.len(), |key| key.columns.start);
-        (!self.changes_rows || width > 0).then(|| &self.plan.fields[..width])
+        (!self.changes_rows || width > 0 && self.catalog_columns.is_empty()).then(|| &self.plan.fields[..width])
     }
 
     /// The expression of `SELECT expression`, if it reads no table.

@@ -203,7 +203,7 @@ impl Functions {
                 ));
             }
         };
-        Ok(system_views::acl_array(&self.catalog, &items))
+        Ok(system_views::acl_array_in(self.path().version, &self.catalog, &items))
     }
 
     /// `pg_has_role([member,] group, privileges)`.
@@ -242,7 +242,7 @@ impl Functions {
             _ => return None,
         };
         let protection = catalog.protection(self.state.database.oid, &object)?;
-        Some(system_views::acl_array(catalog, &protection.shown()?))
+        Some(system_views::acl_array_in(self.path().version, catalog, &protection.shown()?))
     }
 
     /// `row_security_active(table)`.

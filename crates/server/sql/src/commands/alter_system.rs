@@ -17,6 +17,9 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     let definition = name.map(settings::cluster_setting).transpose()?;
     let assignment = definition.zip(variable.value.as_deref());
     let text = assignment.map(|(definition, values)| settings::cluster_text(definition, values)).transpose()?;
+    if let Some((definition, _)) = assignment {
+        settings::check_storable(definition.name, cx.server().config.txn.cluster_version())?;
+    }
     store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
     if let Some((definition, _)) = assignment.filter(|(definition, _)| definition.meaning.is_none()) {
         let message = format!("parameter \"{}\" has no effect in Cairn", definition.name);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseEvent, EventTriggerDescriptor, ObjectId};
+use catalog::{Catalog, DatabaseEvent, EventTriggerDescriptor, ObjectId, ServerVersion};
 use ddl::{DroppedObject, Report, ReportedCommand, Subject};
 use gateway::ddl_scope::EventData;
 use sqlstate::SqlResult;
@@ -86,7 +86,7 @@ impl Events {
         let all = catalog.event_triggers(cx.state().database.oid).into_iter();
         let enabled = all.filter(|trigger| active.event_triggers && trigger.firing.is_enabled(active.is_replica));
         // A trigger that was written for PostgreSQL 15 does not expect REINDEX.
-        let needs_filter = self.tag == "REINDEX";
+        let needs_filter = self.tag == "REINDEX" && active.server_version < ServerVersion::V18;
         enabled
             .filter(|trigger| trigger.tags.is_empty() && !needs_filter || trigger.tags.contains(&self.tag))
             .cloned()

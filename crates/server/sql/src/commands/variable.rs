@@ -77,8 +77,8 @@ pub async fn show(cx: &StatementContext, name: Option<&str>) -> SqlResult<Execut
             vec![vec![Datum::text(value_of(cx, name)?)]]
         }
         None => {
-            let shown =
-                settings::definitions().iter().filter(|it| !it.hidden && settings::may_show(&principal, it.name));
+            let listed = cx.state().settings(|settings| settings.listed()).into_iter();
+            let shown = listed.map(|id| id.definition()).filter(|it| settings::may_show(&principal, it.name));
             let row = |it: &Definition| {
                 [it.name, &value_of(cx, it.name).unwrap_or_default(), it.description()].map(Datum::text).to_vec()
             };

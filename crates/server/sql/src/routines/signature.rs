@@ -6,7 +6,7 @@ use functions::resolve::Resolver;
 use planner::bind::Environment;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Name;
-use types::{Collation, Oid, SqlType, TypeCategory};
+use types::{Oid, SqlType, TypeCategory};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Signature {
@@ -41,7 +41,7 @@ impl Signature {
             parameters.push(argument.filter(|argument| ty == SqlType::RECORD && argument.is_row()).unwrap_or(ty));
         }
         // As in PostgreSQL, the body compares its arguments under the collation of the call.
-        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| *it != Collation::DEFAULT) {
+        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| !it.is_default()) {
             let collatable = parameters.iter_mut().filter(|ty| definitions.erase_domain(**ty).is_collatable());
             collatable.for_each(|ty| *ty = ty.with_collation(collation));
         }
@@ -98,5 +98,6 @@ pub(super) fn row_type(table: &[Name], environment: Environment<'_>) -> SqlResul
     };
     let missing =
         || SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{}\" does not exist", names.join(".")));
+    let found = found.map(|table| catalog::builtin::layout_in(environment.path.version, table));
     found.and_then(|table| table.row_type()).map(SqlType::from).ok_or_else(missing)
 }

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable};
+use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable, ServerVersion};
 use env::BoxFuture;
 use gateway::{Server, SessionState, requests, reserved_sessions};
-use settings::{ClusterValues, Identity, Settings, parse_options};
+use settings::{ClusterValues, Identity, SERVER_VERSION, Settings, check_storable, choose_version, parse_options};
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::admission::Admission;
@@ -29,8 +29,8 @@ pub struct Startup {
     pub max_connections: Option<usize>,
     /// The value of the setting `ssl`: the listener offers TLS.
     pub has_tls: bool,
-    /// The session of a background job. It needs neither LOGIN nor CONNECT, and neither connection limits nor
-    /// the defaults of ALTER SYSTEM apply.
+    /// The session of a background job. It needs neither LOGIN nor CONNECT, and no connection limit applies. Of the
+    /// defaults of ALTER SYSTEM, it has only `server_version`.
     pub is_job: bool,
 }
 
@@ -48,7 +48,7 @@ impl Session {
             let timestamp = server.config.txn.timestamp().await?;
             let catalog = server.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-            let cluster = if startup.is_job { None } else { Some(server.cluster_values().await?) };
+            let cluster = server.cluster_values().await?;
             let (settings, warnings) = settings_of(server, &startup, &catalog, role, found, cluster).map_err(fatal)?;
             let user = Identity { oid: role.oid, name: role.name.as_str().into() };
             let database = Identity { oid: found.oid, name: found.name.as_str().into() };
@@ -97,9 +97,16 @@ fn settings_of(
     catalog: &Catalog,
     role: &RoleDescriptor,
     database: &DatabaseDescriptor,
-    cluster: Option<Arc<ClusterValues>>,
+    cluster: Arc<ClusterValues>,
 ) -> SqlResult<(Settings, Vec<SqlError>)> {
-    let version = format!("15.0 (Cairn {})", server.config.version);
+    let client = client_settings(startup)?;
+    let chosen = choose_version(&cluster, database, role, &client);
+    // The session could store views and routines that the previous release cannot read.
+    if chosen > ServerVersion::V15 && client.iter().any(|(name, _)| name.eq_ignore_ascii_case(SERVER_VERSION)) {
+        check_storable(SERVER_VERSION, server.config.txn.cluster_version())?;
+    }
+    let version = format!("{}.0 (Cairn {})", chosen.major(), server.config.version);
+    let version_number = chosen.number().to_string();
     let statement_kb = (server.config.env.knobs().statement_bytes >> 10).to_string();
     let max_connections = startup.max_connections.unwrap_or(MAX_CONNECTIONS_LIMIT).to_string();
     let reserved = startup.max_connections.map_or(0, reserved_sessions).to_string();
@@ -108,10 +115,16 @@ fn settings_of(
         ("max_connections", &max_connections),
         ("superuser_reserved_connections", &reserved),
         ("server_version", &version),
+        ("server_version_num", &version_number),
         ("ssl", if startup.has_tls { "on" } else { "off" }),
         ("statement_memory", &statement_kb),
         ("unix_socket_directories", &socket),
     ];
+    Settings::at_login(catalog, role, database, &fixed, &client, (!startup.is_job).then_some(cluster))
+}
+
+/// The assignments of the start-up message, by rising precedence.
+fn client_settings(startup: &Startup) -> SqlResult<Vec<(String, String)>> {
     let (mut client, mut named) = (Vec::new(), Vec::new());
     for (name, value) in &startup.settings {
         if name == "options" {
@@ -122,7 +135,7 @@ fn settings_of(
     }
     // A parameter of its own overrides `options`, wherever it stands in the message.
     client.extend(named);
-    Settings::at_login(catalog, role, database, &fixed, &client, cluster)
+    Ok(client)
 }
 
 fn identify<'c>(

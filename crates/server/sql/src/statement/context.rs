@@ -176,7 +176,9 @@ impl StatementContext {
 
     pub fn search_path(&self, catalog: &Catalog) -> SearchPath {
         let state = self.state();
-        catalog.search_path_of(state.database.oid, state.role().oid, &state.active().search_path)
+        let active = state.active();
+        let path = catalog.search_path_of(state.database.oid, state.role().oid, &active.search_path);
+        path.with_version(active.server_version)
     }
 
     /// The settings and names under which values are converted to and from text now.

@@ -1,15 +1,16 @@
 //! Keeps PostgreSQL's dump programs from silently changing what they do not know.
 //!
-//! They take Cairn for PostgreSQL 15, and an old `pg_dump` does not expect the values that later versions put into the
+//! At server version 15, an old `pg_dump` does not expect the values that later versions put into the
 //! catalogs. `pg_dumpall` prints the warnings of the server, and `pg_dump` does so with `--verbose`.
 
 use catalog::{Catalog, Privileges, virtual_relations};
 use gateway::SessionState;
 use sqlstate::Notice;
-use types::{Datum, Oid, Row, quote_identifier};
+use types::{Datum, Oid, Row, SqlType, quote_identifier};
 
 const PG_ATTRIBUTE: Oid = Oid(1249);
 const PG_AUTH_MEMBERS: Oid = Oid(1261);
+const PG_DB_ROLE_SETTING: Oid = Oid(2964);
 
 /// `pg_dump` does not state its version. From version 18 on, its query of the columns has an output with this name.
 const MARK_OF_VERSION_18: &str = "notnull_invalidoid";
@@ -23,12 +24,21 @@ pub(super) fn adapt(state: &SessionState, catalog: &Catalog, relation: Oid, rows
         adapt_columns(catalog, rows)
     } else if relation == PG_AUTH_MEMBERS && is_client("pg_dumpall") {
         lost_membership_options(catalog)
+    } else if relation == PG_DB_ROLE_SETTING && (is_client("pg_dump") || is_client("pg_dumpall")) {
+        return rows.iter_mut().flatten().for_each(hide_server_version);
     } else {
         return;
     };
     for warning in warnings {
         state.notice(Notice::warning(sqlstate::WARNING, warning));
     }
+}
+
+/// Removes `server_version` from a list of stored settings, because PostgreSQL would refuse to restore it.
+fn hide_server_version(value: &mut Datum) {
+    let Datum::Array(list) = &*value else { return };
+    let is_kept = |item: &&Datum| !matches!(item, Datum::Text(text) if text.starts_with("server_version="));
+    *value = Datum::array(SqlType::TEXT, list.elements.iter().filter(is_kept).cloned().collect());
 }
 
 /// Shows virtual columns as stored ones, because their expressions would be dumped as defaults. Returns warnings.

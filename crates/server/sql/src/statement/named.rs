@@ -121,6 +121,10 @@ impl NamedStatements {
             statement: statement.prepared.source.to_string(),
             prepared_at: statement.prepared_at,
             parameter_types: statement.param_types().iter().map(|ty| ty.oid).collect(),
+            result_types: statement
+                .described
+                .as_ref()
+                .and_then(|planned| Some(planned.fields()?.iter().map(|field| field.ty.oid).collect())),
             from_sql: statement.from_sql,
         };
         let mut rows: Vec<PreparedRow> = self.0.lock().named.iter().map(row).collect();

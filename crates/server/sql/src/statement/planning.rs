@@ -397,6 +397,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
     let settings = PlanSettings {
         database: state.database.oid,
         user: state.role().oid,
+        server_version: active.server_version,
         row_security: active.row_security,
         restricts_views: active.restricts_views,
         search_path: active.search_path.clone(),

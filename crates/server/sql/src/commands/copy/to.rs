@@ -100,6 +100,7 @@ fn table_query(cx: &StatementContext, catalog: &Catalog, name: &ObjectName, colu
         RelationKind::Virtual | RelationKind::MaterializedView { .. } => {}
         _ => require_rows(&table, "copy from")?,
     }
-    let columns: Vec<Name> = copied_columns(&table, columns)?.into_iter().map(|column| column.name).collect();
+    let layout = catalog::builtin::layout_in(cx.state().active().server_version, &table);
+    let columns: Vec<Name> = copied_columns(layout, columns)?.into_iter().map(|column| column.name).collect();
     Ok(Statement::Query(Box::new(select(name, &columns, true))))
 }
