@@ -39,6 +39,8 @@ pub struct SecurityConfig {
     pub insecure: bool,
     /// A file in the format of `pg_hba.conf`.
     pub host_rules: Option<PathBuf>,
+    /// Admits every role without proof. Only for a socket that no other user of the operating system can reach.
+    pub trusts_all: bool,
 }
 
 /// The parameters of a client's TLS connection.
@@ -248,11 +250,13 @@ impl Security {
         if self.is_secure() && !login.is_tls && login.system_user.is_none() {
             return Err(Error::new(format!("this node requires TLS; connection rejected for {}", login.describe())));
         }
+        let is_remote = login.address.is_some_and(|address| !address.to_canonical().is_loopback());
         match &self.access.read().rules {
+            _ if self.config.trusts_all => Ok(Method::Peer),
             Some(rules) => rules.method_for(login),
             None if login.is_own_system_user() => Ok(Method::Peer),
             None if login.has_own_certificate() => Ok(Method::Certificate),
-            None if self.is_secure() => Ok(Method::Password),
+            None if self.is_secure() || is_remote && !self.config.insecure => Ok(Method::Password),
             None => Ok(Method::PasswordIfSet),
         }
     }

@@ -269,7 +269,8 @@ async fn invalid_token_keys_do_not_delay_a_revocation() {
     let [rules, keys] = ["rules", "keys.json"].map(|name| first.dir.ca_certificates().with_file_name(name));
     std::fs::write(&rules, "hostssl all all all jwt jwks=keys.json issuer=i audience=a").unwrap();
     std::fs::write(&keys, r#"{"keys": []}"#).unwrap();
-    let config = SecurityConfig { certs: Some(first.dir.clone()), insecure: false, host_rules: Some(rules) };
+    let config =
+        SecurityConfig { certs: Some(first.dir.clone()), host_rules: Some(rules), ..SecurityConfig::default() };
     let issuer = Security::start(&Env::os(), config).unwrap();
     enrol(&Token::issue(&first.dir, unix_now() + 600).unwrap(), &issuer, &second).await.unwrap();
     let leaked = second.start().unwrap();
@@ -309,4 +310,16 @@ fn a_certificate_of_version_1_is_refused_with_the_remedy() {
         panic!("the certificate is accepted");
     };
     assert!(crate::client::describe(&problem).contains("version 3"));
+}
+
+#[tokio::test]
+async fn without_certificates_another_machine_needs_a_password_unless_the_node_is_insecure() {
+    let method = |insecure: bool, address: [u8; 4]| {
+        let security = Security::start(&Env::os(), SecurityConfig { insecure, ..SecurityConfig::default() }).unwrap();
+        let login = crate::Login { user: "root", address: Some(address.into()), ..crate::Login::default() };
+        security.method_for(&login).unwrap()
+    };
+    assert_eq!(method(false, [127, 0, 0, 1]), crate::Method::PasswordIfSet);
+    assert_eq!(method(false, [192, 0, 2, 1]), crate::Method::Password);
+    assert_eq!(method(true, [192, 0, 2, 1]), crate::Method::PasswordIfSet);
 }

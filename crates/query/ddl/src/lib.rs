@@ -252,7 +252,10 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrit
         Ddl::AlterSequence { name, if_exists, options } => sequence::alter(editor, name, *if_exists, options).await,
         Ddl::AlterDatabase { name, change } => database::alter(editor, name, change).await,
         Ddl::AlterRole(alter) => role::alter(editor, alter),
-        Ddl::Rename(change) => object::rename::rename(editor, change),
+        Ddl::Rename(change) => {
+            relation::not_null::store_implied(editor, &change.object).await?;
+            object::rename::rename(editor, change)
+        }
         Ddl::SetSchema { object, if_exists, schema } => {
             object::set_schema::set_schema(editor, object, *if_exists, schema)
         }
@@ -267,7 +270,10 @@ async fn dispatch(editor: &mut Editor<'_>, statement: &Ddl, at_rewrite: AtRewrit
         Ddl::Comment { object, text } if object.kind == ObjectKind::LargeObject => {
             access::large_object::set_comment(editor, &object.name, text.as_deref()).await
         }
-        Ddl::Comment { object, text } => object::comment::set(editor, object, text.as_deref()),
+        Ddl::Comment { object, text } => {
+            relation::not_null::store_implied(editor, object).await?;
+            object::comment::set(editor, object, text.as_deref())
+        }
         Ddl::Access(statement) => access::run(editor, statement).await,
         Ddl::CreateCollation(create) => collation::create(editor, create).await,
         Ddl::CreateStatistics(create) => statistics::create(editor, create).await,

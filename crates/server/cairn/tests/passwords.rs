@@ -18,6 +18,29 @@ async fn outcome(node: &Node, credentials: &str) -> String {
 }
 
 #[tokio::test]
+async fn an_md5_hash_logs_in_only_under_a_rule_for_md5() {
+    let folder = tempfile::tempdir().expect("a folder can be made");
+    let rules = folder.path().join("hba.conf");
+    std::fs::write(&rules, "host all old,modern all md5\nhost all strict all scram-sha-256\nhost all all all trust")
+        .unwrap();
+    let node = Node::start(&folder.path().join("node"), &["--hba-file", rules.to_str().expect("a plain path")]);
+    let root = connect(&node, "root").await.unwrap();
+    let setup = "CREATE USER modern PASSWORD 'sesame'; DO $$ DECLARE name text; BEGIN
+        FOREACH name IN ARRAY '{old,strict}'::text[] LOOP
+            EXECUTE format('CREATE USER %I PASSWORD %L', name, 'md5' || md5('sesame' || name));
+        END LOOP; END $$";
+    root.batch_execute(setup).await.unwrap();
+    assert_eq!(outcome(&node, "old:sesame").await, "ok");
+    assert_eq!(outcome(&node, "modern:sesame").await, "ok");
+    assert_eq!(outcome(&node, "old:Sesame").await, "28P01");
+    assert_eq!(outcome(&node, "strict:sesame").await, "28P01");
+
+    root.batch_execute("ALTER ROLE old VALID UNTIL '2001-01-01'; ALTER ROLE strict RENAME TO renamed").await.unwrap();
+    assert_eq!(outcome(&node, "old:sesame").await, "28P01");
+    assert_eq!(outcome(&node, "renamed:sesame").await, "28P01", "the role is not trusted without its hash");
+}
+
+#[tokio::test]
 async fn only_the_right_password_logs_in() {
     let (_folder, node) = temporary_node(&[]);
     let root = connect(&node, "root").await.unwrap();

@@ -120,6 +120,16 @@ fn clients_verify_the_server_and_find_their_password() {
 }
 
 #[test]
+fn pg_stat_ssl_describes_the_connection() {
+    let site = Site::start(None, &[]);
+    let query =
+        "SELECT concat_ws('_', ssl, version, cipher ~ '^TLS_(AES|CHACHA)', bits >= 128, client_dn, client_serial > 0)
+                 FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+    let shown = site.certs.sql(&site.node, query);
+    assert!(shown.contains("t_TLSv1.3_t_t_/CN=root_t"), "{shown}");
+}
+
+#[test]
 fn a_revoked_certificate_no_longer_logs_in() {
     let site = Site::start(None, &[]);
     let url = format!("postgresql://nopass@{}/cairn", site.node.sql);

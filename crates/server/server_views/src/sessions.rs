@@ -111,7 +111,9 @@ pub(crate) async fn ssl(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<
 
 /// No session uses GSSAPI.
 pub(crate) async fn gssapi(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    let make = |pid: u32| row! { selection.relation; pid: pid as i32, gss_authenticated: false, encrypted: false };
+    let make = |pid: u32| {
+        row! { selection.relation; pid: pid as i32, gss_authenticated: false, encrypted: false, credentials_delegated: false }
+    };
     monitoring::sessions(cx.views).await.into_iter().map(|session| make(session.id)).collect()
 }
 

@@ -57,7 +57,7 @@ pub struct IndexColumn {
     pub nulls_first: bool,
     /// An [`OperatorClass`](crate::OperatorClass); `None` is the default for the type and method.
     pub operator_class: Option<Oid>,
-    /// Set by COLLATE in the key; `None` is the collation of the column or expression.
+    /// The [id](types::Collation::id) that COLLATE or a pattern operator class sets; `None` is the collation of the column or expression.
     pub collation: Option<Oid>,
 }
 

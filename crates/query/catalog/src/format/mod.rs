@@ -79,7 +79,7 @@ impl Descriptor {
 record!(DatabaseDescriptor {
     1 oid, 2 name, 3 owner, 4 collate, 5 ctype, 6 is_template, 7 refuses_connections, 8 connection_limit, 9 settings,
     10 role_settings, 11 acl, 12 default_acls, 13 builtin_acls, 30 large_objects, 31 has_large_object_comments,
-    32 expires_at,
+    32 expires_at, 40 icu_locale, 41 builtin_locale,
 });
 record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 acl });
 record!(RoleDescriptor {

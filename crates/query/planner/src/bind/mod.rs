@@ -112,7 +112,7 @@ use self::state::{Expansion, Findings, Literals, Scopes};
 pub use self::stored::TextConverter;
 pub use self::variables::{FormerRow, Variable, VariableConflict, Variables};
 pub use self::view::{bind_stored_definition, bind_stored_query, bind_view};
-pub use self::write::{ViewUpdatability, load_rows, view_updatability};
+pub use self::write::{CatalogColumn, ViewUpdatability, load_rows, view_updatability};
 use crate::plan::Plan;
 
 /// A bound query or data-modifying statement.
@@ -147,6 +147,9 @@ pub struct Bound {
     pub cursor_keys: Vec<CursorKey>,
     /// The caller must fill the slots of these clauses.
     pub current_of: Vec<CurrentOf>,
+    /// The columns that an UPDATE of a system catalog sets. The plan then writes nothing. For each row it returns the object's OID,
+    /// and the old and the new value of each column.
+    pub catalog_columns: Vec<CatalogColumn>,
 }
 
 /// Binds SELECT, VALUES, INSERT, UPDATE, DELETE or MERGE.
@@ -259,6 +262,7 @@ impl<'a> Binder<'a> {
             has_dependent_literals: self.findings.has_dependent_literals,
             cursor_keys: self.findings.cursor_keys,
             current_of: self.findings.current_of,
+            catalog_columns: self.findings.catalog_columns,
         })
     }
 

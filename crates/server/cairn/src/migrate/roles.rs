@@ -106,10 +106,14 @@ async fn create(
     mut attributes: String,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    if password.starts_with("SCRAM-SHA-256$") {
+    let is_md5 = password.starts_with("md5");
+    if is_md5 {
+        report.notes.push(format!("role {name} has an MD5 hash; give it a new password, or a host rule for md5"));
+    }
+    if is_md5 || password.starts_with("SCRAM-SHA-256$") {
         attributes += &format!(" PASSWORD {}", escape_literal(password));
     } else if let Some(others) = attributes.strip_prefix("LOGIN") {
-        report.notes.push(format!("role {name} has no SCRAM password to copy; give it LOGIN and a password in Cairn"));
+        report.notes.push(format!("role {name} has no password to copy; give it LOGIN and a password in Cairn"));
         attributes = others.to_owned();
     }
     if is_privileged {

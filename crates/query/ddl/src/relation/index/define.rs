@@ -167,7 +167,7 @@ pub fn bind_key(
         IndexExpr::Column(name) => column_named(table, name).map(|column| (column.id, column.ty, None))?,
         IndexExpr::Expr(written) => {
             let (bound, collation) = match editor.binder().bind_expr(&written.expr, usage)? {
-                Expr::Collate { arg, ty } => (*arg, Some(ty.collation.oid())),
+                Expr::Collate { arg, ty } => (*arg, Some(ty.collation.id())),
                 other => (other, None),
             };
             let (ty, is_column) = (bound.ty(), matches!(bound, Expr::Column { .. }));
@@ -181,15 +181,24 @@ pub fn bind_key(
         }
     };
     let descending = key.direction == Direction::Descending;
-    let collation = match key.collation.as_deref() {
-        Some(name) => Some(editor.binder().bind_collation(ty, Some(name))?.unwrap_or(Collation::DEFAULT.oid())),
+    let default = editor.catalog.default_collation(editor.database());
+    let mut collation = match key.collation.as_deref() {
+        Some(name) => Some(editor.binder().bind_collation(ty, Some(name))?.unwrap_or(default.id())),
         None => collation,
     };
+    let operator_class = method::operator_class(editor, method, key, ty)?;
+    // The pattern operators compare bytes. The key still shows as one with the default collation.
+    if operator_class.and_then(catalog::OperatorClass::by_oid).is_some_and(|it| it.name.ends_with("_pattern_ops"))
+        && matches!(ty.base(), types::SqlType::TEXT | types::SqlType::VARCHAR)
+        && collation.map_or(ty.collation, Collation::from_oid).is_linguistic_default()
+    {
+        collation = Some(Collation::DEFAULT.id());
+    }
     Ok(IndexColumn {
         descending,
         nulls_first: key.nulls_first.unwrap_or(descending),
-        operator_class: method::operator_class(editor, method, key, ty)?,
-        collation: collation.filter(|collation| *collation != ty.collation.oid()),
+        operator_class,
+        collation: collation.filter(|collation| *collation != ty.collation.id()),
         ..IndexColumn::new(column)
     })
 }

@@ -246,7 +246,7 @@ impl ForeignKey {
         let mut error = self.still_referenced(ctx, parent_key);
         let version = ctx.shared.host.environment().setting("server_version_num");
         if version.and_then(|number| number.parse::<i64>().ok()) >= Some(ServerVersion::V18.number()) {
-            error.0.state = sqlstate::RESTRICT_VIOLATION;
+            error.0.state = sqlstate::SqlState::new(sqlstate::RESTRICT_VIOLATION);
             error.0.message = error.0.message.replacen("violates foreign", "violates RESTRICT setting of foreign", 1);
         }
         error

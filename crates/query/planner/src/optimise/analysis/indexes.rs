@@ -62,7 +62,9 @@ impl<'p> TableScan<'p> {
 
     /// The readable indexes whose predicate, or lack of one, passes a test.
     pub fn candidates_if(self, accepts: impl Fn(Option<&Expr>) -> bool) -> impl Iterator<Item = Candidate<'p>> {
-        let readable = |index: &&IndexDescriptor| index.state == IndexState::Public && index.is_stored_as_declared();
+        let readable = |index: &&IndexDescriptor| {
+            index.state == IndexState::Public && index.is_stored_as_declared() && !index.is_withdrawn()
+        };
         self.scan.table.indexes.iter().filter(readable).filter_map(move |index| {
             let predicate = match &index.predicate {
                 None => None,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Privileges, Securable};
 use console::{Client, Credentials, Denial, User};
-use gateway::{Account, Verifier};
+use gateway::{Account, Credential};
 use security::{Login, Method, Security};
 use serde_json::{Value, json};
 use types::Oid;
@@ -33,6 +33,8 @@ pub struct Viewer {
 enum Proof {
     Nothing,
     Password,
+    /// The password of an MD5 hash, under a rule that asks for that method.
+    Md5,
     Token,
 }
 
@@ -52,11 +54,16 @@ impl Gate<'_> {
                 self.security.throttle().delay(login.address, user, checked.is_ok()).await;
             }
             checked?;
-        } else if proof == Proof::Password || is_offered {
+        } else if proof != Proof::Nothing || is_offered {
             let password = password.clone().ok_or_else(|| Denial::Unauthenticated("a password is required".into()))?;
-            let verifier = valid_verifier(account);
-            password_key = verifier.as_ref().map(|verifier| verifier.stored_key.clone());
-            let matches = self.node.env().blocking(move || pgfront::password_matches(verifier, &password)).await;
+            password_key = key_of(&account, proof);
+            let matches = match account.credential.filter(|credential| !credential.is_expired) {
+                Some(Credential { md5: Some(hash), .. }) if proof == Proof::Md5 => hash.is_of(user, &password),
+                credential => {
+                    let verifier = credential.and_then(|credential| credential.verifier);
+                    self.node.env().blocking(move || pgfront::password_matches(verifier, &password)).await
+                }
+            };
             self.security.throttle().delay(Some(client.address.ip()), user, matches).await;
             if !matches {
                 return Err(Denial::Unauthenticated(format!("password authentication failed for user \"{user}\"")));
@@ -78,8 +85,8 @@ impl Gate<'_> {
         if proof == Proof::Token {
             self.check_token(&login, user.token.as_deref())?;
         }
-        if proof == Proof::Password && valid_verifier(account).is_none_or(|it| Some(it.stored_key) != user.password_key)
-        {
+        let needs_password = matches!(proof, Proof::Password | Proof::Md5);
+        if needs_password && key_of(&account, proof).is_none_or(|key| Some(key) != user.password_key) {
             return Err(Denial::Unauthenticated("a password is required".into()));
         }
         self.viewer(&user.name, may_monitor)
@@ -99,7 +106,8 @@ impl Gate<'_> {
         Ok(match self.security.method_for(login).map_err(|why| Denial::Forbidden(why.to_string()))? {
             Method::Certificate => Proof::Nothing,
             Method::PasswordIfSet if account.credential.is_none() => Proof::Nothing,
-            Method::PasswordIfSet | Method::Password | Method::Peer => Proof::Password,
+            Method::Md5 if account.credential.as_ref().is_some_and(|it| it.md5.is_some()) => Proof::Md5,
+            Method::PasswordIfSet | Method::Password | Method::Md5 | Method::Peer => Proof::Password,
             Method::Token => Proof::Token,
         })
     }
@@ -158,6 +166,11 @@ fn login_of<'a>(client: &'a Client, user: &'a str, account: &'a Account, databas
     }
 }
 
-fn valid_verifier(account: Account) -> Option<Verifier> {
-    account.credential.filter(|credential| !credential.is_expired)?.verifier
+/// Identifies the role's present password, unless that has expired or cannot give this proof.
+fn key_of(account: &Account, proof: Proof) -> Option<Vec<u8>> {
+    let credential = account.credential.as_ref().filter(|credential| !credential.is_expired)?;
+    match proof {
+        Proof::Md5 => credential.md5.as_ref().map(|hash| hash.as_bytes().to_vec()),
+        _ => credential.verifier.as_ref().map(|verifier| verifier.stored_key.clone()),
+    }
 }
