@@ -49,6 +49,10 @@ impl Node {
     pub(super) async fn bootstrap(&self) -> Result<(), String> {
         let stage = catalog_store::bootstrap(&self.0.txn, self.0.founding.like_postgres.as_ref()).await;
         self.0.founding.enter(stage.map_err(|error| error.to_string())?);
+        if self.setup() == Setup::Due {
+            // A background task may have read the settings before the defaults were stored.
+            self.0.sql.load_settings().await.map_err(|error| error.to_string())?;
+        }
         Ok(())
     }
 
