@@ -42,8 +42,9 @@ async fn searches_read_few_entries() {
         CREATE INDEX ON item (code DESC);
         CREATE UNIQUE INDEX ON item (slug text_pattern_ops);
         CREATE INDEX ON item ((n::text));
-        CREATE INDEX ON item USING gin (note gin_trgm_ops)";
-    const SEARCHES: [&str; 15] = [
+        CREATE INDEX ON item USING gin (note gin_trgm_ops);
+        CREATE FUNCTION items() RETURNS SETOF item LANGUAGE sql STABLE AS 'SELECT * FROM item'";
+    const SEARCHES: [&str; 16] = [
         "SELECT * FROM item WHERE name = 'w0120'",
         "SELECT * FROM item WHERE name IN ('w0120', 'w0121')",
         "SELECT * FROM item WHERE name > 'w1995'",
@@ -59,6 +60,7 @@ async fn searches_read_few_entries() {
         "SELECT * FROM item WHERE name = current_user::text",
         "SELECT * FROM item a JOIN item b ON b.name = a.name WHERE a.name = 'w0120'",
         "SELECT * FROM item WHERE note ILIKE '%N1234%'",
+        "SELECT * FROM items() WHERE name = 'w0120'",
     ];
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     for (database, locale) in [("icu", ENGLISH), ("libc", "LOCALE 'en_US.UTF-8'")] {

@@ -99,6 +99,9 @@ CREATE FUNCTION first_of(a text, b text) RETURNS text LANGUAGE sql IMMUTABLE STR
 CREATE AGGREGATE first_word (text) (sfunc = first_of, stype = text);
 SELECT precedes('a', 'B'), precedes('a', 'B' COLLATE "C"), first_of('a', 'B'), first_word(doc ->> 'k') FROM person;
 -- = t|f|a|adam
+CREATE FUNCTION pairs() RETURNS SETOF pair LANGUAGE sql STABLE AS 'SELECT name, id FROM person';
+SELECT word FROM pairs() p WHERE word > 'B' ORDER BY p;
+-- = bea, Émile, Zoe
 
 -- Stored expressions
 CREATE TABLE note (id int, doc jsonb CHECK (doc ->> 0 < 'Y'), is_early boolean GENERATED ALWAYS AS (doc ->> 0 < 'C') STORED);
@@ -133,3 +136,7 @@ SELECT column_name, collation_name FROM information_schema.columns WHERE table_n
 -- = name|, raw|C
 SELECT COLLATION FOR (name), COLLATION FOR (id::text), COLLATION FOR (label) FROM person WHERE id = 1;
 -- = "default"|"default"|"C"
+CREATE TABLE tagged AS SELECT '{a,b}'::text[] AS tags FROM generate_series(1, 3);
+ANALYZE tagged;
+SELECT most_common_elems::text FROM pg_stats WHERE tablename = 'tagged';
+-- = {a,b}

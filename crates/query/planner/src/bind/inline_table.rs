@@ -62,7 +62,10 @@ impl Binder<'_> {
         }
         let wanted: Vec<SqlType> = match ty.record_columns() {
             Some(columns) => columns.iter().map(|(_, ty)| *ty).collect(),
-            None => self.definitions().user_type(ty.oid)?.attributes().iter().map(|attribute| attribute.ty).collect(),
+            None => {
+                let composite = self.definitions().user_type(ty.oid)?;
+                composite.attributes().iter().map(|attribute| self.stored_type(attribute.ty)).collect()
+            }
         };
         let matches = fields.len() == wanted.len() && fields.iter().zip(&wanted).all(|(value, to)| fits(value, to));
         (ty.is_row() && matches).then_some(Expr::Row { fields, ty })

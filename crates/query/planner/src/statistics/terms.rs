@@ -95,7 +95,7 @@ impl ColumnStatistics {
     /// The common elements or words that can be decoded from their terms, with their fractions of the values that are not NULL.
     pub fn common_elements(&self) -> Vec<(Datum, f64)> {
         let Some(terms) = &self.terms else { return Vec::new() };
-        let decode = |mut term: &[u8]| match (terms.class, self.ty.element()) {
+        let decode = |mut term: &[u8]| match (terms.class, self.ty.element().map(SqlType::base)) {
             (OperatorClass::TsVector, _) => std::str::from_utf8(term).ok().map(Datum::text),
             (OperatorClass::Array, Some(ty)) if keys::restores(ty) => {
                 keys::take(&mut term, &KeyColumn { ty, descending: false, nulls_first: false })
