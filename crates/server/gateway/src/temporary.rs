@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use catalog::Catalog;
+use catalog::builtin::virtual_relations;
 use catalog_store::temporary;
 use env::BoxFuture;
 use keyspace::NodeId;
@@ -14,6 +15,8 @@ use crate::Server;
 impl Server {
     /// Call before the node's first session. The sessions of its previous run may have ended in a crash.
     pub fn prepare_for_sessions(self: &Arc<Self>) -> BoxFuture<'_, SqlResult<()>> {
+        // They are built on first use, and take more memory than a statement may while the heap is full.
+        virtual_relations::all();
         Box::pin(async move {
             self.locks.learn_table_locks().await?;
             Ok(temporary::release_node(&self.config.txn, self.config.node).await?)
