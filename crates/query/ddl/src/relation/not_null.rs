@@ -88,9 +88,25 @@ pub async fn store_implied(editor: &mut Editor<'_>, object: &ObjectReference) ->
     let Ok(table) = editor.lookup().user_relation(&object.name) else { return Ok(()) };
     let column = column_flagged_by(editor, &table, name.as_str());
     let Some(column) = column.filter(|column| table.implied_not_null(column).is_some()) else { return Ok(()) };
-    let mut changed = TableDescriptor::clone(&table);
+    store(editor, &table, &column.name, name).await
+}
+
+/// Stores the implied constraint that would take over the name of a dropped constraint. A check of that name often precedes
+/// SET NOT NULL, and a second DROP CONSTRAINT IF EXISTS must not make the column nullable.
+pub async fn keep_name(editor: &mut Editor<'_>, table: &TableDescriptor, dropped: &Name) -> SqlResult<()> {
+    if !names::has_constraint(table, dropped.as_str()) {
+        return Ok(());
+    }
+    let listed = editor.catalog.not_null_constraints(table);
+    let heir = listed.iter().find(|it| it.stored.is_none() && default_name(table, &it.column.name) == dropped.text);
+    let Some(heir) = heir else { return Ok(()) };
+    store(editor, table, &heir.column.name, &Name::new(heir.name.clone(), dropped.at)).await
+}
+
+async fn store(editor: &mut Editor<'_>, table: &TableDescriptor, column: &str, name: &Name) -> SqlResult<()> {
+    let mut changed = table.clone();
     let spec = CheckSpec { name: Some(name), no_inherit: false, validated: true, not_enforced: false };
-    add(editor, &mut changed, &column.name, spec).await?;
+    add(editor, &mut changed, column, spec).await?;
     editor.save_table(changed);
     Ok(())
 }

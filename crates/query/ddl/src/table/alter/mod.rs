@@ -91,6 +91,12 @@ async fn alter_tree(
         recursion::check_action(editor, &table, action, only)?;
     }
     let actions: Vec<_> = actions.iter().map(|action| by_column(editor, &table, action)).collect();
+    for action in &actions {
+        if let AlterTableAction::DropConstraint { name, .. } = action {
+            let current = editor.table(table.oid);
+            not_null::keep_name(editor, &current, name).await?;
+        }
+    }
     if !only {
         recursion::drop_inherited_defaults(editor, &table, &actions);
     }
