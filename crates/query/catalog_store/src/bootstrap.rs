@@ -5,13 +5,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use catalog::locale::Locale;
 use catalog::{
     Acl, AclClass, AclItem, DatabaseDescriptor, Descriptor, DescriptorKind, NameClass, PUBLIC_ROLE, Privileges,
     RoleDescriptor, builtin, public_schema, superuser,
 };
 use keyspace::catalog_version_key;
 use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
-use types::Oid;
+use types::{CollationRules, Oid};
 
 use crate::rows::{descriptor_key, name_key, name_value, setting_key, setting_value, setup_key};
 
@@ -23,7 +24,6 @@ const PUBLIC: Oid = Oid(2200);
 /// The number of retries when other nodes write the same rows concurrently.
 const TRIES_MAX: u32 = 10;
 const ROOT: &str = "root";
-const POSTGRES_LOCALE: &str = "en_US.utf8";
 const POSTGRES_SETTINGS: [(&str, &str); 2] =
     [("default_transaction_isolation", "read committed"), ("server_version", "18")];
 
@@ -38,6 +38,21 @@ pub struct LikePostgres {
     pub verifier: Option<String>,
     /// The SCRAM verifier of `root`, if that is not the user.
     pub root_verifier: Option<String>,
+    /// The `LC_COLLATE` of the first databases, from [`LikePostgres::locale`].
+    pub collate: String,
+    /// Their `LC_CTYPE`.
+    pub ctype: String,
+}
+
+impl LikePostgres {
+    /// The name under which a database stores a locale, or `None` if there is no such locale.
+    pub fn locale(name: &str) -> Option<&str> {
+        match Locale::parse(name)? {
+            Locale::C => Some("C"),
+            Locale::CUtf8 => (!name.is_empty()).then_some(name),
+            Locale::Regional => CollationRules::libc(name).is_ok().then_some(name),
+        }
+    }
 }
 
 /// How far the first scripts of a cluster have run. The numbers are stored.
@@ -154,8 +169,8 @@ fn first_descriptors(next: u64, postgres: Option<&LikePostgres>) -> Vec<Descript
         let oid = known.unwrap_or_else(&mut fresh);
         let owner = if name == "postgres" || Some(name) == of_user { user } else { builtin::ROOT };
         let mut database = DatabaseDescriptor::new(oid, name, owner);
-        if postgres.is_some() {
-            (database.collate, database.ctype) = (Some(POSTGRES_LOCALE.to_owned()), Some(POSTGRES_LOCALE.to_owned()));
+        if let Some(postgres) = postgres {
+            (database.collate, database.ctype) = (Some(postgres.collate.clone()), Some(postgres.ctype.clone()));
         }
         if matches!(name, "template0" | "template1") {
             (database.is_template, database.refuses_connections) = (true, name == "template0");

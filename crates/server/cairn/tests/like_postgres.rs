@@ -85,6 +85,30 @@ fn first_scripts_run_once_and_in_order_before_clients_and_nodes_are_admitted() {
 }
 
 #[test]
+fn first_scripts_have_the_commands_of_psql_and_the_locale_of_initdb() {
+    let scripts = r#"
+        echo sesame > secret
+        printf '%s\n' '\set secret `echo "$POSTGRES_PASSWORD"`' 'SELECT true AS is_due \gset' '\if :is_due' \
+            "CREATE TABLE log AS SELECT :'secret' AS what;" '\endif' > scripts/a.sql"#;
+    let script = format!(
+        r#"{scripts}
+        POSTGRES_PASSWORD_FILE=secret POSTGRES_INITDB_ARGS='--lc-collate=C --lc-ctype=C' start 0 {FLAGS}
+        ready 0
+        PGPASSWORD=sesame psql -XAt "$url" -c 'TABLE log' -c "SELECT DISTINCT datcollate, datctype, 'a' < 'B' FROM pg_database""#
+    );
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), "sesame\nC|C|f\n");
+}
+
+#[test]
+fn without_psql_first_scripts_run_in_the_shell() {
+    let script = format!(
+        r#"printf 'SELECT 1;\nSELECT 1 / 0;\n' > scripts/a.sql
+        timeout 60 env PATH="$PWD/scripts" "$(command -v cairn)" start $(addresses 0) {FLAGS}"#
+    );
+    Operator::new().fails_with(&with_nodes(&script), "scripts/a.sql, line 2");
+}
+
+#[test]
 fn a_node_that_joins_without_the_flag_has_the_defaults() {
     let script = format!(
         r#"start 1 --join ${{rpc[0]}}
@@ -103,7 +127,7 @@ fn a_failed_script_names_its_line_and_the_cluster_is_never_served() {
     fails("run 0 --like-postgres --init-dir missing", "cannot read missing");
     fails("run 0", "start it with --like-postgres");
     let sql = r"printf 'CREATE TABLE t (n int);\nCOPY t FROM stdin;\n1\n\\.\nSELECT 1 / 0;\n' > scripts/a.sql";
-    let errors = fails(&format!("{sql}; run 0 {FLAGS}"), "scripts/a.sql, line 5");
+    let errors = fails(&format!("{sql}; run 0 {FLAGS}"), "scripts/a.sql:5:");
     assert!(errors.contains("division by zero"), "{errors}");
     for flags in [FLAGS, ""] {
         fails(&format!("rm -f scripts/a.sql; run 0 {flags}"), "the cluster is incomplete");

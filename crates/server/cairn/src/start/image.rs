@@ -13,11 +13,16 @@ pub type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 /// The options of `initdb` that describe every cluster of Cairn, without case, quotes and hyphens.
 const INITDB_OPTIONS: [&str; 6] =
     ["k", "datachecksums", "encoding=utf8", "e=utf8", "auth=scramsha256", "authhost=scramsha256"];
+const INITDB_OPTIONS_WITH_VALUES: [&str; 7] =
+    ["-E", "--encoding", "--auth", "--auth-host", "--locale", "--lc-collate", "--lc-ctype"];
+const DEFAULT_LOCALE: &str = "en_US.utf8";
 
 pub struct Image {
     pub user: String,
     pub database: String,
     pub password: Option<String>,
+    collate: String,
+    ctype: String,
     /// `POSTGRES_HOST_AUTH_METHOD` is `trust`.
     pub is_trusting: bool,
     /// About the variables that have an effect in the image but not here. They may be meant for other programs.
@@ -43,7 +48,7 @@ impl Image {
                 )));
             }
         };
-        check_initdb_options(&value_or_file(environment, "POSTGRES_INITDB_ARGS")?.unwrap_or_default())?;
+        let [collate, ctype] = locales_of(&value_or_file(environment, "POSTGRES_INITDB_ARGS")?.unwrap_or_default())?;
         if value(environment, "POSTGRES_INITDB_WALDIR")?.is_some() {
             return Err(Failure::new("POSTGRES_INITDB_WALDIR is not supported, because the log is kept in --data"));
         }
@@ -62,7 +67,7 @@ impl Image {
             (is_trusting && password.is_some(), "POSTGRES_PASSWORD has no effect: POSTGRES_HOST_AUTH_METHOD is trust"),
         ];
         let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
-        Ok(Image { user, database, password, is_trusting, warnings })
+        Ok(Image { user, database, password, collate, ctype, is_trusting, warnings })
     }
 
     /// If the user has a password, `root` gets a random one. A copy of the user's would stay valid after that is changed.
@@ -78,25 +83,39 @@ impl Image {
             database: self.database.clone(),
             verifier: password.map(verifier),
             root_verifier: password.map(|_| scram_sha_256(&rand::random::<[u8; 32]>())),
+            collate: self.collate.clone(),
+            ctype: self.ctype.clone(),
         }
     }
 }
 
-fn check_initdb_options(options: &str) -> Result<(), Failure> {
+/// The `LC_COLLATE` and the `LC_CTYPE` that the options of `initdb` choose.
+fn locales_of(options: &str) -> Result<[String; 2], Failure> {
+    let options = options.replace(['\'', '"'], "");
     let mut words = options.split_whitespace();
+    let (mut locale, mut collate, mut ctype) = (DEFAULT_LOCALE, None, None);
     while let Some(word) = words.next() {
-        let option = match word {
-            "-E" | "--encoding" | "--auth" | "--auth-host" => format!("{word}={}", words.next().unwrap_or_default()),
-            _ => word.to_owned(),
+        let (name, value) = match word.split_once('=') {
+            Some(pair) => pair,
+            None if INITDB_OPTIONS_WITH_VALUES.contains(&word) => (word, words.next().unwrap_or_default()),
+            None => (word, ""),
         };
-        if !INITDB_OPTIONS.contains(&option.replace(['-', '\'', '"'], "").to_ascii_lowercase().as_str()) {
-            return Err(Failure::new(format!(
-                "{option} in POSTGRES_INITDB_ARGS is not supported; remove it. For another locale, let a first script create \
-                 the database with TEMPLATE template0 and LOCALE"
-            )));
+        let option = if value.is_empty() { name.to_owned() } else { format!("{name}={value}") };
+        match (name, LikePostgres::locale(value)) {
+            ("--no-locale", _) => locale = "C",
+            ("--locale", Some(known)) => locale = known,
+            ("--lc-collate", Some(known)) => collate = Some(known),
+            ("--lc-ctype", Some(known)) => ctype = Some(known),
+            _ if INITDB_OPTIONS.contains(&option.replace('-', "").to_ascii_lowercase().as_str()) => {}
+            _ => {
+                return Err(Failure::new(format!(
+                    "{option} in POSTGRES_INITDB_ARGS is not supported; remove it. For an ICU locale, let a first script \
+                     create the database with TEMPLATE template0 and ICU_LOCALE"
+                )));
+            }
         }
     }
-    Ok(())
+    Ok([collate, ctype].map(|name| name.unwrap_or(locale).to_owned()))
 }
 
 /// An empty value counts as none.
@@ -151,6 +170,20 @@ mod tests {
     }
 
     #[test]
+    fn the_options_of_initdb_choose_the_locale() {
+        for (options, expected) in [
+            ("", ["en_US.utf8", "en_US.utf8"]),
+            ("--encoding=UTF8 --locale=C", ["C", "C"]),
+            ("--no-locale", ["C", "C"]),
+            ("--lc-collate='POSIX' --locale de_DE.UTF-8", ["C", "de_DE.UTF-8"]),
+            ("--lc-ctype=C.UTF-8", ["en_US.utf8", "C.UTF-8"]),
+        ] {
+            let cluster = read(&[("POSTGRES_INITDB_ARGS", options)]).unwrap().new_cluster();
+            assert_eq!([cluster.collate.as_str(), cluster.ctype.as_str()], expected, "{options}");
+        }
+    }
+
+    #[test]
     fn a_file_holds_one_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let password = |text: &str| {
@@ -164,7 +197,8 @@ mod tests {
     #[test]
     fn what_cannot_be_honoured_is_reported() {
         for variable in [
-            ("POSTGRES_INITDB_ARGS", "--data-checksums --locale=C"),
+            ("POSTGRES_INITDB_ARGS", "--data-checksums --locale=nowhere"),
+            ("POSTGRES_INITDB_ARGS", "--locale-provider=icu"),
             ("POSTGRES_INITDB_ARGS", "-E LATIN1"),
             ("POSTGRES_INITDB_WALDIR", "wal"),
             ("POSTGRES_HOST_AUTH_METHOD", "ident"),

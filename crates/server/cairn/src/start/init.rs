@@ -86,13 +86,15 @@ impl Init {
             let scratch = scratch
                 .map_err(|error| Failure::new(format!("the first scripts need a writable TMPDIR or /tmp: {error}")))?;
             let port = process.open_setup_socket(scratch.path()).await?;
-            let connection = Connection { port: &port, user: &image.user, database: &image.database };
+            let password = image.password.as_deref().unwrap_or_default();
+            let connection = Connection { port: &port, user: &image.user, database: &image.database, password };
             process.node().advance_setup(Setup::Begun).await?;
             for script in &first {
                 tracing::info!(script = %script.display(), "running a first script");
-                let has_succeeded = match script.extension().is_some_and(|it| it == "sh") {
-                    true => connection.run_shell(script, scratch.path(), image.password.as_deref()).await?,
-                    false => connection.run_sql("-f", script.as_os_str()).await?,
+                let has_succeeded = match script.extension().and_then(OsStr::to_str) {
+                    Some("sh") => connection.run_shell(script, scratch.path()).await?,
+                    Some("sql") => connection.run_psql(script).await?,
+                    _ => connection.run_sql("-f", script.as_os_str()).await?,
                 };
                 if !has_succeeded {
                     return Err(Failure::new(format!("{} failed; correct it, {START_AGAIN}", script.display())));
@@ -106,7 +108,7 @@ impl Init {
     /// It uses a port, because an in-memory node needs no writable directory.
     async fn prepare_for_test(&self, process: &Process) -> Result<(), Failure> {
         let port = process.open_setup_port().await?;
-        let as_root = Connection { port: &port, user: ROOT, database: DATABASE };
+        let as_root = Connection { port: &port, user: ROOT, database: DATABASE, password: "" };
         let create = format!("CREATE ROLE {} SUPERUSER LOGIN", escape_identifier(self.user()));
         if self.user() != ROOT && !as_root.run_sql("-c", OsStr::new(&create)).await? {
             return Err(Failure::new("the role of --init-user could not be created"));

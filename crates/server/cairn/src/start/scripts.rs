@@ -17,6 +17,8 @@ pub struct Connection<'a> {
     pub port: &'a SetupPort,
     pub user: &'a str,
     pub database: &'a str,
+    /// The value of `POSTGRES_PASSWORD` for the scripts. No login needs it.
+    pub password: &'a str,
 }
 
 /// The scripts in `folder`, in the order of their names.
@@ -59,9 +61,19 @@ impl Connection<'_> {
         Ok(command.status().await?.success())
     }
 
+    /// Runs a script with psql if that is installed, because Cairn's shell lacks some of its commands. Returns true on success.
+    pub async fn run_psql(&self, script: &Path) -> Result<bool, Failure> {
+        let mut command = self.command("psql");
+        command.args(["--no-psqlrc", "--no-password", "--set", "ON_ERROR_STOP=1", "--file"]).arg(script);
+        match command.stdin(Stdio::null()).stdout(Stdio::null()).status().await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.run_sql("-f", script.as_os_str()).await,
+            status => Ok(status.map_err(|error| Failure::new(format!("cannot start psql: {error}")))?.success()),
+        }
+    }
+
     /// Executes the script if it is a program, and otherwise lets bash read it and stop at the first error. `scratch` is a
     /// private directory. Returns true on success.
-    pub async fn run_shell(&self, script: &Path, scratch: &Path, password: Option<&str>) -> Result<bool, Failure> {
+    pub async fn run_shell(&self, script: &Path, scratch: &Path) -> Result<bool, Failure> {
         let saved = std::fs::read(script).map_err(|error| unreadable(script, &error))?;
         let text = as_unix_text(&saved);
         let mut path = script.to_owned();
@@ -77,13 +89,6 @@ impl Connection<'_> {
         let prelude = scratch.join(".prelude");
         std::fs::write(&prelude, include_str!("prelude.sh"))?;
         command.env("BASH_ENV", prelude).stdin(Stdio::null()).stdout(io::stderr());
-        for (name, value) in [
-            ("POSTGRES_USER", self.user),
-            ("POSTGRES_DB", self.database),
-            ("POSTGRES_PASSWORD", password.unwrap_or_default()),
-        ] {
-            command.env(name, value).env_remove(format!("{name}_FILE"));
-        }
         let not_started =
             |error: io::Error| Failure::new(format!("cannot start the interpreter of {}: {error}", script.display()));
         Ok(command.status().await.map_err(not_started)?.success())
@@ -94,6 +99,11 @@ impl Connection<'_> {
         // These variables may be meant for another server.
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"PG")) {
             command.env_remove(name);
+        }
+        for (name, value) in
+            [("POSTGRES_USER", self.user), ("POSTGRES_DB", self.database), ("POSTGRES_PASSWORD", self.password)]
+        {
+            command.env(name, value).env_remove(format!("{name}_FILE"));
         }
         command.env("PGHOST", &self.port.host).env("PGPORT", self.port.port.to_string());
         command.env("PGUSER", self.user).env("PGDATABASE", self.database).kill_on_drop(true);
