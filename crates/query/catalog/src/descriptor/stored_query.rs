@@ -4,7 +4,7 @@
 //! if it had been given an alias with a column list. Renaming or adding a column therefore cannot change what any column
 //! reference means (decision 28).
 
-use syntax::ast::{Alias, At, Name};
+use syntax::ast::At;
 use types::Oid;
 
 use super::{CastDescriptor, ColumnId, ObjectId, StoredExpr, TableDescriptor};
@@ -163,11 +163,6 @@ impl StoredQuery {
     /// Stands for the join at `at`, which has no name. It is longer than any identifier.
     pub fn join_qualifier(at: At) -> String {
         format!("{at:0JOIN_QUALIFIER_BYTES$}")
-    }
-
-    /// The alias of the subquery in FROM at `at`, which was written without one.
-    pub fn implied_alias(at: At) -> Alias {
-        Alias { name: Name::new(format!("unnamed_subquery_{at}"), at), columns: Vec::new() }
     }
 
     pub fn is_join_qualifier(qualifier: &str) -> bool {

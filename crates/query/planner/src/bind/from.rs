@@ -1,8 +1,7 @@
 //! The FROM clause: tables, views, CTEs and subqueries. Joins are in `join.rs`, functions in `from_function.rs`.
 
 use catalog::{
-    ColumnDescriptor, PolicyCommand, Privileges, Referent, RelationKind, ServerVersion, StoredQuery, SystemColumn,
-    Table, TableDescriptor, TableUse,
+    ColumnDescriptor, PolicyCommand, Privileges, Referent, RelationKind, SystemColumn, Table, TableDescriptor, TableUse,
 };
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
@@ -89,8 +88,6 @@ impl Binder<'_> {
             },
             TableRef::Query { query, lateral, alias, at } => {
                 let beside = if *lateral { left.clone() } else { Scope::default() };
-                let needs_alias = self.environment.path.version < ServerVersion::V18 && self.expansion.stored.is_none();
-                let alias = alias.clone().or_else(|| (!needs_alias).then(|| StoredQuery::implied_alias(*at)));
                 let is_locked = alias.as_ref().is_some_and(|alias| self.level().locked.includes(&alias.name));
                 let bind = |binder: &mut Self| binder.query_in_from(query, is_locked);
                 let ((scope, plan), bindings) = self.beside(beside, |binder| {

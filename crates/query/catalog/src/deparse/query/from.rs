@@ -45,8 +45,7 @@ impl<'a> QueryWriter<'a> {
                 Some(alias.as_ref().map_or(&name.name, |alias| &alias.name)),
                 self.bound_relation(name).map(|(table, _)| table.oid),
             ),
-            TableRef::Query { alias: Some(alias), .. } => (Some(&alias.name), None),
-            TableRef::Query { at, .. } => return self.ranges.push((StoredQuery::implied_alias(*at).name.text, None)),
+            TableRef::Query { alias, .. } => (alias.as_ref().map(|alias| &alias.name), None),
             TableRef::Functions(functions) => (functions.alias.as_ref().map(|alias| &alias.name), None),
             TableRef::Join(join) => {
                 [&join.left, &join.right].into_iter().for_each(|side| self.enter(side));
@@ -96,10 +95,10 @@ impl<'a> QueryWriter<'a> {
                 }
                 columns
             }),
-            TableRef::Query { query, lateral, alias, at } => {
+            TableRef::Query { query, lateral, alias, .. } => {
                 self.push_if(*lateral, "LATERAL ");
                 self.with_visible_names(true, |writer| writer.parenthesized_query(query));
-                self.alias(Some(alias.as_ref().unwrap_or(&StoredQuery::implied_alias(*at))));
+                self.alias(alias.as_ref());
             }
             TableRef::Functions(functions) => self.leaf(true, |writer| writer.functions(functions)),
             TableRef::Join(join) => {
