@@ -275,14 +275,17 @@ async fn the_query_of_create_table_as_waits_for_table_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn an_abandoned_index_is_built_before_an_update_of_the_catalog_makes_it_valid() {
-    let [mut admin, mut open, mut other] = sessions().await;
-    must(&mut open, &format!("{WRITE}; COMMIT; BEGIN; {WRITE}")).await;
-    let build = must(&mut admin, "CREATE UNIQUE INDEX CONCURRENTLY by_cost ON parcel (cost)");
+    let [mut admin, _, mut other] = sessions().await;
+    let schema = "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1);
+        CREATE FUNCTION slow(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(10); RETURN n; END'";
+    must(&mut admin, schema).await;
+    let build = must(&mut admin, "CREATE UNIQUE INDEX CONCURRENTLY by_n ON t (slow(n))");
     assert!(tokio::time::timeout(std::time::Duration::from_secs(5), build).await.is_err());
     drop(admin);
-    must(&mut open, "COMMIT").await;
-    let validate = "UPDATE pg_index SET indisvalid = true WHERE indexrelid = 'by_cost'::regclass";
+    let validate = "UPDATE pg_index SET indisvalid = true WHERE indexrelid = 'by_n'::regclass";
     assert_eq!(last_value(&mut other, validate).await, "23505");
-    must(&mut other, &format!("UPDATE parcel SET cost = id; {validate}; CHECK TABLE parcel")).await;
+    must(&mut other, "DELETE FROM t; INSERT INTO t VALUES (1), (2)").await;
+    must(&mut other, validate).await;
+    must(&mut other, "CHECK TABLE t").await;
     assert_eq!(last_value(&mut other, "SELECT count(*) FROM pg_index WHERE NOT indisvalid").await, "0");
 }
