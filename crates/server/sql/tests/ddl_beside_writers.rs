@@ -274,6 +274,7 @@ async fn the_query_of_create_table_as_waits_for_table_locks() {
 }
 
 #[tokio::test(start_paused = true)]
+#[expect(clippy::disallowed_methods, reason = "the test advances the paused clock of its own runtime")]
 async fn an_abandoned_index_is_built_before_an_update_of_the_catalog_makes_it_valid() {
     let [mut admin, _, mut other] = sessions().await;
     let schema = "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (1);
