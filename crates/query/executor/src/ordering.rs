@@ -79,7 +79,13 @@ impl RowOrder {
     }
 
     pub fn compare(&self, a: &[Datum], b: &[Datum]) -> Ordering {
-        let mut columns = self.0.iter().map(|column| column.compare(&a[column.position], &b[column.position]));
+        self.compare_from(0, a, b)
+    }
+
+    /// For rows that are equal in the columns before `first`.
+    #[inline]
+    fn compare_from(&self, first: usize, a: &[Datum], b: &[Datum]) -> Ordering {
+        let mut columns = self.0[first..].iter().map(|column| column.compare(&a[column.position], &b[column.position]));
         columns.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     }
 
@@ -102,10 +108,6 @@ impl RowOrder {
         Ok(entries)
     }
 
-    fn compare_entries(&self, rows: &Batch, a: &Entry, b: &Entry) -> Ordering {
-        a.0.cmp(&b.0).then_with(|| self.compare(rows.row(a.1), rows.row(b.1)))
-    }
-
     /// Sorts by the abbreviations alone, and then each group of ties. The rows of a group thus enter the processor's cache once,
     /// and not in each pass of the merge.
     async fn sort_in_stages(&self, ctx: &Context, rows: &Batch, entries: Vec<Entry>) -> SqlResult<Vec<Entry>> {
@@ -119,10 +121,9 @@ impl RowOrder {
                 continue;
             }
             ctx.step().await?;
-            if !self.abbreviate_ties(rows, ties) {
-                continue;
-            }
-            let compare = |a: &Entry, b: &Entry| self.compare_entries(rows, a, b);
+            let Some(differing) = self.abbreviate_ties(rows, ties) else { continue };
+            let of_rows = |a: &Entry, b: &Entry| self.compare_from(differing, rows.row(a.1), rows.row(b.1));
+            let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| of_rows(a, b));
             if count <= CACHED_ROWS {
                 ties.sort_by(compare);
             } else {
@@ -133,18 +134,18 @@ impl RowOrder {
         Ok(entries)
     }
 
-    /// Abbreviates the first column in which the rows differ. Returns false if there is none.
-    fn abbreviate_ties(&self, rows: &Batch, ties: &mut [Entry]) -> bool {
+    /// Abbreviates the first column in which the rows differ, and returns its number.
+    fn abbreviate_ties(&self, rows: &Batch, ties: &mut [Entry]) -> Option<usize> {
         for (number, column) in self.0.iter().enumerate() {
             let value = |entry: &Entry| &rows.row(entry.1)[column.position];
             if ties[1..].iter().any(|entry| column.compare(value(entry), value(&ties[0])).is_ne()) {
                 if number > 0 {
                     ties.iter_mut().for_each(|entry| entry.0 = column.abbreviation(value(entry)));
                 }
-                return true;
+                return Some(number);
             }
         }
-        false
+        None
     }
 }
 
