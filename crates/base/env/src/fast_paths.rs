@@ -51,6 +51,8 @@ fast_paths! {
     Fragment: "fragment", 500;
     // Estimated rows.
     ParallelScan: "parallel scan", 32_000;
+    // Estimated rows of the largest scan. Fewer are joined or grouped in the time that preparing the stages takes.
+    Pipeline: "pipeline", 2000;
     // Values in the list.
     SortedList: "sorted list", 9;
     // Estimated outer rows. With fewer, no values are expected to repeat.

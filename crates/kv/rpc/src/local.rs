@@ -1,5 +1,7 @@
 //! Calls of the replicas on the caller's own node, which borrow their arguments and build no message.
 
+use std::any::Any;
+
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Span, Timestamp, TxnId};
 
@@ -68,6 +70,11 @@ pub trait LocalRanges: Send + Sync + 'static {
 
     /// [`RangeBody::Read`](crate::range::RangeBody::Read). If the result is `None`, the rows that were visited are invalid.
     fn scan(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _: RowVisitor<'_>) -> Option<LocalPage> {
+        None
+    }
+
+    /// Like [`LocalRanges::scan`], but adds the rows to `page`, which is a `columnar::BlockPage`.
+    fn scan_blocks(&self, _: RangeId, _: Epoch, _: LocalScan<'_>, _page: &mut dyn Any) -> Option<LocalPage> {
         None
     }
 

@@ -34,6 +34,11 @@ impl Batch {
         Batch { width: values.len() / len, values, len }
     }
 
+    /// The inverse of [`Batch::from_values`].
+    pub fn into_values(self) -> Vec<Datum> {
+        self.values
+    }
+
     pub fn len(&self) -> usize {
         self.len
     }

@@ -38,6 +38,7 @@ mod partition_bounds;
 mod partition_key;
 mod plan_ref;
 pub mod plpgsql;
+mod prefetch;
 mod profile;
 mod pruning;
 mod representation;

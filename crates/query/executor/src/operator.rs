@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use env::BoxFuture;
 use planner::plan::{Plan, deeper};
 use sqlstate::{SqlError, SqlResult};

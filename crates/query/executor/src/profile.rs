@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use env::sync::Mutex;
 use env::{BoxFuture, Mono};
 use planner::plan::Plan;
@@ -54,26 +54,32 @@ impl Profile {
     /// For a scan whose rows the ranges reduce.
     pub(crate) fn reduced_scan(&self, plan: &Plan) -> Recorder {
         self.update(address(plan), |actual, _| actual.is_reduced = true);
-        Recorder { profile: self.clone(), plan: address(plan) }
+        self.recorder(plan)
     }
 
     /// For a node that the tasks of a shuffle have run.
     pub(crate) fn shuffled(&self, plan: &Plan, partitions: usize) -> Recorder {
         self.update(address(plan), |actual, _| actual.partitions = partitions as u64);
+        self.recorder(plan)
+    }
+
+    pub(crate) fn recorder(&self, plan: &Plan) -> Recorder {
         Recorder { profile: self.clone(), plan: address(plan) }
     }
 
     pub(crate) fn instrument(&self, plan: &Plan, operator: BoxOperator) -> BoxOperator {
-        self.update(address(plan), |actual, _| actual.loops += 1);
-        Box::new(Instrumented { recorder: Recorder { profile: self.clone(), plan: address(plan) }, operator })
+        let recorder = self.recorder(plan);
+        recorder.count_loop();
+        Box::new(Instrumented { recorder, operator })
     }
 }
 
 /// The clock and the transaction's reads at one moment.
-struct Measurement(Mono, ReadCounts);
+#[derive(Clone, Copy)]
+pub(crate) struct Measurement(Mono, ReadCounts);
 
 impl Measurement {
-    fn begin(ctx: &Context) -> Measurement {
+    pub fn begin(ctx: &Context) -> Measurement {
         Measurement(ctx.shared.env.now(), ctx.txn().reads_sent())
     }
 }
@@ -95,12 +101,23 @@ impl Recorder {
         poll.await
     }
 
-    fn add_since(&self, ctx: &Context, Measurement(time, reads): Measurement) {
+    pub fn add_since(&self, ctx: &Context, Measurement(time, reads): Measurement) {
         let (time, reads) = (ctx.shared.env.now().since(time), ctx.txn().reads_sent().since(reads));
         self.profile.update(self.plan, |actual, _| {
             actual.time += time;
             actual.requests += reads.requests;
             actual.entries += reads.entries;
+        });
+    }
+
+    pub fn count_loop(&self) {
+        self.profile.update(self.plan, |actual, _| actual.loops += 1);
+    }
+
+    pub fn record_tasks(&self, tasks: u64, time: Duration) {
+        self.profile.update(self.plan, |actual, _| {
+            actual.tasks += tasks;
+            actual.task_time += time;
         });
     }
 

@@ -28,7 +28,8 @@ mod watched;
 
 use std::sync::Arc;
 
-use columnar::fragment::{KeyFilter, Reduction};
+use columnar::KeyFilter;
+use columnar::fragment::Reduction;
 use env::{BoxFuture, FastPath};
 use functions::Expr;
 use keyspace::Key;
@@ -50,9 +51,11 @@ use crate::spans::{PointKey, RangeKey, Targets, key_targets};
 use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
-pub use self::fragment::{FragmentScan, Part, Wanted, plan_fragment, wanted_columns};
+pub use self::fragment::{
+    ChunkReader, FragmentScan, Part, ReadChunk, Wanted, open_chunks, plan_fragment, wanted_columns,
+};
 pub use self::pending::Consumer;
-pub use self::push_down::{fragment_over, program_over, self_contained};
+pub use self::push_down::{fragment_over, needs_catalog, program_over, self_contained};
 pub use self::reader::{KeyedRow, Reader};
 pub use self::skip_locked::SkipLockedScan;
 pub use self::watched::WatchedScan;

@@ -28,6 +28,8 @@ pub struct Scope {
     innermost: Option<Arc<Binding>>,
     profile: Option<Profile>,
     kept_tables: Option<Arc<KeptTables>>,
+    /// The nodes that a pipeline has left to the row operators, by their addresses.
+    declined: Option<Arc<Mutex<Vec<usize>>>>,
     /// How many runs of this part of the plan may be open at once, if it is in a batch of subqueries.
     pub(crate) runs: Option<usize>,
     /// Set below a LIMIT that lets vector searches omit rows.
@@ -96,6 +98,20 @@ impl Scope {
         self.kept_tables.is_some()
     }
 
+    /// A scope in which, and below which, [`Scope::decline`] is remembered.
+    pub(crate) fn remembering_declined(&self) -> Scope {
+        Scope { declined: Some(self.declined.clone().unwrap_or_default()), ..self.clone() }
+    }
+
+    /// Notes that the root of `plan` has begun to run in a pipeline, but needs its row operator.
+    pub(crate) fn decline(&self, plan: &Plan) {
+        self.declined.iter().for_each(|declined| declined.lock().push(std::ptr::from_ref(plan).addr()));
+    }
+
+    pub(crate) fn is_declined(&self, plan: &Plan) -> bool {
+        self.declined.as_ref().is_some_and(|declined| declined.lock().contains(&std::ptr::from_ref(plan).addr()))
+    }
+
     /// The hash table of the root of `plan`, as an earlier run has left it.
     pub(crate) fn hash_table<T: Send>(&self, plan: &PlanRef) -> Loan<T> {
         let may_be_stale = || self.stepping.may_change() && plan.nodes().any(Node::reads_settings);
@@ -119,6 +135,10 @@ impl Scope {
 
     pub(crate) fn meter(&self, plan: &Plan) -> Meter {
         self.profile.as_ref().map(|profile| profile.meter(plan)).unwrap_or_default()
+    }
+
+    pub(crate) fn recorder(&self, plan: &Plan) -> Option<Recorder> {
+        self.profile.as_ref().map(|profile| profile.recorder(plan))
     }
 
     pub(crate) fn reduced_scan(&self, plan: &Plan) -> Option<Recorder> {

@@ -138,7 +138,8 @@ fn the_partial_groups_of_a_range_cannot_fill_the_heap() {
     check(wire, "", "CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 4000)");
     check(wire, "", "SET cairn.fast_paths = eager");
     let sums: Vec<String> = (1..=1000).map(|term| format!("sum(k + {term})")).collect();
-    check(wire, "53200", &format!("SELECT {} FROM t GROUP BY k % 4000", sums.join(", ")));
+    let replies = wire.query(&format!("SELECT {} FROM t GROUP BY k % 4000 ORDER BY 1 LIMIT 1", sums.join(", ")));
+    assert_eq!(replies.first.as_deref(), Some("2"), "{:?}", replies.errors);
     assert_eq!(wire.query("SELECT count(*) FROM t").first.as_deref(), Some("4000"));
 }
 

@@ -38,6 +38,7 @@ mod lost_locks;
 mod on_disk;
 mod online_rewrites;
 mod piped_client;
+mod pipelines;
 mod prepared_transactions;
 mod privileges;
 mod processes;

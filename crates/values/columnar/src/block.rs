@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use types::Datum;
 use types::rows::{Fields, Layout};
 use types::stored::Malformed;
 use types::word::Kind;
-use types::{Datum, Row};
 
 use crate::RowIndex;
 use crate::column::{Column, ColumnBuilder};
+use crate::source::ColumnSource;
 
 /// A vector of this many words stays in the processor's first two caches. Only [patches](crate::Patch) make longer blocks.
 pub const BLOCK_ROWS_MAX: usize = 4096;
@@ -19,6 +20,14 @@ pub struct Block {
     pub columns: Vec<Arc<Column>>,
 }
 
+/// The blocks that a range hands to a scan on its own node.
+pub struct BlockPage {
+    pub wanted: Arc<[ColumnSource]>,
+    /// The rows are not likely to be read again.
+    pub is_one_off: bool,
+    pub blocks: Vec<Block>,
+}
+
 impl Block {
     /// Of at most [`BLOCK_ROWS_MAX`] rows of this width.
     pub fn of_rows<'r>(width: usize, rows: impl ExactSizeIterator<Item = &'r [Datum]>) -> Result<Block, Malformed> {
@@ -26,6 +35,14 @@ impl Block {
         let mut builder = BlockBuilder { len: rows.len(), ..BlockBuilder::new(&layout) };
         assert!(builder.len <= BLOCK_ROWS_MAX, "the rows fit into a block");
         rows.for_each(|row| builder.columns.iter_mut().zip(row).for_each(|(column, value)| column.push(value)));
+        builder.finish()
+    }
+
+    /// Consumes `len` tuples of this width in their stored encoding.
+    pub(crate) fn of_tuples(width: usize, len: usize, input: &mut &[u8]) -> Result<Block, Malformed> {
+        let layout = Layout { width, ..Layout::default() };
+        let mut builder = BlockBuilder { len, ..BlockBuilder::new(&layout) };
+        (0..len).try_for_each(|_| builder.columns.iter_mut().try_for_each(|column| column.push_stored(input)))?;
         builder.finish()
     }
 
@@ -40,14 +57,6 @@ impl Block {
             (0..self.len as RowIndex).for_each(|row| column.put(row, &mut bytes));
         }
         bytes
-    }
-
-    pub(crate) fn all_rows(&self) -> Vec<RowIndex> {
-        (0..self.len as RowIndex).collect()
-    }
-
-    pub(crate) fn row(&self, row: RowIndex) -> Result<Row, Malformed> {
-        self.columns.iter().map(|column| column.get(row)).collect()
     }
 }
 
@@ -68,7 +77,6 @@ impl<'l> BlockBuilder<'l> {
 
     /// Adds an entry.
     pub fn push(&mut self, key: &[u8], value: &[u8]) -> Result<(), Malformed> {
-        assert!(self.len < usize::from(RowIndex::MAX), "the block is full");
         self.len += 1;
         let layout = self.layout;
         layout.read(key, value, self)

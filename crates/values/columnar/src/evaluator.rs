@@ -1,7 +1,10 @@
-//! Evaluates expressions over a selection of a block's rows.
+//! Evaluates expressions over the rows of a chunk.
 //!
 //! Each part of an expression is evaluated for the rows for which [`Expr::eval`] would evaluate it. So an evaluation fails
-//! exactly if that fails for one of the rows, though not always with the error of the first. Expressions must not be volatile.
+//! exactly if that fails for one of the rows, though not always with the error of the first. It also fails if several rows give
+//! too large a result. A caller resolves both by dividing the chunk. Expressions must not be volatile.
+
+use std::sync::Arc;
 
 use functions::Expr;
 use smallvec::SmallVec;
@@ -9,237 +12,362 @@ use sqlstate::{SqlError, SqlResult};
 use types::word::Kind;
 use types::{CastMethod, Datum, EvalContext, FunctionId, SqlType, operators};
 
+use crate::calendar::CalendarFunction;
+use crate::chunk::{Chunk, EXPANDED_BYTES_MAX};
+use crate::column::Texts;
+use crate::interval::Interval;
 use crate::json_field::{self, JsonField};
 use crate::pattern::TextPattern;
-use crate::{Block, RowIndex, Vector, Words, selected};
+use crate::selection::{RowIndex, Selection, complement, gather, positions};
+use crate::text;
+use crate::vector::Vector;
+use crate::words::Words;
 
 /// Deeper parts of an expression are evaluated row by row, which bounds the stack and the number of live vectors.
 const DEPTH_MAX: u32 = 24;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Evaluator<'a> {
-    pub block: &'a Block,
+    pub chunk: &'a Chunk,
     pub ctx: &'a EvalContext<'a>,
     depth: u32,
-    /// A vector of separate values ends with the one that brings it to this size.
+    /// The most heap memory that the values of several rows may take.
     bytes_max: usize,
 }
 
+/// The error that makes a caller divide its chunk. No single row causes it.
+pub(crate) fn oversized() -> SqlError {
+    SqlError::new(sqlstate::INTERNAL_ERROR, "the values of a chunk are too large")
+}
+
 impl<'a> Evaluator<'a> {
-    pub fn new(block: &'a Block, ctx: &'a EvalContext<'a>) -> Evaluator<'a> {
-        Evaluator { block, ctx, depth: 0, bytes_max: usize::MAX }
+    pub fn new(chunk: &'a Chunk, ctx: &'a EvalContext<'a>) -> Evaluator<'a> {
+        Evaluator { chunk, ctx, depth: 0, bytes_max: EXPANDED_BYTES_MAX }
     }
 
-    /// The values for the leading rows that have about `bytes_max` of them, and the count of these rows. It is at least one.
-    pub fn leading_values(self, expr: &Expr, rows: &[RowIndex], bytes_max: usize) -> SqlResult<(Vector, usize)> {
-        let vector = Evaluator { bytes_max, ..self }.values(expr, rows)?;
-        let fitting = |values: &[Datum]| bytes_max / values.iter().map(Datum::heap_bytes).fold(1, usize::max);
-        let count = match &vector {
-            Vector::Words(_) => rows.len(),
-            Vector::Constant(value) => fitting(std::slice::from_ref(value)),
-            Vector::Dictionary { values, .. } => fitting(values),
-            Vector::Values(values) => values.len(),
-        };
-        Ok((vector, count.clamp(1, rows.len())))
+    pub fn over<'c>(self, chunk: &'c Chunk) -> Evaluator<'c>
+    where
+        'a: 'c,
+    {
+        Evaluator { chunk, ctx: self.ctx, depth: self.depth, bytes_max: self.bytes_max }
     }
 
-    pub fn values(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Vector> {
-        match without_relabelling(expr) {
-            Expr::Const { value, .. } => return Ok(Vector::Constant(value.clone())),
-            Expr::Column { index, .. } if self.block.columns[*index].encoded().is_some() => {
-                return self.each_row(rows, |row| Ok(self.block.columns[*index].get(row)?));
+    /// A column for each expression.
+    pub fn project<'e>(self, exprs: impl ExactSizeIterator<Item = &'e Expr> + Clone) -> SqlResult<Chunk> {
+        if self.chunk.len > 1 && self.chunk.len * exprs.len() * size_of::<i64>() > EXPANDED_BYTES_MAX {
+            return Err(oversized());
+        }
+        let gathered = self.with_shared_operands(exprs.clone());
+        let bytes_max = EXPANDED_BYTES_MAX / exprs.len().max(1);
+        let each = Evaluator { bytes_max, ..self.over(gathered.as_ref().unwrap_or(self.chunk)) };
+        let columns = exprs.map(|expr| each.values(expr)?.ok_or_else(oversized)).collect::<SqlResult<_>>()?;
+        Ok(Chunk { len: self.chunk.len, columns })
+    }
+
+    /// The chunk with a copy of each selection of words that several operations read, if there is one.
+    fn with_shared_operands<'e>(self, exprs: impl Iterator<Item = &'e Expr>) -> Option<Chunk> {
+        let mut read: SmallVec<[usize; 16]> = SmallVec::new();
+        exprs.filter(|expr| !matches!(expr, Expr::Column { .. })).for_each(|expr| read.extend(columns_of(expr)));
+        read.sort_unstable();
+        let mut gathered = None::<Chunk>;
+        for index in read.chunk_by(|a, b| a == b).filter(|reads| reads.len() > 1).map(|reads| reads[0]) {
+            let vector = &self.chunk.columns[index];
+            if vector.stored().is_some_and(|(column, rows)| rows.is_some() && column.summary().is_some()) {
+                gathered.get_or_insert_with(|| self.chunk.clone()).columns[index] = vector.compact();
             }
-            Expr::Column { index, .. } => return Ok(self.block.columns[*index].gather(rows)?),
-            _ => {}
         }
-        let columns = columns_of(expr);
-        if let Some(vector) = self.by_dictionary(expr, &columns, rows) {
-            return Ok(vector);
+        gathered
+    }
+
+    /// The positions of the rows for which a condition [holds](Expr::holds).
+    pub fn filter(self, condition: &Expr) -> SqlResult<Selection> {
+        let (mut terms, mut passed) = (condition.filter_terms(), None::<Selection>);
+        while !terms.is_empty() && passed.as_ref().is_none_or(|rows| !rows.is_empty()) {
+            passed = Some(Arc::new(match passed {
+                None => self.next_term(&mut terms)?,
+                Some(rows) => gather(&rows, &self.over(&self.chunk.select(&rows)).next_term(&mut terms)?),
+            }));
         }
-        let operands = Evaluator { depth: self.depth + 1, ..self };
-        if self.depth < DEPTH_MAX
-            && let Some(words) = operands.by_words(expr, rows)?
+        Ok(passed.unwrap_or_else(|| Arc::new(self.all_rows())))
+    }
+
+    /// The rows for which the first term is true. Adjacent bounds of one column are consumed together.
+    fn next_term(self, terms: &mut &[Expr]) -> SqlResult<Vec<RowIndex>> {
+        let first = terms.split_off_first().expect("a term is left");
+        let Some((column, mut interval)) = self.interval(first) else { return self.matching(first) };
+        while let Some((_, next)) = terms.first().and_then(|term| self.interval(term)).filter(|it| it.0 == column) {
+            (interval, *terms) = (interval.intersection(next), &terms[1..]);
+        }
+        let (values, rows) = self.chunk.columns[column].stored().expect("the column has words");
+        Ok(match values.summary().map(|(_, bounds, has_nulls)| (interval.decides(bounds), has_nulls)) {
+            Some((Some(false), _)) => Vec::new(),
+            Some((Some(true), false)) => self.all_rows(),
+            _ => values.within(rows, interval).expect("the column has words"),
+        })
+    }
+
+    /// The column of words that a term compares with a constant, and the words that pass.
+    fn interval(self, term: &Expr) -> Option<(usize, Interval)> {
+        let Expr::Call { function, args, .. } = term else { return None };
+        let [Expr::Column { index, ty }, operand] = &args[..] else { return None };
+        let (kind, ..) = self.chunk.columns[*index].stored()?.0.summary().filter(|_| Kind::serves(*ty))?;
+        Some((*index, Interval::of(kind, operator_name(*function)?, constant(operand)?)?))
+    }
+
+    /// The rows for which a condition is true. Unlike in a filter, a term of an AND that is NULL does not skip the next.
+    fn matching(self, condition: &Expr) -> SqlResult<Vec<RowIndex>> {
+        if let Some(results) = self.by_dictionary(condition)
+            && let Some((column, rows)) = results.stored()
+            && let Some(found) = column.matching(rows, |word| word != 0)
         {
-            return Ok(Vector::Words(words));
+            return Ok(found);
         }
-        match JsonField::split(expr, self.block) {
-            Some((fields, rest)) => self.row_by_row(&rest, &columns_of(&rest), &fields, rows),
-            None => self.row_by_row(expr, &columns, &[], rows),
-        }
+        Ok(self.truth(condition)?.matching(|word| word != 0))
     }
 
-    /// The rows for which a condition [holds](Expr::holds).
-    pub fn filter(self, condition: &Expr, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
-        let mut passed = rows.to_vec();
-        for term in condition.filter_terms() {
-            if passed.is_empty() {
-                break;
-            }
-            passed = self.truth(term, &passed)?.select(&passed, |word| word != 0);
-        }
-        Ok(passed)
+    fn all_rows(self) -> Vec<RowIndex> {
+        (0..self.chunk.len as RowIndex).collect()
     }
 
-    pub fn truth(self, condition: &Expr, rows: &[RowIndex]) -> SqlResult<Words> {
-        match self.values(condition, rows)?.into_words(rows.len()) {
-            Ok(words) if words.kind == Kind::Bool => Ok(words),
-            Err(vector) if (0..rows.len()).all(|index| vector.get(index).is_null()) => {
-                Ok(Words { nulls: Some(vec![true; rows.len()]), ..Words::repeat(Kind::Bool, 0, rows.len()) })
-            }
-            _ => Err(SqlError::new(sqlstate::INTERNAL_ERROR, "a condition has a value that is not a boolean")),
-        }
+    /// `None` if the values are too large.
+    fn values(self, expr: &Expr) -> SqlResult<Option<Vector>> {
+        Ok(match self.evaluate(expr)? {
+            Evaluated::Words(words) => Some(words.into()),
+            Evaluated::Vector(vector) => Some(vector),
+            Evaluated::Oversized => None,
+        })
     }
 
-    fn words(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Option<Words>> {
+    /// `None` unless the values are words.
+    fn words(self, expr: &Expr) -> SqlResult<Option<Words>> {
         if !Kind::serves(expr.ty()) {
             return Ok(None);
         }
         // A value on the heap is no word, so the evaluation can end at the first one.
-        Ok(match (Evaluator { bytes_max: 1, ..self }).values(expr, rows)? {
-            Vector::Values(values) if values.len() < rows.len() => None,
-            vector => vector.into_words(rows.len()).ok(),
+        Ok(match (Evaluator { bytes_max: 0, ..self }).evaluate(expr)? {
+            Evaluated::Words(words) => Some(words),
+            Evaluated::Vector(vector) => vector.words(self.chunk.len),
+            Evaluated::Oversized => None,
         })
+    }
+
+    fn truth(self, condition: &Expr) -> SqlResult<Words> {
+        let len = self.chunk.len;
+        let words = match self.evaluate(condition)? {
+            Evaluated::Words(words) => Some(words),
+            Evaluated::Vector(vector) => {
+                vector.words(len).or_else(|| vector.is_all_null(len).then(|| Words::nulls(len)))
+            }
+            Evaluated::Oversized => None,
+        };
+        let not_boolean = || SqlError::new(sqlstate::INTERNAL_ERROR, "a condition has a value that is not a boolean");
+        words.filter(|words| words.kind == Kind::Bool).ok_or_else(not_boolean)
+    }
+
+    fn evaluate(self, expr: &Expr) -> SqlResult<Evaluated> {
+        match without_relabelling(expr) {
+            Expr::Const { value, .. } => return Ok(Evaluated::Vector(Vector::Constant(value.clone()))),
+            Expr::Column { index, .. } => return Ok(Evaluated::Vector(self.chunk.columns[*index].clone())),
+            _ => {}
+        }
+        if let Some(vector) = self.by_dictionary(expr) {
+            return Ok(Evaluated::Vector(vector));
+        }
+        if self.depth < DEPTH_MAX {
+            let operands = Evaluator { depth: self.depth + 1, ..self };
+            if let Some(words) = operands.by_words(expr)? {
+                return Ok(Evaluated::Words(words));
+            }
+            let fits =
+                |texts: &Texts<'_>| texts.iter().flatten().map(|text| text.len()).sum::<usize>() <= self.bytes_max;
+            if let Some(values) = text::slices(expr, self.chunk).filter(fits).as_ref().and_then(text::to_values) {
+                return Ok(Evaluated::Vector(values.into()));
+            }
+            if let Some(vector) = operands.by_branches(expr)? {
+                return Ok(Evaluated::Vector(vector));
+            }
+        }
+        match JsonField::split(expr, self.chunk) {
+            Some((fields, rest)) => self.row_by_row(&rest, &fields),
+            None => self.row_by_row(expr, &[]),
+        }
     }
 
     /// Evaluates an expression over one column once for each of its distinct values. `None` if that fails, since the
     /// value may not be among the selected ones, or if the results are too large.
-    fn by_dictionary(self, expr: &Expr, columns: &[usize], rows: &[RowIndex]) -> Option<Vector> {
-        let [column] = columns else { return None };
-        let (values, codes) =
-            self.block.columns[*column].dictionary().filter(|(values, _)| values.len() <= rows.len())?;
-        let (mut row, mut bytes_left) = (vec![Datum::Null; column + 1], self.bytes_max);
-        let result = |value: &Datum| {
-            row[*column] = value.clone();
-            let result = expr.eval(&row, self.ctx).ok()?;
-            bytes_left = bytes_left.checked_sub(result.heap_bytes())?;
-            Some(result)
-        };
-        let values = values.iter().map(result).collect::<Option<_>>()?;
-        Some(Vector::Dictionary { values, codes: rows.iter().map(|row| codes[usize::from(*row)]).collect() })
+    fn by_dictionary(self, expr: &Expr) -> Option<Vector> {
+        let [index] = columns_of(expr)[..] else { return None };
+        let (values, codes) = self.chunk.columns[index].dictionary(self.chunk.len)?;
+        let mut distinct = Chunk { len: values.len(), columns: vec![Vector::NULL; index] };
+        distinct.columns.push(Vector::Stored { column: values.clone(), rows: None });
+        let results = Chunk { len: distinct.len, columns: vec![self.over(&distinct).values(expr).ok()??] };
+        results.select(&codes).columns.pop()
     }
 
     /// `None` if no typed loop applies.
-    fn by_words(self, expr: &Expr, rows: &[RowIndex]) -> SqlResult<Option<Words>> {
+    fn by_words(self, expr: &Expr) -> SqlResult<Option<Words>> {
         Ok(match expr {
-            Expr::And(terms) => Some(self.connective(terms, false, rows)?),
-            Expr::Or(terms) => Some(self.connective(terms, true, rows)?),
-            Expr::Not(arg) => Some(self.truth(arg, rows)?.negated_if(true)),
-            Expr::IsNull { arg, negated } => self.words(arg, rows)?.map(|words| words.are_null().negated_if(*negated)),
+            Expr::And(terms) => Some(self.connective(terms, false)?),
+            Expr::Or(terms) => Some(self.connective(terms, true)?),
+            Expr::Not(arg) => Some(self.truth(arg)?.negated_if(true)),
+            Expr::IsNull { arg, negated } if Kind::serves(arg.ty()) || arg.ty().is_string() => {
+                let len = self.chunk.len;
+                self.values(arg)?.map(|values| {
+                    let nulls = values.nulls(len).unwrap_or_else(|| vec![false; len]);
+                    Words {
+                        kind: Kind::Bool,
+                        values: nulls.iter().map(|it| i64::from(it != negated)).collect(),
+                        nulls: None,
+                    }
+                })
+            }
             Expr::Cast { arg, method: CastMethod::Function, ty, .. } if Kind::serves(*ty) => {
-                self.words(arg, rows)?.and_then(|words| words.cast(*ty))
+                self.words(arg)?.and_then(|words| words.cast(*ty))
             }
             Expr::Cast { arg, method: CastMethod::InOut, ty, .. }
                 if matches!(ty.base(), SqlType::INT2 | SqlType::INT4 | SqlType::INT8) =>
             {
-                json_field::integers(arg, self.block, rows).and_then(|words| words.cast(*ty))
+                json_field::integers(arg, self.chunk).and_then(|words| words.cast(*ty))
+            }
+            Expr::InList { left, list, equals, negated } if left.ty().is_string() => {
+                let patterns: Option<Vec<_>> = list.iter().map(|item| TextPattern::of(*equals, left, item)).collect();
+                let test = |patterns: Vec<_>| Some(TextPattern::test(&patterns, &text::slices(left, self.chunk)?));
+                patterns.and_then(test).map(|found| found.negated_if(*negated))
             }
             Expr::InList { left, list, equals, negated } if operator_name(*equals) == Some("=") => {
                 let constants: Option<Vec<&Datum>> = list.iter().map(constant).collect();
                 let Some(constants) = constants else { return Ok(None) };
-                let found = self.words(left, rows)?.and_then(|words| words.is_in(constants.into_iter()));
+                let found = self.words(left)?.and_then(|words| words.among(constants.into_iter()));
                 found.map(|found| found.negated_if(*negated))
             }
             Expr::Call { function, args, ty } => match &args[..] {
-                [left, right] => self.binary(*function, left, right, *ty, rows)?,
-                _ => None,
+                [left, right] => self.binary(*function, left, right, *ty)?,
+                _ => text::lengths(expr, self.chunk),
             },
             _ => None,
         })
     }
 
-    fn binary(
-        self,
-        function: FunctionId,
-        left: &Expr,
-        right: &Expr,
-        ty: SqlType,
-        rows: &[RowIndex],
-    ) -> SqlResult<Option<Words>> {
-        if let Expr::Column { index, .. } = without_relabelling(left)
-            && let Some(texts) = self.block.columns[*index].encoded()
-            && let Some(pattern) = TextPattern::of(function, left, right)
+    fn binary(self, function: FunctionId, left: &Expr, right: &Expr, ty: SqlType) -> SqlResult<Option<Words>> {
+        if let Some(pattern) = TextPattern::of(function, left, right) {
+            return Ok(text::slices(left, self.chunk).map(|texts| TextPattern::test(&[pattern], &texts)));
+        }
+        if let Expr::Const { value, .. } = left
+            && let Some(function) = CalendarFunction::of(function, value, self.ctx)
         {
-            return Ok(pattern.test(texts, rows));
+            return Ok(self.words(right)?.and_then(|words| function.apply(words)));
         }
         let Some(operator) = operator_name(function).filter(|_| Kind::serves(right.ty())) else { return Ok(None) };
-        let Some(left) = self.words(left, rows)? else { return Ok(None) };
-        Ok(self.words(right, rows)?.and_then(|right| left.apply(operator, right, ty)))
+        let beside = |value: &Datum, other: &Words| Words::beside(value, operator, other);
+        let operands = match (constant(left), constant(right)) {
+            (Some(Datum::Null), _) => None,
+            (Some(value), _) => self.words(right)?.and_then(|right| Some((beside(value, &right)?, right))),
+            (_, Some(value)) => self.words(left)?.and_then(|left| beside(value, &left).map(|right| (left, right))),
+            _ => match self.words(left)? {
+                Some(left) => self.words(right)?.map(|right| (left, right)),
+                None => None,
+            },
+        };
+        Ok(operands.and_then(|(left, right)| left.apply(operator, right, ty)))
     }
 
     /// AND, for which false is decisive, or OR.
-    fn connective(self, terms: &[Expr], decisive: bool, rows: &[RowIndex]) -> SqlResult<Words> {
-        let (undecided, unknown) = self.undecided(terms, decisive, rows)?;
-        let mut of_block = Words::repeat(Kind::Bool, i64::from(decisive), self.block.len);
-        undecided.iter().for_each(|row| of_block.values[usize::from(*row)] = i64::from(!decisive));
-        of_block.nulls = unknown.map(|unknown| {
-            unknown
-                .iter()
-                .zip(&of_block.values)
-                .map(|(unknown, word)| *unknown && *word != i64::from(decisive))
-                .collect()
-        });
-        Ok(of_block.gather(rows))
-    }
-
-    /// The rows for which no term is `decisive`, and for each row of the block whether a term was NULL for it.
-    fn undecided(
-        self,
-        terms: &[Expr],
-        decisive: bool,
-        rows: &[RowIndex],
-    ) -> SqlResult<(Vec<RowIndex>, Option<Vec<bool>>)> {
-        let (mut rows, mut unknown) = (rows.to_vec(), None);
+    fn connective(self, terms: &[Expr], decisive: bool) -> SqlResult<Words> {
+        let (len, decided) = (self.chunk.len, i64::from(decisive));
+        let (mut open, mut unknown) = (Arc::new(self.all_rows()), None::<Vec<bool>>);
         for term in terms {
-            if rows.is_empty() {
+            if open.is_empty() {
                 break;
             }
-            let truth = self.truth(term, &rows)?;
-            let is_open = truth.values.iter().map(|word| *word != i64::from(decisive));
-            rows = match &truth.nulls {
-                None => selected(&rows, is_open),
-                Some(nulls) => {
-                    let unknown = unknown.get_or_insert_with(|| vec![false; self.block.len]);
-                    rows.iter().zip(nulls).for_each(|(row, null)| unknown[usize::from(*row)] |= *null);
-                    selected(&rows, is_open.zip(nulls).map(|(is_open, null)| is_open | *null))
-                }
-            };
+            let truth = self.over(&self.chunk.select(&open)).truth(term)?;
+            if let Some(nulls) = &truth.nulls {
+                let unknown = unknown.get_or_insert_with(|| vec![false; len]);
+                open.iter().zip(nulls).for_each(|(row, null)| unknown[*row as usize] |= *null);
+            }
+            let is_open = truth.values.iter().enumerate().map(|(at, word)| (*word != decided) | truth.is_null(at));
+            open = Arc::new(gather(&open, &positions(is_open)));
         }
-        Ok((rows, unknown))
+        let mut results = Words::repeat(Kind::Bool, decided, len);
+        open.iter().for_each(|row| results.values[*row as usize] = decided ^ 1);
+        unknown.iter_mut().flatten().zip(&results.values).for_each(|(unknown, word)| *unknown &= *word != decided);
+        Ok(Words { nulls: unknown, ..results })
     }
 
-    /// `fields` count as columns after those of the block.
-    fn row_by_row(
-        self,
-        expr: &Expr,
-        columns: &[usize],
-        fields: &[JsonField<'_>],
-        rows: &[RowIndex],
-    ) -> SqlResult<Vector> {
-        let width = self.block.columns.len();
-        let mut values = vec![Datum::Null; width + fields.len()];
-        self.each_row(rows, |row| {
-            for column in columns {
-                values[*column] = match self.block.columns.get(*column) {
-                    Some(stored) => stored.get(row)?,
-                    None => fields[*column - width].value(row, self.ctx)?,
+    /// CASE and COALESCE, whose branches each take some of the rows that are left. `None` for any other expression, or if the
+    /// values are too large.
+    fn by_branches(self, expr: &Expr) -> SqlResult<Option<Vector>> {
+        let null = Expr::Const { value: Datum::Null, ty: expr.ty() };
+        let branches: Vec<(Option<&Expr>, &Expr)> = match expr {
+            Expr::Case { whens, otherwise, .. } => {
+                let last = otherwise.as_deref().unwrap_or(&null);
+                whens.iter().map(|(condition, value)| (Some(condition), value)).chain([(None, last)]).collect()
+            }
+            Expr::Coalesce { args, .. } if Kind::serves(expr.ty()) || expr.ty().is_string() => {
+                args.iter().map(|arg| (None, arg)).collect()
+            }
+            _ => return Ok(None),
+        };
+        let (mut open, mut parts) = (Arc::new(self.all_rows()), Vec::new());
+        let (mut order, mut bytes) = (vec![0; self.chunk.len], 0);
+        for (number, (condition, value)) in branches.iter().enumerate() {
+            let rest = self.chunk.select(&open);
+            let mut taken = Arc::new(match condition {
+                Some(condition) => self.over(&rest).matching(condition)?,
+                None => self.over(&rest).all_rows(),
+            });
+            if taken.is_empty() {
+                continue;
+            }
+            let Some(values) = self.over(&rest.select(&taken)).values(value)? else { return Ok(None) };
+            let mut part = Chunk { len: taken.len(), columns: vec![values] };
+            let is_coalesced = condition.is_none() && number + 1 < branches.len();
+            if is_coalesced && let Some(nulls) = part.columns[0].nulls(part.len) {
+                taken = Arc::new(positions(nulls.iter().map(|null| !null)));
+                part = part.select(&taken);
+            }
+            bytes += part.columns[0].expanded_bytes(part.len, self.bytes_max);
+            if bytes > self.bytes_max {
+                return Ok(None);
+            }
+            let first = (self.chunk.len - open.len()) as RowIndex;
+            (first..).zip(taken.iter()).for_each(|(at, row)| order[open[*row as usize] as usize] = at);
+            parts.push(part.compact());
+            open = Arc::new(gather(&open, &complement(&taken, open.len())));
+            if open.is_empty() {
+                break;
+            }
+        }
+        Ok(Chunk::concat(1, &parts)?.select(&Arc::new(order)).columns.pop())
+    }
+
+    /// `fields` count as columns after those of the chunk.
+    fn row_by_row(self, expr: &Expr, fields: &[JsonField<'_>]) -> SqlResult<Evaluated> {
+        let (Chunk { len, columns }, read) = (self.chunk, columns_of(expr));
+        let mut row = vec![Datum::Null; columns.len() + fields.len()];
+        let (mut results, mut bytes) = (Vec::with_capacity(*len), 0);
+        for index in 0..*len {
+            for column in &read {
+                row[*column] = match columns.get(*column) {
+                    Some(vector) => vector.get(index)?,
+                    None => fields[*column - columns.len()].value(index, self.ctx)?,
                 };
             }
-            expr.eval(&values, self.ctx)
-        })
-    }
-
-    fn each_row(self, rows: &[RowIndex], mut value: impl FnMut(RowIndex) -> SqlResult<Datum>) -> SqlResult<Vector> {
-        let (mut results, mut bytes) = (Vec::with_capacity(rows.len()), 0);
-        for row in rows {
-            let result = value(*row)?;
+            let result = expr.eval(&row, self.ctx)?;
             bytes += result.heap_bytes();
-            results.push(result);
-            if bytes >= self.bytes_max {
-                break;
+            if bytes > self.bytes_max && *len > 1 {
+                return Ok(Evaluated::Oversized);
             }
+            results.push(result);
         }
-        Ok(Vector::Values(results))
+        Ok(Evaluated::Vector(results.into()))
     }
+}
+
+enum Evaluated {
+    /// The next typed loop can overwrite these.
+    Words(Words),
+    Vector(Vector),
+    Oversized,
 }
 
 fn operator_name(function: FunctionId) -> Option<&'static str> {

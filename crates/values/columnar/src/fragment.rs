@@ -9,14 +9,9 @@
 //! A fragment travels in place of a [`Program`], and the range responds with one entry whose value is the result. The
 //! gateway reduces the results of all pages once more.
 
-mod best;
-mod groups;
-mod key_filter;
-mod nearest;
 mod partition;
 mod reducer;
 
-pub use self::key_filter::KeyFilter;
 pub use self::partition::Partition;
 pub use self::reducer::Reducer;
 use functions::{Aggregate, Expr, SortKey, codec};
@@ -24,7 +19,9 @@ use keyspace::{PackedWrite, Span};
 use types::stored::{self, Malformed, take_count, take_u8};
 use types::{AggregateKind, Datum};
 
-use crate::ChangedRow;
+use crate::block::Block;
+use crate::key_filter::KeyFilter;
+use crate::patch::ChangedRow;
 use crate::program::Program;
 
 /// The first bytes, which no version of a program has.
@@ -203,6 +200,16 @@ impl<'r> Tuples<'r> {
         stored::take_many(&mut self.input, count * width, &mut values)?;
         self.left -= count;
         Ok(Some((count, values)))
+    }
+
+    /// Like [`Tuples::take`], but in columns.
+    pub fn take_block(&mut self, width: usize, count_max: usize) -> Result<Option<Block>, Malformed> {
+        if self.left == 0 {
+            return if self.input.is_empty() { Ok(None) } else { Err(Malformed) };
+        }
+        let count = self.left.min(count_max);
+        self.left -= count;
+        Block::of_tuples(width, count, &mut self.input).map(Some)
     }
 }
 

@@ -1,45 +1,48 @@
-//! # Rows in columns, and what the ranges run over them
+//! # Rows in columns, and the operators that work on them
 //!
-//! A range runs a push-down [`program`] a row at a time, and a [`fragment`] of a plan a column at a time.
+//! A [`Block`] holds some thousand consecutive index entries as compressed [`Column`]s. A [`Chunk`] is a view of such columns: each
+//! of its [`Vector`]s names a column and a *selection* of its rows, so filters and joins copy no values.
 //!
-//! A [`Block`] holds some thousand consecutive index entries as compressed [`Column`]s. Expressions are evaluated over a
-//! *selection* of its rows, to vectors. Integers, dates, times and small numerics are vectors of 64-bit *words*, which have
-//! typed loops. Whatever has no such loop, or overflows in it, is left to [`functions::Expr::eval`], which therefore
-//! defines all results and errors.
+//! Integers, dates, times and small numerics are 64-bit *words*, which have typed loops. Whatever has no such loop, or overflows in
+//! it, is left to [`functions::Expr::eval`], which therefore defines all results and errors.
+//!
+//! The operators are synchronous, and know neither plans nor tasks. The executor's pipelines take chunks through [`Stage`]s into a
+//! [`join`], [`Groups`](groups::Groups) or a [`TopN`]. A range runs a [`fragment`] of a plan with the same operators, and a push-down
+//! [`program`] a row at a time.
 
 mod block;
+mod calendar;
+mod chunk;
 mod column;
 mod evaluator;
 pub mod fragment;
+pub mod groups;
+mod hash;
+mod interval;
+pub mod join;
 mod json_field;
+mod key_filter;
 mod keys;
+mod nearest;
 mod patch;
 mod pattern;
 pub mod program;
+mod selection;
 mod source;
+mod stage;
+mod text;
+mod top_n;
 mod vector;
 mod words;
 
-pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder};
+pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder, BlockPage};
+pub use self::chunk::Chunk;
 pub use self::column::Column;
-pub(crate) use self::evaluator::Evaluator;
+pub use self::key_filter::KeyFilter;
 pub use self::keys::BlockKeys;
 pub use self::patch::{ChangedRow, Patch};
+pub use self::selection::{RowIndex, Selection};
 pub use self::source::ColumnSource;
-pub(crate) use self::vector::Vector;
-pub(crate) use self::words::Words;
-
-/// The position of a row in its block.
-pub(crate) type RowIndex = u16;
-
-/// The `items` whose flag is true.
-pub(crate) fn selected<T: Copy>(items: &[T], flags: impl Iterator<Item = bool>) -> Vec<T> {
-    let (mut kept, mut count) = (items.to_vec(), 0);
-    // Without a branch, which the processor could not predict.
-    for (item, flag) in items.iter().zip(flags) {
-        kept[count] = *item;
-        count += usize::from(flag);
-    }
-    kept.truncate(count);
-    kept
-}
+pub use self::stage::{Driver, Stage};
+pub use self::top_n::TopN;
+pub use self::vector::Vector;

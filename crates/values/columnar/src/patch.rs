@@ -42,7 +42,6 @@ impl<'p> Patch<'p> {
             }
         }
         splice.push(next..kept.end, None);
-        assert!(splice.rows() <= usize::from(RowIndex::MAX), "the rows fit into a block");
         Patch { keys, new_rows, splice, replaced }
     }
 

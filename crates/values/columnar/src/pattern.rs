@@ -1,15 +1,21 @@
-//! `=`, `<>` and LIKE with a constant, on texts that are still encoded.
+//! `=`, `<>` and LIKE with a constant, on texts that are not copied.
 
 use functions::Expr;
+use memchr::memmem::Finder;
 use types::word::Kind;
-use types::{Datum, FunctionId, stored};
+use types::{Datum, FunctionId};
 
-use crate::column::Encoded;
-use crate::{RowIndex, Words};
+use crate::column::Texts;
+use crate::text::{without_padding, words_of};
+use crate::words::Words;
 
 /// Literal parts with any text between them.
-pub(super) struct TextPattern<'p> {
-    parts: Vec<&'p str>,
+pub(crate) struct TextPattern<'p> {
+    first: &'p [u8],
+    inner: Vec<Finder<'p>>,
+    /// `None` if the text must be the first part.
+    last: Option<&'p [u8]>,
+    ignores_padding: bool,
     is_negated: bool,
 }
 
@@ -21,32 +27,34 @@ impl<'p> TextPattern<'p> {
         let source = functions::by_id(function)?.source;
         let parts = match source {
             "texteq" | "textne" if is_bytewise => vec![&**constant],
+            "bpchareq" | "bpcharne" if is_bytewise => vec![types::without_padding(constant)],
             "textlike" | "textnlike" if !constant.contains(['_', '\\']) => constant.split('%').collect(),
             _ => return None,
         };
-        Some(TextPattern { parts, is_negated: matches!(source, "textne" | "textnlike") })
+        let mut parts = parts.into_iter().map(str::as_bytes);
+        Some(TextPattern {
+            first: parts.next()?,
+            last: parts.next_back(),
+            inner: parts.map(Finder::new).collect(),
+            ignores_padding: source.starts_with("bpchar"),
+            is_negated: matches!(source, "textne" | "bpcharne" | "textnlike"),
+        })
     }
 
-    /// `None` if a value is neither a text nor NULL.
-    pub fn test(&self, column: &Encoded, rows: &[RowIndex]) -> Option<Words> {
-        let mut results = Words::repeat(Kind::Bool, 0, rows.len());
-        for (index, row) in rows.iter().enumerate() {
-            match stored::as_text(column.get(usize::from(*row))).ok()? {
-                Some(text) => results.values[index] = i64::from(self.matches(text) != self.is_negated),
-                None => results.nulls.get_or_insert_with(|| vec![false; rows.len()])[index] = true,
-            }
-        }
-        Some(results)
+    /// Whether each text passes any of the patterns.
+    pub fn test(patterns: &[TextPattern<'_>], texts: &Texts<'_>) -> Words {
+        words_of(texts, Kind::Bool, |text| patterns.iter().any(|it| it.matches(text) != it.is_negated).into())
     }
 
-    fn matches(&self, text: &str) -> bool {
-        let [first, inner @ .., last] = &self.parts[..] else { return self.parts.first() == Some(&text) };
-        let rest = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-        rest.and_then(|rest| inner.iter().try_fold(rest, |rest, part| after(rest, part))).is_some()
+    #[inline]
+    fn matches(&self, text: &[u8]) -> bool {
+        let Some(last) = self.last else {
+            return self.first == if self.ignores_padding { without_padding(text) } else { text };
+        };
+        // Comparing with an empty part would still call `memcmp`.
+        let rest = if self.first.is_empty() { Some(text) } else { text.strip_prefix(self.first) };
+        let rest = if last.is_empty() { rest } else { rest.and_then(|rest| rest.strip_suffix(last)) };
+        let after = |rest: &'_ [u8], part: &Finder<'_>| part.find(rest).map(|start| start + part.needle().len());
+        rest.and_then(|rest| self.inner.iter().try_fold(rest, |rest, part| Some(&rest[after(rest, part)?..]))).is_some()
     }
-}
-
-/// What follows the first occurrence of `part`. Most texts have none, which `contains` finds out much sooner than a search.
-fn after<'t>(text: &'t str, part: &str) -> Option<&'t str> {
-    if text.contains(part) { text.split_once(part).map(|(_, rest)| rest) } else { None }
 }

@@ -155,7 +155,7 @@ fn has_catalog_type(args: &[Expr], result: SqlType) -> bool {
 /// session. PostgreSQL's volatility does not tell that: `quote_ident` and `crypt` are immutable.
 const FUNCTIONS: &str = "abs array_length btrim cardinality ceil ceiling char_length date date_part date_trunc extract \
     floor jsonb_array_length jsonb_extract_path_text jsonb_typeof left length lower ltrim mod position right round rtrim \
-    split_part starts_with strpos substr substring trunc upper";
+    split_part starts_with strpos substr substring to_char trunc upper";
 
 fn is_listed(function: FunctionId) -> bool {
     let has_name = |entry: &functions::FunctionEntry| FUNCTIONS.split(' ').any(|name| name == entry.name);

@@ -1,7 +1,9 @@
 //! The identity of a column, by which scans with different layouts share it.
 
+use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use foldhash::fast::FixedState;
 use types::rows::Layout;
 use types::{Datum, stored};
 
@@ -19,17 +21,23 @@ pub struct ColumnSource(Arc<Source>);
 struct Source {
     /// An encoding of `layout`.
     identity: Vec<u8>,
+    /// Of `identity`. A scan compares its sources with those of every cached block.
+    hash: u64,
     /// Of this column alone.
     layout: Layout,
 }
 
 impl PartialEq for ColumnSource {
     fn eq(&self, other: &ColumnSource) -> bool {
-        self.0.identity == other.0.identity
+        self.0.hash == other.0.hash && self.0.identity == other.0.identity
     }
 }
 
 impl ColumnSource {
+    fn new(identity: Vec<u8>, layout: Layout) -> ColumnSource {
+        ColumnSource(Arc::new(Source { hash: FixedState::default().hash_one(&identity), identity, layout }))
+    }
+
     /// The source of each column of the row of a program's layout.
     pub fn all_of(layout: &Layout) -> Vec<ColumnSource> {
         let mut sources = vec![ColumnSource::default(); layout.width];
@@ -42,7 +50,7 @@ impl ColumnSource {
                 let mut key = layout.key[..=part].to_vec();
                 key.iter_mut().enumerate().for_each(|(own, (_, position))| *position = (own == part).then_some(0));
                 let layout = Layout { key, width: 1, ..Layout::default() };
-                sources[*position] = ColumnSource(Arc::new(Source { identity: parts.clone(), layout }));
+                sources[*position] = ColumnSource::new(parts.clone(), layout);
             }
         }
         for (id, position, default) in &layout.value {
@@ -64,7 +72,7 @@ impl ColumnSource {
         stored::put(&mut identity, default);
         identity.push(u8::from(!layout.zoned.is_empty()));
         layout.composites.iter().for_each(|(_, fields)| fields.put(&mut identity));
-        ColumnSource(Arc::new(Source { identity, layout }))
+        ColumnSource::new(identity, layout)
     }
 
     /// The columns besides `known` that are short in the stored row `value`. They are taken to need no default and no

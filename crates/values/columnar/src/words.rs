@@ -7,6 +7,9 @@ use types::numeric::SCALE_MAX;
 use types::word::Kind;
 use types::{Datum, SqlType};
 
+use crate::interval::Interval;
+use crate::selection::{RowIndex, gather, positions};
+
 #[derive(Clone, Debug)]
 pub(crate) struct Words {
     pub kind: Kind,
@@ -21,15 +24,34 @@ impl Words {
         Words { kind, values: vec![word; len], nulls: None }
     }
 
-    /// `None` unless the values that are not NULL have one kind, and there is one.
-    pub fn of(values: &[Datum]) -> Option<Words> {
-        let (kind, filler) = Kind::split(values.iter().find(|value| !value.is_null())?)?;
-        let word = |value: &Datum| match Kind::split(value) {
-            Some((own, word)) => (own == kind).then_some(word),
-            None => value.is_null().then_some(filler),
+    /// A constant as the other operand of `other`. If the operator needs both in one scale, it is converted once and not for each row.
+    pub fn beside(constant: &Datum, operator: &str, other: &Words) -> Option<Words> {
+        let (kind, word) = match (Kind::split(constant)?, other.kind) {
+            ((Kind::Decimal(own), word), Kind::Decimal(scale)) if own < scale && operator != "*" => {
+                (other.kind, word.checked_mul(10_i64.checked_pow(u32::from(scale - own))?)?)
+            }
+            (split, _) => split,
         };
-        let nulls = values.iter().any(Datum::is_null).then(|| values.iter().map(Datum::is_null).collect());
-        Some(Words { kind, values: values.iter().map(word).collect::<Option<_>>()?, nulls })
+        Some(Words::repeat(kind, word, other.values.len()))
+    }
+
+    /// `len` booleans that are NULL.
+    pub fn nulls(len: usize) -> Words {
+        Words { nulls: Some(vec![true; len]), ..Words::repeat(Kind::Bool, 0, len) }
+    }
+
+    /// `None` unless the values that are not NULL have one kind, and there is one.
+    pub fn of<'v>(values: impl ExactSizeIterator<Item = &'v Datum> + Clone) -> Option<Words> {
+        let (kind, filler) = Kind::split(values.clone().find(|value| !value.is_null())?)?;
+        let (mut words, len) = (Words::repeat(kind, filler, values.len()), values.len());
+        for (index, value) in values.enumerate() {
+            match Kind::split(value) {
+                Some((own, word)) if own == kind => words.values[index] = word,
+                None if value.is_null() => words.nulls.get_or_insert_with(|| vec![false; len])[index] = true,
+                _ => return None,
+            }
+        }
+        Some(words)
     }
 
     #[inline]
@@ -37,18 +59,22 @@ impl Words {
         self.nulls.as_ref().is_some_and(|nulls| nulls[index])
     }
 
-    #[inline]
-    pub fn get(&self, index: usize) -> Datum {
-        if self.is_null(index) { Datum::Null } else { self.kind.datum(self.values[index]) }
+    pub fn gather(&self, rows: &[RowIndex]) -> Words {
+        let nulls = self.nulls.as_ref().map(|nulls| gather(nulls, rows));
+        Words { kind: self.kind, values: gather(&self.values, rows), nulls }
     }
 
-    /// The values at these positions.
-    pub fn gather<I: Copy + Into<usize>>(&self, positions: &[I]) -> Words {
-        let nulls = self.nulls.as_ref().map(|nulls| positions.iter().map(|at| nulls[(*at).into()]).collect());
-        Words { kind: self.kind, values: positions.iter().map(|at| self.values[(*at).into()]).collect(), nulls }
+    /// Converts each word that is not NULL.
+    pub fn map(mut self, kind: Kind, convert: impl Fn(i64) -> Option<i64>) -> Option<Words> {
+        for (index, word) in self.values.iter_mut().enumerate() {
+            if self.nulls.as_ref().is_none_or(|nulls| !nulls[index]) {
+                *word = convert(*word)?;
+            }
+        }
+        Some(Words { kind, ..self })
     }
 
-    /// A cast of integers to another integer type or to numeric.
+    /// A cast of integers to another type of numbers.
     pub fn cast(self, ty: SqlType) -> Option<Words> {
         let fits = |min: i64, max: i64| self.values.iter().fold(true, |all, word| all & (min..=max).contains(word));
         let kind = match ty.base() {
@@ -57,6 +83,7 @@ impl Words {
             SqlType::INT4 if fits(i32::MIN.into(), i32::MAX.into()) => Kind::Int4,
             SqlType::INT8 => Kind::Int8,
             SqlType::NUMERIC => Kind::Decimal(0),
+            SqlType::FLOAT8 => return self.map(Kind::Float8, |word| Some((word as f64).to_bits().cast_signed())),
             _ => return None,
         };
         Some(Words { kind, ..self })
@@ -76,6 +103,7 @@ impl Words {
             ">" => compare(|a, b| a.test(b, |a, b| a > b), self, other),
             ">=" => compare(|a, b| a.test(b, |a, b| a >= b), self, other),
             _ if self.kind.is_integer() && other.kind.is_integer() => self.of_integers(operator, &other)?.cast(ty),
+            _ if self.kind == Kind::Float8 && other.kind == Kind::Float8 => self.of_floats(operator, &other),
             _ => self.of_decimals(operator, other),
         }
     }
@@ -87,6 +115,24 @@ impl Words {
             "*" => self.combine(other, Kind::Int8, i64::checked_mul),
             "/" => self.combine(other, Kind::Int8, i64::checked_div),
             "%" => self.combine(other, Kind::Int8, i64::checked_rem),
+            _ => None,
+        }
+    }
+
+    /// A result that is not finite, or has underflowed, may be an error.
+    fn of_floats(self, operator: &str, other: &Words) -> Option<Words> {
+        fn checked(operation: impl Fn(f64, f64) -> (f64, bool)) -> impl Fn(i64, i64) -> Option<i64> {
+            move |a, b| {
+                let (result, may_be_zero) =
+                    operation(f64::from_bits(a.cast_unsigned()), f64::from_bits(b.cast_unsigned()));
+                (result.is_finite() && (result != 0.0 || may_be_zero)).then(|| result.to_bits().cast_signed())
+            }
+        }
+        match operator {
+            "+" => self.combine(other, Kind::Float8, checked(|a, b| (a + b, true))),
+            "-" => self.combine(other, Kind::Float8, checked(|a, b| (a - b, true))),
+            "*" => self.combine(other, Kind::Float8, checked(|a, b| (a * b, a == 0.0 || b == 0.0))),
+            "/" => self.combine(other, Kind::Float8, checked(|a, b| (a / b, a == 0.0))),
             _ => None,
         }
     }
@@ -162,15 +208,9 @@ impl Words {
     }
 
     /// `self IN (list)`, for a list without NULLs.
-    pub fn is_in<'l>(&self, list: impl Iterator<Item = &'l Datum>) -> Option<Words> {
-        let len = self.values.len();
-        let mut found = Words::repeat(Kind::Bool, 0, len);
-        for item in list {
-            let (kind, word) = Kind::split(item)?;
-            let equal = self.clone().apply("=", Words::repeat(kind, word, len), SqlType::BOOL)?;
-            found = found.test(&equal, |before, now| before | now != 0);
-        }
-        Some(found)
+    pub fn among<'l>(self, list: impl Iterator<Item = &'l Datum>) -> Option<Words> {
+        let intervals = list.map(|item| Interval::of(self.kind, "=", item)).collect::<Option<Vec<_>>>()?;
+        self.map(Kind::Bool, |word| Some(intervals.iter().fold(false, |any, it| any | it.contains(word)).into()))
     }
 
     /// The negation of booleans, if `is_negated`.
@@ -181,22 +221,12 @@ impl Words {
         self
     }
 
-    /// `self IS NULL`.
-    pub fn are_null(&self) -> Words {
-        match &self.nulls {
-            None => Words::repeat(Kind::Bool, 0, self.values.len()),
-            Some(nulls) => {
-                Words { kind: Kind::Bool, values: nulls.iter().map(|null| i64::from(*null)).collect(), nulls: None }
-            }
-        }
-    }
-
-    /// The `items` at whose positions the word is not NULL and satisfies `test`.
-    pub fn select<T: Copy>(&self, items: &[T], test: impl Fn(i64) -> bool) -> Vec<T> {
+    /// The positions at which the word is not NULL and satisfies `test`.
+    pub fn matching(&self, test: impl Fn(i64) -> bool) -> Vec<RowIndex> {
         let words = self.values.iter();
         match &self.nulls {
-            None => crate::selected(items, words.map(|word| test(*word))),
-            Some(nulls) => crate::selected(items, words.zip(nulls).map(|(word, null)| !*null & test(*word))),
+            None => positions(words.map(|word| test(*word))),
+            Some(nulls) => positions(words.zip(nulls).map(|(word, null)| !*null & test(*word))),
         }
     }
 }

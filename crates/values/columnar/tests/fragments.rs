@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use columnar::fragment::{Fragment, KeyFilter, Reducer, Reduction, Tuples};
+use columnar::fragment::{Fragment, Reducer, Reduction, Tuples};
 use columnar::program::Program;
-use columnar::{Block, BlockBuilder, BlockKeys, ChangedRow, ColumnSource, Patch};
+use columnar::{Block, BlockBuilder, BlockKeys, ChangedRow, ColumnSource, KeyFilter, Patch};
 use functions::{Accumulator, Aggregate, Expr, SortKey};
 use sqlstate::SqlResult;
 use types::key_index::KeyIndex;
@@ -174,7 +174,7 @@ fn by_blocks(fragment: &Fragment, table: &[Row]) -> SqlResult<Vec<Row>> {
         for row in rows {
             block.push(&[], &stored(row))?;
         }
-        assert_eq!(reducer.add_until_full(&block.finish()?)?, rows.len());
+        assert_eq!(reducer.add_until_full(block.finish()?)?, rows.len());
     }
     let Some(result) = reducer.finish()? else { return Ok(Vec::new()) };
     let (_, values) = Tuples::new(&result)?.take(fragment.width(), usize::MAX)?.unwrap();
@@ -370,7 +370,7 @@ fn a_grouping_with_large_numerics_stops_within_a_block() {
             block.push(&[], &stored(&row)).unwrap();
         }
         let mut reducer = Reducer::new(&fragment).unwrap();
-        let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
+        let added = reducer.add_until_full(block.finish().unwrap()).unwrap();
         assert!(added <= 512 && reducer.is_full(), "{name}: {added}");
     }
 }
@@ -394,7 +394,7 @@ fn a_grouping_with_large_values_stops_within_a_block() {
             block.push(&[], &stored(&row)).unwrap();
         }
         let mut reducer = Reducer::new(&fragment).unwrap();
-        let added = reducer.add_until_full(&block.finish().unwrap()).unwrap();
+        let added = reducer.add_until_full(block.finish().unwrap()).unwrap();
         assert!((16..=32).contains(&added) && reducer.is_full(), "{added}");
     }
 }

@@ -165,6 +165,16 @@ pub fn as_text(mut value: &[u8]) -> Result<Option<&str>, Malformed> {
     }
 }
 
+/// Like [`as_text`], but does not check that the bytes are UTF-8.
+#[inline]
+pub fn as_text_bytes(mut value: &[u8]) -> Result<Option<&[u8]>, Malformed> {
+    match take_u8(&mut value)? {
+        tag::NULL => Ok(None),
+        tag::TEXT => take_body(&mut value).map(Some),
+        _ => Err(Malformed),
+    }
+}
+
 /// The value under nested keys in one encoded jsonb document; `None` for NULL, or if there is none. It also fails if the
 /// path leads into an array or past a very deep value. The caller then has to decode the document.
 pub fn json_field(mut value: &[u8], keys: &[Arc<str>]) -> Result<Option<Jsonb>, Malformed> {

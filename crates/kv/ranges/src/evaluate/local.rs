@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use columnar::BlockPage;
 use keyspace::{Epoch, Key, RangeId, Timestamp};
 use rpc::local::{LocalGet, LocalGets, LocalPage, LocalScan, LocalValue, RowVisitor, ValueVisitor};
 use rpc::range::{Allocation, SequenceRequest, Writes};
@@ -52,6 +53,19 @@ pub fn scan(
 ) -> Option<LocalPage> {
     let request = evaluation(shared, range, epoch)?;
     let page = local_scan::scan_at_once(&request, scan, visit).ok()??;
+    cost::note_scan(&request, &scan.scan.span, page.rows);
+    Some(page)
+}
+
+pub fn scan_blocks(
+    shared: &Arc<Shared>,
+    range: RangeId,
+    epoch: Epoch,
+    scan: LocalScan<'_>,
+    blocks: &mut BlockPage,
+) -> Option<LocalPage> {
+    let request = evaluation(shared, range, epoch)?;
+    let page = local_scan::blocks_at_once(&request, scan, blocks).ok()??;
     cost::note_scan(&request, &scan.scan.span, page.rows);
     Some(page)
 }

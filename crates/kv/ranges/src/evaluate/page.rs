@@ -11,9 +11,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use columnar::BlockPage;
 use env::probe;
 use keyspace::{Block, Key, PackedWrite, Span, Timestamp, TxnId};
 use mvcc::{Direction, Limits, Row, Version, Visit};
+use rpc::local::{LocalPage, LocalScan};
 use rpc::range::{KeyValue, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
 use storage::Snapshot;
@@ -102,6 +104,20 @@ impl Page<'_> {
             visited_bytes: 0,
         }
         .fill(reads, programs)
+    }
+
+    /// Reads blocks at the leader for a scan on the same node. The fence has found no intents in `span`.
+    pub fn read_blocks(
+        fenced: &Fenced<'_>,
+        ticket: &Ticket,
+        LocalScan { scan, at, txn }: LocalScan<'_>,
+        span: &Span,
+        page: &mut BlockPage,
+    ) -> KvResult<LocalPage> {
+        let read = &ReadRequest { at, txn, reads: Vec::new(), lock: None, bytes_max: 0, layer: None };
+        let (request, snapshot, empty) = (fenced.request(), &fenced.latest(), fenced.empty_spans(ticket));
+        let (ticket, intents) = (Some(*ticket), KnownIntents::default());
+        Page { request, read, snapshot, ticket, empty, intents, bytes: 0, visited_bytes: 0 }.hand_over(scan, span, page)
     }
 
     /// Reads at a timestamp that was closed before `snapshot` was taken.

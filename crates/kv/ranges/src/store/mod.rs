@@ -7,6 +7,7 @@ mod maintenance;
 mod metadata;
 mod watchdog;
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -470,6 +471,10 @@ impl LocalRanges for Store {
 
     fn scan(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
         local::scan(&self.shared, range, epoch, scan, visit)
+    }
+
+    fn scan_blocks(&self, range: RangeId, epoch: Epoch, scan: LocalScan<'_>, page: &mut dyn Any) -> Option<LocalPage> {
+        local::scan_blocks(&self.shared, range, epoch, scan, page.downcast_mut()?)
     }
 
     fn get_many(&self, range: RangeId, epoch: Epoch, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {

@@ -1,5 +1,6 @@
 //! Calls of a leader on this node that bypass the network and the retry loop.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,6 +33,10 @@ impl LocalLeader<'_> {
 
     pub fn scan(self, scan: LocalScan<'_>, visit: RowVisitor<'_>) -> Option<LocalPage> {
         self.ranges.scan(self.range, self.epoch, scan, visit)
+    }
+
+    pub fn scan_blocks(self, scan: LocalScan<'_>, page: &mut dyn Any) -> Option<LocalPage> {
+        self.ranges.scan_blocks(self.range, self.epoch, scan, page)
     }
 
     pub fn get_many(self, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {

@@ -209,7 +209,7 @@ pub async fn reduce_first(reads: &SideReads, fragment: &Fragment, rows: &[Row]) 
 fn reduce(fragment: &Fragment, rows: &[Row]) -> SqlResult<(usize, Option<Vec<u8>>)> {
     let mut reducer = Reducer::new(fragment)?;
     let count =
-        reducer.add_until_full(&Block::of_rows(fragment.program.layout.width, rows.iter().map(Vec::as_slice))?)?;
+        reducer.add_until_full(Block::of_rows(fragment.program.layout.width, rows.iter().map(Vec::as_slice))?)?;
     Ok((count, reducer.finish()?))
 }
 

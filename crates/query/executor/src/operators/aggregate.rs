@@ -17,7 +17,7 @@ mod suspended;
 mod transition;
 mod user;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use env::FastPath;
 use functions::Expr;
 use planner::plan::Node;

@@ -4,7 +4,7 @@ mod merge;
 
 use std::collections::VecDeque;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use planner::plan::Node;
 use sqlstate::SqlResult;
 

@@ -3,7 +3,7 @@
 //! Once the keys fill the memory, rows with new keys are divided into partitions, each of which is then read in the same way.
 //! If the plan relies on the order of the input, these rows are numbered, and the first of each key are sorted back.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 use planner::plan::Plan;
 use sqlstate::SqlResult;

@@ -1,6 +1,6 @@
 //! Keeps the rows for which a condition is true.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 
 use crate::deferred_error::DeferredError;

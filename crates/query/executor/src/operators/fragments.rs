@@ -6,8 +6,8 @@ use planner::plan::{Node, Scan};
 use sqlstate::SqlResult;
 
 use super::limit::limit_count;
+use super::reduction;
 use super::shuffle::Stage;
-use super::{reduction, shuffled_stage};
 use crate::operator::KeyFilters;
 use crate::scan::Reader;
 use crate::spans::{Targets, targets};
@@ -56,7 +56,7 @@ pub async fn fragments(ctx: &Context, plan: &PlanRef, params: usize) -> SqlResul
 
 /// The last step of the scans below `plan`, if that is shuffled. `is_reduced`: the tasks begin an aggregate or a top-n above it.
 async fn shuffle_of(ctx: &Context, plan: &PlanRef, is_reduced: bool) -> SqlResult<Option<&'static str>> {
-    let Some(stage) = (if is_reduced { Stage::of(plan) } else { shuffled_stage(plan) }) else { return Ok(None) };
+    let Some(stage) = (if is_reduced { Stage::of(plan) } else { Stage::for_all_rows(plan) }) else { return Ok(None) };
     Ok(stage.open(ctx, stage.all_rows(), &Scope::default()).await?.map(|_| stage.name()))
 }
 

@@ -3,7 +3,7 @@
 //! The first demand is for the groups that the consumer wants, and for one row that ends the last. Each further one is twice
 //! as large. So the requests grow with the logarithm of the rows that are needed, and at most half of the rows read are surplus.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use sqlstate::SqlResult;
 
 use crate::scope::Opener;

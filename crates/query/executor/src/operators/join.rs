@@ -14,13 +14,14 @@ mod spec;
 mod spooled;
 mod table;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use planner::plan::{JoinKind, Node};
 use sqlstate::SqlResult;
 
 pub use self::condition::{JoinCondition, push_left_only};
 pub use self::existence::ExistenceJoin;
-use self::key_filters::{KeyCollector, read_left_ahead};
+use self::key_filters::read_left_ahead;
+pub(super) use self::key_filters::{KEYS_MAX, KeyCollector};
 use self::merge::{Section, Sections};
 use self::probe::Probe;
 use self::spec::JoinSpec;

@@ -5,7 +5,7 @@
 
 mod lookups;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use planner::plan::{JoinKind, Node, Scan};
 use sqlstate::SqlResult;
 use types::Datum;

@@ -18,6 +18,7 @@ mod late_columns;
 mod limit;
 mod lock_rows;
 mod lookup_join;
+mod pipeline;
 mod project;
 mod project_set;
 mod rebatch;
@@ -40,6 +41,7 @@ use sqlstate::SqlResult;
 
 use self::approximate_limit::ApproximateLimit;
 pub use self::fragments::{ScanFragment, fragments};
+use self::pipeline::Pipelined;
 use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;
 use crate::scan::{Scan, WatchedScan};
@@ -53,29 +55,31 @@ pub fn open(plan: &PlanRef, scope: &Scope) -> SqlResult<BoxOperator> {
 
 /// Like [`open`], for a consumer that may stop early.
 pub fn open_for(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
-    let operator = deeper(|| match scope.stepping.enter(plan) {
+    let operator = match Pipelined::of(plan, scope, demand, open_row_operator, open_for) {
+        Some(pipelined) => Box::new(pipelined),
+        None => open_row_operator(plan, scope, demand)?,
+    };
+    let operator: BoxOperator = match plan.loads_late_columns {
+        true => Box::new(late_columns::LateColumns::new(operator, demand)),
+        false => operator,
+    };
+    let operator = scope.measured(plan, operator);
+    Ok(match Stage::for_all_rows(plan) {
+        Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),
+        None => operator,
+    })
+}
+
+/// Opens the row operator of the root of `plan`.
+fn open_row_operator(plan: &PlanRef, scope: &Scope, demand: &Demand) -> SqlResult<BoxOperator> {
+    deeper(|| match scope.stepping.enter(plan) {
         None => open_node(plan, scope, demand, Step::default()),
         Some((step, of_inputs)) => {
             let may_combine = step.is_limited() && !scope.stepping.may_change_above();
             let operator = open_node(plan, &scope.with_stepping(of_inputs), demand, step)?;
             Ok(if may_combine { rebatch::wrap(operator, plan, scope, demand) } else { operator })
         }
-    })?;
-    let operator: BoxOperator = match plan.loads_late_columns {
-        true => Box::new(late_columns::LateColumns::new(operator, demand)),
-        false => operator,
-    };
-    let operator = scope.measured(plan, operator);
-    Ok(match shuffled_stage(plan) {
-        Some(stage) => Box::new(Adaptive::new(stage, operator, scope, demand)),
-        None => operator,
     })
-}
-
-/// The stage that computes `plan`, unless the order of its rows matters or sending them would cost more than the shuffle saves.
-fn shuffled_stage(plan: &PlanRef) -> Option<Stage> {
-    let shrinks = |join: &plan::Join| plan.rows <= join.left.rows + join.right.rows;
-    Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
 }
 
 fn open_node(plan: &PlanRef, scope: &Scope, demand: &Demand, step: Step) -> SqlResult<BoxOperator> {

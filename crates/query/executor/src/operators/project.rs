@@ -1,6 +1,6 @@
 //! Computes an output row from each input row.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use env::BoxFuture;
 use functions::Expr;
 use planner::plan::Node;

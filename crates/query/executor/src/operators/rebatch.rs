@@ -3,7 +3,7 @@
 //! If computing a row does change settings, that change is postponed until the rows before it have been consumed. From then on
 //! rows pass singly.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use planner::plan::Plan;
 use sqlstate::SqlResult;
 

@@ -20,7 +20,7 @@ use crate::{BoxOperator, Context, Demand, NextBatch, Operator, PlanRef, Scope};
 const GROUPS_MAX: f64 = 20_000.0;
 
 /// The largest limit of a top-n, and the most groups that count as a small result.
-const FEW_TUPLES: usize = 1000;
+pub const FEW_TUPLES: usize = 1000;
 
 /// An operator that returns partial groups: their keys, then a state for each call. `None` if that is not possible.
 /// `key_filters` are for the columns of the aggregate's input.
@@ -30,7 +30,15 @@ pub async fn partial_groups(
     key_filters: &KeyFilters,
     scope: &Scope,
 ) -> SqlResult<Option<BoxOperator>> {
-    let Node::Aggregate { input, keys, grouping_sets: None, aggregates, ordered } = &plan.node else { return Ok(None) };
+    let (Node::Aggregate { keys, aggregates, .. }, Some(source)) = (&plan.node, source_of_groups(ctx, plan)) else {
+        return Ok(None);
+    };
+    let reduction = Reduction::Aggregate { keys: keys.clone(), calls: aggregates.clone() };
+    source.open(ctx, reduction, key_filters, plan.rows <= FEW_TUPLES as f64, scope).await
+}
+
+fn source_of_groups(ctx: &Context, plan: &PlanRef) -> Option<Source> {
+    let Node::Aggregate { input, keys, grouping_sets: None, aggregates, ordered } = &plan.node else { return None };
     let has_partial_form = |call: &Aggregate| {
         call.user.is_none()
             && !call.distinct
@@ -41,15 +49,22 @@ pub async fn partial_groups(
         || keys.iter().any(is_part_of_document)
         || ctx.fast_paths().are_eager()
         || plan.rows <= input.rows / 2.0 && (*ordered || plan.rows <= GROUPS_MAX);
-    let Some(source) = Source::of(ctx, plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form))
-    else {
-        return Ok(None);
-    };
-    if *ordered && source.stage.is_some() {
-        return Ok(None);
-    }
-    let reduction = Reduction::Aggregate { keys: keys.clone(), calls: aggregates.clone() };
-    source.open(ctx, reduction, key_filters, plan.rows <= FEW_TUPLES as f64, scope).await
+    let source = Source::of(ctx, plan.input(0)).filter(|_| shrinks && aggregates.iter().all(has_partial_form))?;
+    (!*ordered || source.stage.is_none()).then_some(source)
+}
+
+/// Whether the first step of an aggregate is better done here than by a pipeline: it saves sending rows between nodes, or its
+/// result is too small for the merge to matter.
+pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
+    source_of_groups(ctx, plan).is_some_and(|source| match source.stage {
+        Some(stage) => stage.is_shuffled(ctx),
+        None => plan.rows <= FEW_TUPLES as f64 || !ctx.txn().is_on_single_node(),
+    })
+}
+
+/// The same for a top-n of `input`.
+pub fn is_best_for_first_rows(ctx: &Context, input: &PlanRef) -> bool {
+    Source::of(ctx, input.clone()).is_some_and(|source| source.stage.is_none_or(|stage| stage.is_shuffled(ctx)))
 }
 
 /// The number of groups of such a key is unknown, but even a group for each row is smaller than the documents.

@@ -1,6 +1,6 @@
 //! DISTINCT and DISTINCT ON of an input in which rows with equal keys are adjacent: the first row of each key.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 use planner::plan::Node;
 use types::keys::put_grouping;

@@ -5,13 +5,15 @@
 //!
 //! If the index is not covering, the parts return primary keys, and the consumer's task [fetches](fetch) their rows.
 
+mod chunks;
 mod division;
 mod fetch;
 mod part;
-mod prefetch;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use columnar::ColumnSource;
 use columnar::fragment::{Fragment, Reduction};
 use env::FastPath;
 use functions::Expr;
@@ -20,21 +22,16 @@ use planner::plan::{KeyRanges, Scan};
 use sqlstate::SqlResult;
 use txn::ScanSpec;
 
+pub use self::chunks::{ChunkReader, ReadChunk};
 use self::fetch::RowFetch;
+use self::part::Page;
 pub use self::part::Part;
-use self::prefetch::Prefetch;
 use super::{Reader, push_down};
 use crate::large_values::late_positions;
 use crate::operator::KeyFilters;
+use crate::prefetch::{self, Prefetch};
 use crate::spans::{SkipScan, Targets, scan_targets};
 use crate::{Batch, Context, PlanRef};
-
-/// A part stops reading ahead at this much, or at this fraction of the statement's free memory.
-const AHEAD_BYTES_MAX: usize = 8 << 20;
-const AHEAD_MEMORY_DIVISOR: usize = 32;
-
-/// The free memory that it takes to start a task: about two pages.
-const SPARE_BYTES_MIN: usize = 4 << 20;
 
 /// The pages that are read without tasks, so that a consumer that needs only the first rows costs little.
 const INLINE_PAGES: usize = 2;
@@ -61,7 +58,7 @@ pub struct FragmentScan {
     fetch: Option<RowFetch>,
     /// In the order of the scan: the rest of a page, the parts that tasks are reading, and the other parts.
     batches: VecDeque<Batch>,
-    started: VecDeque<Prefetch>,
+    started: VecDeque<Prefetch<Page>>,
     waiting: VecDeque<Part>,
     /// The pages that are still to be read before any task starts.
     inline_pages: usize,
@@ -141,6 +138,25 @@ fn open_parts(
         opened.push_back(Part::new(scans, fragment.width()).leaving_unread(late.clone()));
     }
     Ok(Some(opened))
+}
+
+/// The filter of a scan without its parameters, and a reader for each part. `None` where [`FragmentScan::open`] has no scan, or
+/// the index is not covering.
+pub async fn open_chunks(
+    ctx: &Context,
+    node: &Scan,
+    key_filters: &KeyFilters,
+) -> SqlResult<Option<(Option<Expr>, Vec<ChunkReader>)>> {
+    let (filter, reduction) = (node.filter.as_ref(), wanted_columns(node));
+    let wanted = Wanted { targets: None, filter, key_filters, reduction, is_small: false };
+    let Some((fragment, parts)) = plan_fragment(ctx, node, &Reader::new(ctx, node)?, wanted).await? else {
+        return Ok(None);
+    };
+    let (filter, is_one_off) = (fragment.program.filter.clone(), fragment.is_one_off);
+    let columns: Arc<[ColumnSource]> = ColumnSource::all_of(&fragment.program.layout).into();
+    let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
+    ctx.fast_paths().count(FastPath::Fragment);
+    Ok(Some((filter, parts.into_iter().map(|part| ChunkReader::new(part, columns.clone(), is_one_off)).collect())))
 }
 
 impl FragmentScan {
@@ -224,19 +240,12 @@ impl FragmentScan {
         std::mem::take(&mut self.rows_passed)
     }
 
-    /// Without memory to spare, or beside other scans that share its requests, the parts are read in turn by the consumer's task.
     fn start_tasks(&mut self, ctx: &Context) {
-        let (env, memory) = (&ctx.shared.env, &ctx.shared.memory);
-        let bytes_max = (memory.available_bytes() / AHEAD_MEMORY_DIVISOR).clamp(1, AHEAD_BYTES_MAX);
         while self.inline_pages == 0
-            && env.knobs().caches.has(env::Caching::ScanTasks)
-            && !ctx.txn().shares_requests()
-            && self.started.len() < env.knobs().scan_tasks
-            && memory.available_bytes() >= SPARE_BYTES_MIN
-            && Prefetch::has_room(memory)
+            && prefetch::may_start(ctx, self.started.len())
             && let Some(part) = self.waiting.pop_front()
         {
-            self.started.push_back(Prefetch::start(env, part, memory.clone(), bytes_max as u32));
+            self.started.push_back(Prefetch::start(ctx, part));
         }
     }
 }

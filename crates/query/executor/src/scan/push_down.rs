@@ -117,7 +117,7 @@ fn default_bytes(layout: &Layout) -> usize {
 }
 
 /// Whether an aggregate may look up the definition of an argument's type, as one that prints its values does.
-fn needs_catalog(call: &Aggregate) -> bool {
+pub fn needs_catalog(call: &Aggregate) -> bool {
     let reads_only_values = types::aggregates::by_kind(call.function)
         .is_some_and(|entry| matches!(entry.function.name, "count" | "min" | "max" | "array_agg"));
     // An array names the columns of its records by a number that only its own process knows.

@@ -46,7 +46,7 @@ fn reduce(fragment: &columnar::fragment::Fragment, mut rows: &[KeyValue]) -> Sql
             let chunk = &rows[..rows.len().min(columnar::BLOCK_ROWS_MAX)];
             let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
             chunk.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
-            let added = reducer.add_until_full(&block.finish()?)?;
+            let added = reducer.add_until_full(block.finish()?)?;
             rows = &rows[added..];
             if rows.is_empty() || added < chunk.len() {
                 break;

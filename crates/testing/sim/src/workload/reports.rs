@@ -1,4 +1,4 @@
-//! Aggregates, joins and top-n queries that run as fragments and shuffles, over a ledger of several ranges that transfers and
+//! Aggregates, joins and top-n queries that run as fragments, pipelines and shuffles, over a ledger of several ranges that transfers and
 //! bulk statements change. The amounts must add up to zero, and each result must equal that of a scan that reads row by row.
 //! So must those of a batch of subqueries, which share their requests.
 
@@ -36,7 +36,7 @@ const SCHEMA: &str = "
     INSERT INTO accounts SELECT id, 'a' || id % 2 FROM generate_series(0, 9, 3) id ON CONFLICT DO NOTHING;
     INSERT INTO ledger SELECT id, id % 10, 0 FROM generate_series(0, 519) id ON CONFLICT DO NOTHING";
 
-/// A LIMIT keeps a scan from running as a fragment.
+/// A LIMIT keeps a scan from running as a fragment, and the operators above it from running as pipelines.
 const AUDIT: &str = "
     DO $$ DECLARE differences int; BEGIN
         ASSERT (SELECT sum(amount) FROM ledger) = 0, 'the amounts do not add up';
@@ -73,6 +73,9 @@ fn next_statement(random: &mut Random) -> String {
         4..6 => AUDIT.to_owned(),
         6..8 => format!("{transfer}; {AUDIT}"),
         8..12 => format!("SET cairn.shuffle_rows = 0; {AUDIT}"),
+        12..15 => {
+            format!("SET LOCAL cairn.fast_paths = eager; SET LOCAL cairn.shuffle_rows = 1000000; {transfer}; {AUDIT}")
+        }
         _ => transfer,
     }
 }

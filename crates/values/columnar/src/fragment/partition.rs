@@ -6,11 +6,10 @@ use functions::Expr;
 use sqlstate::SqlResult;
 use types::{Datum, SqlType, keys};
 
-use super::key_filter::{KeyFilter, SPREAD};
-use crate::{Evaluator, RowIndex, Vector};
-
-/// About so many bytes of a key's values are computed at once.
-const KEY_BYTES_MAX: usize = 8 << 20;
+use crate::evaluator::Evaluator;
+use crate::hash::SPREAD;
+use crate::key_filter::KeyFilter;
+use crate::selection::{RowIndex, positions};
 
 /// The rows whose `keys` hash to partition `number` of `count`.
 #[derive(Clone, Debug)]
@@ -21,24 +20,21 @@ pub struct Partition {
 }
 
 impl Partition {
-    pub(super) fn select(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<Vec<RowIndex>> {
-        let (mut hashes, mut buffer) = (vec![0; rows.len()], Vec::new());
-        for key in &self.keys {
-            let (ty, mut done) = (key.ty(), 0);
-            while done < rows.len() {
-                let (values, count) = eval.leading_values(key, &rows[done..], KEY_BYTES_MAX)?;
-                let own = hashes[done..][..count].iter_mut();
-                match values {
-                    Vector::Words(words) if words.nulls.is_none() && KeyFilter::serves(ty) => {
-                        own.zip(words.values).for_each(|(hash, word)| *hash = mix(*hash, word));
+    pub(super) fn select(&self, eval: Evaluator<'_>) -> SqlResult<Vec<RowIndex>> {
+        let keys = eval.project(self.keys.iter())?;
+        let (mut hashes, mut buffer) = (vec![0; keys.len], Vec::new());
+        for (values, ty) in keys.columns.iter().zip(self.keys.iter().map(Expr::ty)) {
+            match KeyFilter::serves(ty).then(|| values.words(keys.len)).flatten().filter(|it| it.nulls.is_none()) {
+                Some(words) => hashes.iter_mut().zip(words.values).for_each(|(hash, word)| *hash = mix(*hash, word)),
+                None => {
+                    for (row, hash) in hashes.iter_mut().enumerate() {
+                        *hash = add(*hash, &values.get(row)?, ty, &mut buffer);
                     }
-                    _ => own.enumerate().for_each(|(row, hash)| *hash = add(*hash, &values.get(row), ty, &mut buffer)),
                 }
-                done += count;
             }
         }
         let is_own = |hash: u64| ((hash >> 32) * u64::from(self.count)) >> 32 == u64::from(self.number);
-        Ok(rows.iter().zip(hashes).filter_map(|(row, hash)| is_own(hash).then_some(*row)).collect())
+        Ok(positions(hashes.into_iter().map(is_own)))
     }
 }
 

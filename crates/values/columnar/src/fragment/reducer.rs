@@ -3,19 +3,25 @@
 //! The groups of one block can be far larger than its rows, and no budget is charged for them. A page may therefore end
 //! within a block. The work also runs in an [`interrupt::scope`], which fails with 53200 when the node runs out of memory.
 
-use functions::{Accumulator, Aggregate, Expr, SortKey};
+use std::sync::Arc;
+
 use interrupt::never_cancelled;
 use sqlstate::SqlResult;
-use types::{Datum, EvalContext, PushedDown, stored};
+use types::{EvalContext, PushedDown, rows, stored};
 
-use super::best::Best;
-use super::groups::Groups;
 use super::{Fragment, Reduction};
-use crate::{Block, Evaluator, RowIndex};
+use crate::block::Block;
+use crate::chunk::Chunk;
+use crate::evaluator::{Evaluator, oversized};
+use crate::groups::{Grouping, Groups};
+use crate::top_n::TopN;
 
 /// A result ends with the block that brings it to this many values, or to this many bytes of rows.
 const RESULT_VALUES_MAX: usize = 1 << 16;
 const RESULT_BYTES_MAX: usize = 1 << 20;
+
+/// Groups of this size are full. Twice this fits into a message between nodes.
+const GROUP_BYTES_MAX: usize = 16 << 20;
 
 pub struct Reducer<'f> {
     fragment: &'f Fragment,
@@ -24,8 +30,8 @@ pub struct Reducer<'f> {
 }
 
 enum State<'f> {
-    Aggregate { keys: &'f [Expr], calls: &'f [Aggregate], groups: Box<Groups> },
-    TopN { keys: &'f [SortKey], limit: usize, best: Best },
+    Aggregate(Arc<Grouping>, Box<Groups>),
+    TopN(TopN),
     Rows { is_wanted: &'f [bool], tuples: Vec<u8> },
 }
 
@@ -33,9 +39,10 @@ impl<'f> Reducer<'f> {
     pub fn new(fragment: &'f Fragment) -> SqlResult<Reducer<'f>> {
         let state = match &fragment.reduction {
             Reduction::Aggregate { keys, calls } => {
-                State::Aggregate { keys, calls, groups: Box::new(Groups::new(keys, calls)?) }
+                let grouping = Arc::new(Grouping::new(keys, calls, false)?);
+                State::Aggregate(grouping.clone(), Box::new(Groups::new(grouping)))
             }
-            Reduction::TopN { keys, limit } => State::TopN { keys, limit: *limit, best: Best::default() },
+            Reduction::TopN { keys, limit } => State::TopN(TopN::new(keys[..].into(), *limit)),
             Reduction::Rows { is_wanted } => State::Rows { is_wanted, tuples: Vec::new() },
         };
         Ok(Reducer { fragment, passed: 0, state })
@@ -43,66 +50,81 @@ impl<'f> Reducer<'f> {
 
     /// Adds the next rows of the scan, which have the layout of the fragment's program, until the groups have become large.
     /// Returns the count of leading rows that it has added, which is zero only for an empty block.
-    pub fn add_until_full(&mut self, block: &Block) -> SqlResult<usize> {
-        let program = &self.fragment.program;
+    pub fn add_until_full(&mut self, block: Block) -> SqlResult<usize> {
+        let (program, chunk) = (&self.fragment.program, Chunk::from(block));
         let ctx = EvalContext::new(&program.settings, &PushedDown)
             .with_params(&program.params)
             .with_times(program.statement_time, program.transaction_time);
-        let (eval, mut rows) = (Evaluator::new(block, &ctx), block.all_rows());
-        for (column, filter) in &self.fragment.key_filters {
-            rows = filter.select(block.columns[*column].gather(&rows)?, &rows);
-        }
+        let (mut done, mut step) =
+            (0, if let State::Aggregate(grouping, _) = &self.state { grouping.step_rows() } else { chunk.len });
         interrupt::scope(&never_cancelled, || {
-            self.reduce(eval, &rows).map_err(|error| self.check_each(eval, &rows).err().unwrap_or(error))
+            while done < chunk.len && (done == 0 || !self.has_full_groups()) {
+                let rows = chunk.slice(done..chunk.len.min(done + step));
+                let len = rows.len;
+                // As in a pipeline, halving finds the first row that fails.
+                match self.evaluate(rows, &ctx) {
+                    Err(_) if len > 1 => step = len / 2,
+                    rows => {
+                        self.add(&rows?, &ctx)?;
+                        done += len;
+                    }
+                }
+            }
+            Ok(done)
         })
     }
 
-    fn reduce(&mut self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<usize> {
-        let mut rows = match &self.fragment.program.filter {
-            Some(filter) => eval.filter(filter, rows)?,
-            None => rows.to_vec(),
-        };
-        if let Some(partition) = self.fragment.partition.as_ref().filter(|_| !rows.is_empty()) {
-            rows = partition.select(eval, &rows)?;
+    /// Does all that can fail for a row, and returns the input of [`Reducer::add`]. It changes nothing if it fails.
+    fn evaluate(&mut self, mut rows: Chunk, ctx: &EvalContext<'_>) -> SqlResult<Chunk> {
+        for (column, filter) in &self.fragment.key_filters {
+            if let Some(passed) = filter.select(&rows.columns[*column]) {
+                rows = rows.select(&Arc::new(passed));
+            }
         }
-        let mut added = rows.len();
+        if let Some(filter) = self.fragment.program.filter.as_ref().filter(|_| rows.len > 0) {
+            rows = rows.select(&Evaluator::new(&rows, ctx).filter(filter)?);
+        }
+        if let Some(partition) = self.fragment.partition.as_ref().filter(|_| rows.len > 0) {
+            rows = rows.select(&Arc::new(partition.select(Evaluator::new(&rows, ctx))?));
+        }
         match &mut self.state {
-            _ if rows.is_empty() => {}
-            State::Aggregate { keys, calls, groups } => added = groups.add_until_full(keys, calls, eval, &rows)?,
-            State::TopN { keys, limit, best } => best.add(keys, *limit, eval, &rows)?,
-            State::Rows { is_wanted, tuples } => put_rows(eval.block, &rows, is_wanted, tuples),
+            _ if rows.len == 0 => {}
+            State::Aggregate(grouping, _) => {
+                let inputs = Evaluator::new(&rows, ctx).project(grouping.inputs().iter())?;
+                return if inputs.is_oversized() { Err(oversized()) } else { Ok(inputs) };
+            }
+            State::TopN(top) => top.add(&rows, ctx)?,
+            State::Rows { is_wanted, .. } => rows.keep_only(is_wanted),
         }
-        self.passed += added as u64;
-        Ok(rows.get(added).map_or(eval.block.len, |row| usize::from(*row)))
+        Ok(rows)
     }
 
-    /// Evaluates the expressions row by row, to find the error that comes first in that order.
-    fn check_each(&self, eval: Evaluator<'_>, rows: &[RowIndex]) -> SqlResult<()> {
-        for row in rows {
-            let row = eval.block.row(*row)?;
-            let check = |expr: &Expr| expr.eval(&row, eval.ctx).map(drop);
-            match &self.state {
-                _ if !holds(self.fragment.program.filter.as_ref(), &row, eval.ctx)? => {}
-                State::Aggregate { keys, calls, .. } => {
-                    keys.iter().try_for_each(check)?;
-                    calls.iter().try_for_each(|call| Accumulator::new(call)?.add_row(call, &row, eval.ctx))?;
-                }
-                State::TopN { keys, .. } => keys.iter().try_for_each(|key| check(&key.expr))?,
-                State::Rows { .. } => {}
+    fn add(&mut self, rows: &Chunk, ctx: &EvalContext<'_>) -> SqlResult<()> {
+        self.passed += rows.len as u64;
+        match &mut self.state {
+            State::Aggregate(_, groups) if rows.len > 0 => groups.add(rows, ctx)?,
+            State::Aggregate(..) | State::TopN(_) => {}
+            State::Rows { tuples, .. } => {
+                (0..rows.len).for_each(|row| rows.columns.iter().for_each(|column| column.put(row, tuples)));
             }
         }
         Ok(())
     }
 
+    fn has_full_groups(&self) -> bool {
+        let State::Aggregate(_, groups) = &self.state else { return false };
+        groups.result_bytes() >= GROUP_BYTES_MAX || groups.count() * self.fragment.width() >= RESULT_VALUES_MAX
+    }
+
     /// Whether the result should be sent before more rows are added.
     pub fn is_full(&self) -> bool {
-        let (tuples, bytes) = match &self.state {
-            State::Aggregate { groups, .. } if groups.is_full() => return true,
-            State::Aggregate { groups, .. } => (groups.len(), 0),
-            State::TopN { .. } => (0, 0),
-            State::Rows { tuples, .. } => (self.passed as usize, tuples.len()),
-        };
-        tuples * self.fragment.width() >= RESULT_VALUES_MAX || bytes >= RESULT_BYTES_MAX
+        match &self.state {
+            State::Aggregate(..) => self.has_full_groups(),
+            State::TopN(_) => false,
+            State::Rows { tuples, .. } => {
+                self.passed as usize * self.fragment.width() >= RESULT_VALUES_MAX || tuples.len() >= RESULT_BYTES_MAX
+            }
+        }
     }
 
     /// The result; `None` if no row has passed the filter.
@@ -114,13 +136,19 @@ impl<'f> Reducer<'f> {
         let mut out = Vec::new();
         stored::put_uint(&mut out, self.passed);
         match self.state {
-            State::Aggregate { groups, .. } => {
-                stored::put_uint(&mut out, groups.len() as u64);
-                groups.put(&mut out)?;
+            State::Aggregate(_, mut groups) => {
+                let groups = groups.take()?;
+                stored::put_uint(&mut out, groups.keys.len as u64);
+                for group in 0..groups.keys.len {
+                    interrupt::checkpoint();
+                    groups.keys.columns.iter().for_each(|key| key.put(group, &mut out));
+                    groups.encoded_states(group).try_for_each(|state| state.map(|it| stored::put(&mut out, &it)))?;
+                }
             }
-            State::TopN { keys, limit, mut best } => {
-                stored::put_uint(&mut out, best.trim(keys, limit) as u64);
-                best.put(&mut out);
+            State::TopN(mut top) => {
+                let best = top.take();
+                stored::put_uint(&mut out, best.len() as u64);
+                best.iter().for_each(|row| rows::put_tuple(&mut out, row));
             }
             State::Rows { tuples, .. } => {
                 stored::put_uint(&mut out, self.passed);
@@ -131,19 +159,4 @@ impl<'f> Reducer<'f> {
         interrupt::reserve_encoded(out.len())?;
         Ok((self.passed > 0).then_some(out))
     }
-}
-
-fn put_rows(block: &Block, rows: &[RowIndex], is_wanted: &[bool], out: &mut Vec<u8>) {
-    for row in rows {
-        for (column, is_wanted) in block.columns.iter().zip(is_wanted) {
-            match is_wanted {
-                true => column.put(*row, out),
-                false => stored::put(out, &Datum::Null),
-            }
-        }
-    }
-}
-
-fn holds(condition: Option<&Expr>, row: &[Datum], ctx: &EvalContext<'_>) -> SqlResult<bool> {
-    condition.map_or(Ok(true), |condition| condition.holds(row, ctx))
 }

@@ -6,7 +6,6 @@
 mod json;
 mod ordered_set;
 mod partial;
-mod words;
 
 use std::cmp::Ordering;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! not, because their rounding does.
 
 use sqlstate::SqlResult;
-use types::Datum;
+use types::{Datum, Numeric};
 
 use super::{Accumulator, State, wrong_type};
 
@@ -49,6 +49,17 @@ impl Accumulator {
             State::Average { sum, rows } => Ok(Datum::tuple([Datum::Numeric(sum), Datum::Int8(rows)])),
             _ => self.finish(),
         }
+    }
+
+    /// Adds so many `rows` to a sum or an average of exact numbers. Together they are `sum / 10^scale`.
+    pub fn add_total(&mut self, sum: i128, scale: u16, rows: i64) -> SqlResult<()> {
+        let state = match self.state {
+            State::SumInt { .. } => State::SumInt { sum, seen: true },
+            State::SumNumeric { .. } => State::SumNumeric { sum: Some(Numeric::from_scaled(sum, scale)) },
+            State::Average { .. } => State::Average { sum: Numeric::from_scaled(sum, scale), rows },
+            _ => return Err(wrong_type()),
+        };
+        self.merge(Accumulator { state, argument: self.argument, result: self.result })
     }
 
     /// Merges the state that a range has computed for the same aggregate.

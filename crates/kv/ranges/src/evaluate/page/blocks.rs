@@ -17,7 +17,6 @@
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use columnar::fragment::Fragment;
 use columnar::{BLOCK_ROWS_MAX, Block, ChangedRow, ColumnSource, Patch};
 use env::Caching;
 use keyspace::branch::INHERITED;
@@ -43,7 +42,7 @@ pub(super) struct BlockReader<'r> {
     unread: Span,
     is_reverse: bool,
     is_one_off: bool,
-    wanted: Vec<ColumnSource>,
+    wanted: &'r [ColumnSource],
     uses_cache: bool,
     partition: Partition,
     /// Initialized on first use, so that a scan which neither finds nor caches a block does not start tracking its
@@ -54,8 +53,14 @@ pub(super) struct BlockReader<'r> {
 }
 
 impl<'r> BlockReader<'r> {
-    pub fn new(page: &'r Page<'r>, span: &Span, is_reverse: bool, fragment: &Fragment) -> BlockReader<'r> {
-        let (shared, is_one_off) = (page.request.shared, fragment.is_one_off);
+    pub fn new(
+        page: &'r Page<'r>,
+        span: &Span,
+        is_reverse: bool,
+        wanted: &'r [ColumnSource],
+        is_one_off: bool,
+    ) -> BlockReader<'r> {
+        let shared = page.request.shared;
         let uses_cache = !is_reverse && shared.reader.columns.is_on();
         let kind = match &page.read.layer {
             Some(layer) if layer.is_base => PartitionKind::Base {
@@ -68,7 +73,6 @@ impl<'r> BlockReader<'r> {
         };
         let partition = Partition { range: page.request.replica.range, kind };
         let changes = OnceCell::new();
-        let wanted = ColumnSource::all_of(&fragment.program.layout);
         BlockReader {
             page,
             unread: span.clone(),
@@ -98,7 +102,7 @@ impl<'r> BlockReader<'r> {
         }
         let request = self.page.request;
         let mut lookup = match self.uses_cache {
-            true => request.shared.reader.columns.get(self.partition, &self.unread, &self.wanted),
+            true => request.shared.reader.columns.get(self.partition, &self.unread, self.wanted),
             false => Lookup::default(),
         };
         // A small block is used only at the end of the span. Elsewhere it is read again, which merges it with the next
@@ -117,7 +121,7 @@ impl<'r> BlockReader<'r> {
         Ok(Some(block))
     }
 
-    /// The columns of the fragment's layout, with `overlay` in place of the stored rows.
+    /// The wanted columns, with `overlay` in place of the stored rows.
     pub fn wanted_columns(&self, stored: &SpanBlock, overlay: &[ChangedRow<'_>]) -> KvResult<Block> {
         let rows = stored.keys.rows();
         let patch = (!overlay.is_empty()).then(|| Patch::new(&stored.keys, 0..rows, overlay));
@@ -142,7 +146,10 @@ impl<'r> BlockReader<'r> {
     /// The unread part of a cached block as the reader sees it. `None` if it is better decoded again.
     fn reuse(&mut self, mut block: SpanBlock) -> KvResult<Option<SpanBlock>> {
         let (span, at, cached_at) = (block.span.intersection(&self.unread), self.page.read.at, block.at());
-        let kept = block.keys.search(&span.start).0..block.keys.search(&span.end).0;
+        let kept = match span == block.span {
+            true => 0..block.keys.rows(),
+            false => block.keys.search(&span.start).0..block.keys.search(&span.end).0,
+        };
         let may_patch = self.has(Caching::ColumnPatches) && block.keys.rows() <= GROWN_ROWS_MAX;
         let changes_max = if may_patch { CHANGES_MIN + kept.len() / ROWS_PER_LOOKUP } else { 0 };
         let Some(changed) = self.changed_keys(&span, cached_at, changes_max) else { return Ok(None) };
@@ -163,7 +170,7 @@ impl<'r> BlockReader<'r> {
             return Ok(None);
         }
         if !has_intents {
-            self.page.check_cached_block(&block, &self.wanted)?;
+            self.page.check_cached_block(&block, self.wanted)?;
         }
         if may_replace && is_new {
             self.keep(&block);
@@ -254,10 +261,10 @@ impl<'r> BlockReader<'r> {
         let options = ReadOptions { is_reverse, fill_cache, next_start, ..limits };
         let reads_ahead =
             is_first_scan && !self.is_one_off && lookup.has_free_space && self.has(Caching::NeighbourColumns);
-        let extra_columns = if reads_ahead { page.extra_columns_of(&self.unread, &self.wanted)? } else { Vec::new() };
-        let (block, bytes) = match page.decode_block(&self.unread, &self.wanted, &extra_columns, options.clone()) {
+        let extra_columns = if reads_ahead { page.extra_columns_of(&self.unread, self.wanted)? } else { Vec::new() };
+        let (block, bytes) = match page.decode_block(&self.unread, self.wanted, &extra_columns, options.clone()) {
             Err(KvError::Evaluation { .. }) if !extra_columns.is_empty() => {
-                page.decode_block(&self.unread, &self.wanted, &[], options)?
+                page.decode_block(&self.unread, self.wanted, &[], options)?
             }
             decoded => decoded?,
         };

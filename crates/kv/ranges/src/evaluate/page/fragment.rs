@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use columnar::fragment::{Fragment, Reducer};
-use columnar::{BLOCK_ROWS_MAX, BlockBuilder, ChangedRow, ColumnSource};
+use columnar::{BLOCK_ROWS_MAX, BlockBuilder, BlockPage, ChangedRow, ColumnSource};
 use keyspace::{Key, Span};
+use rpc::local::LocalPage;
 use rpc::range::{KeyValue, ReadResult, ScanOp};
 use rpc::{KvError, KvResult};
 
@@ -47,7 +48,8 @@ impl Page<'_> {
             None => span.clone(),
         };
         let mut reducer = Reducer::new(fragment).map_err(evaluation_error)?;
-        let mut blocks = BlockReader::new(self, span, scan.reverse, fragment);
+        let wanted = ColumnSource::all_of(&fragment.program.layout);
+        let mut blocks = BlockReader::new(self, span, scan.reverse, &wanted, fragment.is_one_off);
         let rows = self.add_blocks(&mut blocks, &overlay, &mut reducer)?;
         let (rest, bytes) = blocks.finish();
         self.visited_bytes += bytes.max(rows);
@@ -56,6 +58,24 @@ impl Page<'_> {
         self.bytes += row.as_ref().map_or(0, row_bytes);
         let filtered = rows.saturating_sub(usize::from(row.is_some())) as u64;
         Ok(ReadResult { rows: row.into_iter().collect(), resume: rest_of(scan, span, rest), filtered })
+    }
+
+    /// Adds the first blocks of `span`, which has no intents, to `page`. The scan's own task runs the fragment over them.
+    pub(super) fn hand_over(&self, scan: &ScanOp, span: &Span, page: &mut BlockPage) -> KvResult<LocalPage> {
+        let env = &self.request.shared.env;
+        let (began, mut blocks) =
+            (env.now(), BlockReader::new(self, span, scan.reverse, &page.wanted, page.is_one_off));
+        while let Some(stored) = blocks.next_block()? {
+            page.blocks.push(blocks.wanted_columns(&stored, &[])?);
+            if page.blocks.len() >= BLOCKS_MAX
+                || blocks.bytes_read() >= VISITED_BYTES_MAX
+                || env.now().since(began) >= PAGE_TIME
+            {
+                break;
+            }
+        }
+        let rows = page.blocks.iter().map(|block| block.len as u64).sum();
+        Ok(LocalPage { rows, bytes: 0, resume: rest_of(scan, span, blocks.finish().0) })
     }
 
     /// Runs the fragment of the first get, which is of `key`, over the leading rows of the other gets, and removes those rows.
@@ -69,7 +89,7 @@ impl Page<'_> {
         let decoded = rows.try_for_each(|row| builder.push(&row.key, &row.value));
         let Ok(block) = decoded.and_then(|()| builder.finish()) else { return Ok(()) };
         let mut reducer = Reducer::new(fragment).map_err(evaluation_error)?;
-        let added = reducer.add_until_full(&block).map_err(evaluation_error)?;
+        let added = reducer.add_until_full(block).map_err(evaluation_error)?;
         gets.iter_mut().filter(|get| !get.rows.is_empty()).take(added).for_each(|get| get.rows.clear());
         let result = reducer.finish().map_err(evaluation_error)?;
         let row = result.map(|value| KeyValue { key: key.clone(), value: value.into(), at: self.read.at });
@@ -114,9 +134,9 @@ impl Page<'_> {
             let Some(stored) = blocks.next_block()? else { break };
             let (own, later) = overlay.split_at(overlay.partition_point(|(key, _)| stored.span.contains(key)));
             let block = blocks.wanted_columns(&stored, own)?;
-            let added = reducer.add_until_full(&block).map_err(evaluation_error)?;
+            let (len, added) = (block.len, reducer.add_until_full(block).map_err(evaluation_error)?);
             (rows, overlay) = (rows + added, later);
-            if added < block.len {
+            if added < len {
                 blocks.rewind(&stored, own, added);
                 break;
             }

@@ -3,7 +3,7 @@
 //! The first match decides a left row. The join can therefore end although its right input is huge, or a recursion without
 //! an end.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 use planner::plan::expression::is_volatile;
 use planner::plan::{self, JoinKind, Node};

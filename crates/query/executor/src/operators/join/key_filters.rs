@@ -6,19 +6,20 @@
 //! A filter is a bitmap of integer, date or timestamp keys, and travels with each request. It is sent only into a
 //! subtree that has no effects and whose expressions cannot fail.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 use planner::plan::failure::can_fail;
 use planner::plan::{Join, JoinKind, Node, Plan};
 use sqlstate::SqlResult;
 
 use super::spec::JoinSpec;
+use crate::expressions::fold_constants;
 use crate::operator::{BufferedInput, KeyFilters};
 use crate::spill::WorkMemory;
 use crate::{Batch, Context};
 
 /// A filter of more keys lets most rows pass.
-const KEYS_MAX: usize = 2_000_000;
+pub const KEYS_MAX: usize = 2_000_000;
 
 /// The left input is read ahead if the right one is expected to be this many times larger.
 const READ_AHEAD_RATIO: f64 = 4.0;
@@ -45,7 +46,8 @@ impl KeyCollector {
         }
     }
 
-    fn for_right(ctx: &Context, join: &Join) -> KeyCollector {
+    /// For the keys of a left input that is worth reading ahead.
+    pub fn for_right(ctx: &Context, join: &Join) -> KeyCollector {
         let is_promising = matches!(join.kind, JoinKind::Left | JoinKind::Semi | JoinKind::Anti)
             && (join.left.rows * READ_AHEAD_RATIO < join.right.rows || ctx.fast_paths().are_eager())
             && join.left.rows <= KEYS_MAX as f64
@@ -66,8 +68,13 @@ impl KeyCollector {
         });
         let has_large_scan = || target.nodes().any(|node| matches!(node, Node::Scan(scan) if ctx.is_large(scan)));
         // Dropping a row early must lose neither an effect nor an error.
-        let may_drop = has_large_scan() && target.is_repeatable() && !target.any_expr(can_fail);
+        let may_drop = has_large_scan() && target.is_repeatable() && !can_fail_in_run(ctx, target);
         KeyCollector(if may_drop { collected.collect() } else { Vec::new() })
+    }
+
+    /// The number of each key that it collects, with the column of the other input.
+    pub fn columns(&self) -> Vec<(usize, usize)> {
+        self.0.iter().map(|collected| (collected.key, collected.column)).collect()
     }
 
     pub fn add(&mut self, keys: &Batch) {
@@ -80,6 +87,18 @@ impl KeyCollector {
     pub fn into_filters(self) -> KeyFilters {
         self.0.iter().map(|collected| (collected.column, KeyFilter::of(&collected.words))).collect()
     }
+}
+
+/// Whether an expression of the plan can fail with the parameters of this run. `placed < $1::date + 30` cannot, once its operand has
+/// been computed.
+fn can_fail_in_run(ctx: &Context, plan: &Plan) -> bool {
+    let fills_slots = || plan.nodes().any(|node| matches!(node, Node::Apply(_) | Node::InitPlan { .. }));
+    let can_fail_folded = |expr: &Expr| {
+        let mut folded = expr.clone();
+        fold_constants(&mut folded, ctx);
+        can_fail(&folded)
+    };
+    plan.any_expr(|expr| can_fail(expr) && (fills_slots() || can_fail_folded(expr)))
 }
 
 /// Reads all of `left` ahead if that promises to pay and if it fits into `memory`, and returns the filters for the right input.

@@ -2,7 +2,7 @@
 
 use std::hash::BuildHasher;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use sqlstate::SqlResult;

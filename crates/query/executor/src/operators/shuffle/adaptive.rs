@@ -1,6 +1,6 @@
 //! Runs a join or an aggregate as a shuffle if that is possible when it starts, and otherwise on this node.
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 
 use super::Stage;
 use crate::{BoxOperator, Context, Demand, NextBatch, Operator, Scope};

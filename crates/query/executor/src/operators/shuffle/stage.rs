@@ -7,6 +7,7 @@ use planner::plan::{Join, JoinKind, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use types::rows::Layout;
 
+use super::Shuffling;
 use super::gather::{self, Gather};
 use super::partitions::Tasks;
 use super::proto;
@@ -39,6 +40,21 @@ impl Stage {
         qualifies.then(|| Stage { top: top.clone(), step: step() })
     }
 
+    /// The stage that computes `plan`, unless the order of its rows matters or sending them would cost more than the shuffle saves.
+    pub fn for_all_rows(plan: &PlanRef) -> Option<Stage> {
+        let shrinks = |join: &Join| plan.rows <= join.left.rows + join.right.rows;
+        Stage::of(plan).filter(|stage| !stage.is_ordered() && !matches!(&plan.node, Node::Join(join) if !shrinks(join)))
+    }
+
+    /// Whether the stage is large enough for a shuffle, and there are nodes for one.
+    pub fn is_shuffled(&self, ctx: &Context) -> bool {
+        self.shuffling(ctx).is_some_and(|it| it.rows_min == 0 || !it.peers.live().is_empty())
+    }
+
+    fn shuffling(&self, ctx: &Context) -> Option<Shuffling> {
+        ctx.shared.host.session()?.shuffling().filter(|it| self.rows_held() >= it.rows_min as f64)
+    }
+
     /// Whether the optimiser may rely on the order of the rows, which a shuffle does not keep.
     pub fn is_ordered(&self) -> bool {
         self.scans().any(|scan| scan.ordered)
@@ -57,15 +73,7 @@ impl Stage {
     /// An operator that returns the tuples of `reduction` over the stage's rows. `None` if the stage is too small, or if
     /// other nodes cannot run it.
     pub async fn open(&self, ctx: &Context, reduction: Reduction, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
-        let Some(shuffling) = ctx
-            .shared
-            .host
-            .session()
-            .and_then(|session| session.shuffling())
-            .filter(|it| self.rows_held() >= it.rows_min as f64)
-        else {
-            return Ok(None);
-        };
+        let Some(shuffling) = self.shuffling(ctx) else { return Ok(None) };
         let nodes = gather::choose_nodes(&ctx.shared.env, &shuffling);
         if nodes.is_empty() {
             return Ok(None);

@@ -59,7 +59,7 @@ pub(super) async fn run(
             let mut added = 0;
             while added < part.len() {
                 added += reducer
-                    .add_until_full(&Block::of_rows(plan.width(), part.iter().skip(added)).map_err(malformed)?)?;
+                    .add_until_full(Block::of_rows(plan.width(), part.iter().skip(added)).map_err(malformed)?)?;
                 if reducer.is_full() || part.bytes() >= BLOCK_BYTES {
                     send(std::mem::replace(&mut reducer, Reducer::new(&output)?), chunks).await?;
                 }

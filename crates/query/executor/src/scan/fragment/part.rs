@@ -2,19 +2,22 @@
 
 use std::collections::VecDeque;
 
+use columnar::BlockPage;
 use columnar::fragment::Tuples;
 use sqlstate::{SqlError, SqlResult};
+use txn::KeyValue;
 use types::stored::Malformed;
 use types::{Datum, Row};
 
 use crate::large_values::{is_undecodable, next_page, unloaded_page};
+use crate::prefetch::Producer;
 use crate::row_format::malformed;
 use crate::{BATCH_ROWS, Batch};
 
 pub struct Part {
     /// One for each span that has not been read to its end.
     scans: VecDeque<txn::Scan>,
-    width: usize,
+    pub(super) width: usize,
     /// The positions whose large values may stay unread.
     late: Vec<usize>,
 }
@@ -30,6 +33,14 @@ pub struct Page {
     pub may_have_unread: bool,
 }
 
+/// The response to one request.
+pub(super) enum Response {
+    /// Each value is a result of the fragment.
+    Results(Vec<KeyValue>),
+    /// The rows of a page with large values, which may be unread.
+    Rows(Vec<Row>),
+}
+
 impl Part {
     pub fn new(scans: VecDeque<txn::Scan>, width: usize) -> Part {
         Part { scans, width, late: Vec::new() }
@@ -40,19 +51,35 @@ impl Part {
         Part { late, ..self }
     }
 
-    /// See [`txn::Scan::track_rest`].
-    pub fn track_rest(&self) {
-        self.scans.iter().for_each(txn::Scan::track_rest);
+    /// `None` at the end.
+    pub async fn next(&mut self) -> SqlResult<Option<Page>> {
+        Ok(match self.request().await? {
+            None => None,
+            Some(Response::Rows(rows)) => Some(Page::of_rows(rows)),
+            Some(Response::Results(entries)) => {
+                let mut page = Page::default();
+                for entry in entries {
+                    page.add(&entry.value, self.width).map_err(|_| malformed(&entry.key))?;
+                }
+                Some(page)
+            }
+        })
+    }
+
+    /// Takes the next page from a leader on this node, before the fragment has run. Returns false if it needs a request.
+    pub(super) fn take_blocks(&mut self, page: &mut BlockPage) -> SqlResult<bool> {
+        while self.scans.pop_front_if(|scan| scan.has_ended()).is_some() {}
+        self.scans.front_mut().map_or(Ok(false), |scan| Ok(scan.take_blocks(page)?))
     }
 
     /// `None` at the end.
-    pub async fn next(&mut self) -> SqlResult<Option<Page>> {
+    pub(super) async fn request(&mut self) -> SqlResult<Option<Response>> {
         while let Some(scan) = self.scans.front_mut() {
             let entries = match self.late.is_empty() {
                 true => next_page(scan).await?,
                 false => match scan.next_page().await.map_err(SqlError::from) {
                     Err(error) if is_undecodable(&error) => match Box::pin(unloaded_page(scan, &self.late)).await? {
-                        Some(rows) => return Ok(Some(Page::of_rows(rows))),
+                        Some(rows) => return Ok(Some(Response::Rows(rows))),
                         None => next_page(scan).await?,
                     },
                     outcome => outcome?,
@@ -64,13 +91,25 @@ impl Part {
                 tokio::task::consume_budget().await;
                 continue;
             }
-            let mut page = Page::default();
-            for entry in entries {
-                page.add(&entry.value, self.width).map_err(|_| malformed(&entry.key))?;
-            }
-            return Ok(Some(page));
+            return Ok(Some(Response::Results(entries)));
         }
         Ok(None)
+    }
+}
+
+impl Producer for Part {
+    type Item = Page;
+
+    async fn produce(&mut self) -> SqlResult<Option<Page>> {
+        self.next().await
+    }
+
+    fn bytes(page: &Page) -> usize {
+        page.bytes
+    }
+
+    fn track_rest(&self) {
+        self.scans.iter().for_each(txn::Scan::track_rest);
     }
 }
 

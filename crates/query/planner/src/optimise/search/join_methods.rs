@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use columnar::fragment::KeyFilter;
+use columnar::KeyFilter;
 use functions::Expr;
 
 use super::appends::share_read;

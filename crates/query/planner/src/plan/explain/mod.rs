@@ -46,6 +46,9 @@ pub struct Actual {
     pub is_reduced: bool,
     /// The number of tasks among which a shuffle has divided the node, or 0.
     pub partitions: u64,
+    /// If a pipeline ends with the node: the number of its tasks, and the sum of their times.
+    pub tasks: u64,
+    pub task_time: Duration,
     /// The read requests of all loops and the entries that ranges read for them, with those of the inputs.
     pub requests: u64,
     pub entries: u64,
@@ -58,6 +61,10 @@ impl Actual {
 
     fn ms_per_loop(&self) -> f64 {
         self.time.as_secs_f64() * 1000.0 / self.loops.max(1) as f64
+    }
+
+    fn task_ms(&self) -> f64 {
+        self.task_time.as_secs_f64() * 1000.0
     }
 
     /// The sizes in kB that are to be shown. With TIMING OFF, which is meant to give reproducible output, memory is

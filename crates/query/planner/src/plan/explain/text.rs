@@ -31,6 +31,9 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
         }
         lines.extend(actual.sizes(style).map(|(name, size)| format!("{inner}{name}: {size} kB")));
         lines.extend((actual.is_reduced && style.timing).then(|| format!("{inner}Reduced at Ranges: true")));
+        if actual.tasks > 0 && style.timing {
+            lines.push(format!("{inner}Pipeline: tasks={} time={:.3}", actual.tasks, actual.task_ms()));
+        }
         lines.extend((actual.partitions > 0).then(|| format!("{inner}Shuffle Partitions: {}", actual.partitions)));
     }
     for input in &shown.inputs {

@@ -1,0 +1,197 @@
+//! A pipeline, and the scheduling of its pieces.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use columnar::{Driver, Stage};
+use planner::plan::Scan;
+use sqlstate::{SqlError, SqlResult};
+
+use super::sink::Sink;
+use super::source::{Piece, Source};
+use super::task::{Progress, Task, TaskContext};
+use crate::deferred_error::is_caused_by_row;
+use crate::prefetch::{self, Prefetch, Producer};
+use crate::profile::{Measurement, Recorder};
+use crate::spill::WorkMemory;
+use crate::{Context, PlanRef};
+
+/// So many pieces are open for each task that may work. The next one then begins without waiting for the statement's task.
+const PIECES_PER_TASK: usize = 2;
+
+/// A pipeline without its sink. The default has no rows.
+#[derive(Default)]
+pub(super) struct Pipeline {
+    /// The rows of one follow those of the other.
+    segments: VecDeque<Segment>,
+    scans: Vec<ScanCounts>,
+    /// For EXPLAIN ANALYZE: the nodes whose rows pass through it, with their counts, and the last of them.
+    nodes: Vec<(Recorder, Arc<AtomicU64>)>,
+    pub last_node: Option<Recorder>,
+    /// The charges for the tables that it reads.
+    pub held: Vec<WorkMemory>,
+}
+
+struct Segment {
+    source: Box<dyn Source>,
+    stages: Vec<Arc<Stage>>,
+    /// It starts only when all earlier pieces have ended.
+    waits: bool,
+}
+
+/// What the tasks of a scan have yet to report to the statement.
+struct ScanCounts {
+    scan: PlanRef<Scan>,
+    rows: Arc<AtomicU64>,
+    has_unread: Arc<AtomicBool>,
+}
+
+impl Pipeline {
+    pub fn of(source: impl Source + 'static) -> Pipeline {
+        let segment = Segment { source: Box::new(source), stages: Vec::new(), waits: false };
+        Pipeline { segments: [segment].into(), ..Pipeline::default() }
+    }
+
+    pub fn of_pieces(pieces: impl IntoIterator<Item = Piece>) -> Pipeline {
+        Pipeline::of(VecDeque::from_iter(pieces))
+    }
+
+    pub fn push(&mut self, stage: Stage) {
+        let stage = Arc::new(stage);
+        self.segments.iter_mut().for_each(|segment| segment.stages.push(stage.clone()));
+    }
+
+    /// Adds rows after those so far.
+    pub fn append(&mut self, mut other: Pipeline) {
+        self.segments.append(&mut other.segments);
+        self.scans.append(&mut other.scans);
+        self.nodes.append(&mut other.nodes);
+        self.held.append(&mut other.held);
+    }
+
+    /// Adds rows that can be computed only after all rows so far have passed.
+    pub fn append_last(&mut self, piece: Piece) {
+        self.segments.push_back(Segment { source: Box::new(VecDeque::from([piece])), stages: Vec::new(), waits: true });
+    }
+
+    /// Counts the rows so far as read by a scan.
+    pub fn count_reads(&mut self, scan: PlanRef<Scan>, has_unread: Arc<AtomicBool>) {
+        let rows = self.counter();
+        self.scans.push(ScanCounts { scan, rows, has_unread });
+    }
+
+    /// Counts the rows so far as the output of a node.
+    pub fn measure(&mut self, recorder: Recorder) {
+        let rows = self.counter();
+        self.nodes.push((recorder, rows));
+    }
+
+    fn counter(&mut self) -> Arc<AtomicU64> {
+        let rows = Arc::<AtomicU64>::default();
+        self.push(Stage::Count(rows.clone()));
+        rows
+    }
+}
+
+pub(super) struct Run<S: Sink> {
+    ctx: Arc<TaskContext>,
+    pipeline: Pipeline,
+    new_sink: Box<dyn Fn() -> S + Send>,
+    /// In the order of the rows: the outputs that have arrived, and the pieces that have started.
+    ready: std::vec::IntoIter<S::Output>,
+    started: VecDeque<Started<S>>,
+}
+
+enum Started<S: Sink> {
+    Spawned(Prefetch<Progress<S::Output>>),
+    /// The statement's own task does the work.
+    Inline(Box<Task<S>>),
+    /// The source has failed at this point.
+    Failed(SqlError),
+}
+
+impl<S: Sink> Run<S> {
+    pub fn new(ctx: &Context, pipeline: Pipeline, new_sink: impl Fn() -> S + Send + 'static) -> Run<S> {
+        let (ctx, new_sink) = (TaskContext::of(ctx), Box::new(new_sink));
+        Run { ctx, pipeline, new_sink, ready: Default::default(), started: VecDeque::new() }
+    }
+
+    /// The next output of the sinks; `None` at the end.
+    pub async fn next(&mut self, ctx: &Context) -> SqlResult<Option<S::Output>> {
+        ctx.step().await?;
+        while self.ready.len() == 0 {
+            let began = self.pipeline.last_node.as_ref().map(|_| Measurement::begin(ctx));
+            let has_more = self.advance(ctx).await?;
+            self.report(ctx, began);
+            if !has_more {
+                self.pipeline = Pipeline::default();
+                break;
+            }
+        }
+        Ok(self.ready.next())
+    }
+
+    /// Waits for the first piece to make progress. Returns false at the end.
+    async fn advance(&mut self, ctx: &Context) -> SqlResult<bool> {
+        ctx.yield_if_due().await?;
+        self.start_pieces(ctx).await?;
+        let progress = match self.started.front_mut() {
+            None => return Ok(false),
+            Some(Started::Spawned(task)) => task.next().await?,
+            Some(Started::Inline(task)) => task.produce().await?,
+            Some(Started::Failed(error)) => return Err(error.clone()),
+        };
+        let Progress { outputs, time, is_last } = progress.expect("a task marks its last progress");
+        self.pipeline.last_node.iter().for_each(|recorder| recorder.record_tasks(u64::from(is_last), time));
+        self.ready = outputs.items.into_iter();
+        if is_last {
+            self.started.pop_front();
+        }
+        Ok(true)
+    }
+
+    async fn start_pieces(&mut self, ctx: &Context) -> SqlResult<()> {
+        let segments = &mut self.pipeline.segments;
+        while let Some(segment) = segments.front_mut() {
+            let may_spawn = prefetch::may_start(ctx, self.started.len() / PIECES_PER_TASK);
+            if !self.started.is_empty() && (segment.waits || !may_spawn) {
+                break;
+            }
+            match segment.source.next(ctx).await {
+                Ok(None) => drop(segments.pop_front()),
+                Ok(Some(piece)) => {
+                    let task =
+                        Task::new(self.ctx.clone(), piece, Driver::new(segment.stages.clone()), (self.new_sink)());
+                    let is_alone = segment.source.has_ended() && segments.len() == 1 && self.started.is_empty();
+                    self.started.push_back(match may_spawn && !is_alone {
+                        true => Started::Spawned(Prefetch::start(ctx, task)),
+                        false => Started::Inline(Box::new(task)),
+                    });
+                }
+                Err(error) if is_caused_by_row(&error) => {
+                    self.started.push_back(Started::Failed(error));
+                    segments.clear();
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&self, ctx: &Context, began: Option<Measurement>) {
+        for ScanCounts { scan, rows, has_unread } in &self.pipeline.scans {
+            if let rows @ 1.. = rows.swap(0, Relaxed) {
+                ctx.count_reads(scan, 0, rows);
+            }
+            if has_unread.load(Relaxed) {
+                ctx.note_large_values();
+            }
+        }
+        for (recorder, rows) in &self.pipeline.nodes {
+            recorder.record(rows.swap(0, Relaxed), Default::default());
+            began.into_iter().for_each(|began| recorder.add_since(ctx, began));
+        }
+    }
+}

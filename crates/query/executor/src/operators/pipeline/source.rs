@@ -1,0 +1,117 @@
+//! The inputs of pipelines, divided into pieces.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use columnar::{BLOCK_ROWS_MAX, Chunk};
+use env::BoxFuture;
+use sqlstate::SqlResult;
+
+use crate::batch::BATCH_BYTES;
+use crate::deferred_error::DeferredError;
+use crate::scan::{ChunkReader, ReadChunk};
+use crate::{Batch, BoxOperator, Context};
+
+/// It runs on the statement's task.
+pub(super) trait Source: Send {
+    /// `None` at the end.
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<Option<Piece>>>;
+
+    /// True only if no piece is left.
+    fn has_ended(&self) -> bool;
+}
+
+/// The input of one task.
+pub(super) enum Piece {
+    Scan {
+        reader: Box<ChunkReader>,
+        /// The number of leading stages that are the filters of the scan's fragment.
+        filters: usize,
+        /// Set when a row may have an unread large value.
+        has_unread: Arc<AtomicBool>,
+    },
+    /// The task computes each chunk when it needs it.
+    Computed(Box<dyn Iterator<Item = SqlResult<Chunk>> + Send>),
+}
+
+impl Piece {
+    pub fn computed(chunks: impl Iterator<Item = SqlResult<Chunk>> + Send + 'static) -> Piece {
+        Piece::Computed(Box::new(chunks))
+    }
+
+    /// The next chunk, and the number of stages that it has passed already. `None` at the end.
+    pub async fn next(&mut self) -> SqlResult<Option<(Chunk, usize)>> {
+        match self {
+            Piece::Computed(chunks) => {
+                Ok(interrupt::scope(&interrupt::never_cancelled, || chunks.next().transpose())?.map(|chunk| (chunk, 0)))
+            }
+            Piece::Scan { reader, filters, has_unread } => Ok(reader.next().await?.map(|read| match read {
+                ReadChunk::Stored(chunk) => (chunk, 0),
+                ReadChunk::Filtered(chunk) => (chunk, *filters),
+                ReadChunk::WithUnread(chunk) => {
+                    has_unread.store(true, Relaxed);
+                    (chunk, *filters)
+                }
+            })),
+        }
+    }
+}
+
+impl Source for VecDeque<Piece> {
+    fn next<'a>(&'a mut self, _: &'a Context) -> BoxFuture<'a, SqlResult<Option<Piece>>> {
+        Box::pin(std::future::ready(Ok(self.pop_front())))
+    }
+
+    fn has_ended(&self) -> bool {
+        self.is_empty()
+    }
+}
+
+/// The output of a row operator.
+pub(super) struct RowSource {
+    /// `None` after its end.
+    operator: Option<BoxOperator>,
+    error: DeferredError,
+}
+
+impl RowSource {
+    pub fn new(operator: BoxOperator) -> RowSource {
+        RowSource { operator: Some(operator), error: DeferredError::default() }
+    }
+
+    async fn fill(&mut self, ctx: &Context, rows: &mut Batch) -> SqlResult<()> {
+        let mut bytes = 0;
+        while let Some(operator) = self.operator.as_mut().filter(|_| rows.len() < BLOCK_ROWS_MAX && bytes < BATCH_BYTES)
+        {
+            match operator.next(ctx).await? {
+                Some(batch) => {
+                    bytes += batch.bytes();
+                    rows.append(batch);
+                }
+                None => self.operator = None,
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Source for RowSource {
+    fn next<'a>(&'a mut self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<Option<Piece>>> {
+        Box::pin(async move {
+            self.error.raise()?;
+            let mut rows = Batch::default();
+            let outcome = self.fill(ctx, &mut rows).await;
+            let convert = |rows: Batch| {
+                let len = rows.len();
+                Ok(Chunk::of_values(rows.into_values(), len))
+            };
+            Ok(self.error.batch(rows, outcome)?.map(|rows| Piece::computed(std::iter::once(rows).map(convert))))
+        })
+    }
+
+    fn has_ended(&self) -> bool {
+        self.operator.is_none()
+    }
+}

@@ -1,0 +1,300 @@
+//! Pipelines return the rows of the row operators in their order, and the same errors.
+
+use env::Knobs;
+use node::Cluster;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use tokio_postgres::Client;
+
+use crate::piped_client::{connect, run};
+use crate::sql_client::{self, start_cluster};
+
+/// Each column changes its character with `id`, so that the blocks of one scan differ in form.
+const ROWS: &str = "SELECT i, CASE WHEN i % 11 > 0 THEN i * 7 % 1500 END, i / 7,
+    CASE WHEN i % 500 = 0 THEN -9223372036854775807 WHEN i NOT BETWEEN 900 AND 1400 THEN i % 900 * 1000003::bigint END,
+    CASE WHEN i > 2500 AND i % 9 = 0 THEN 1 + i % 3 WHEN i = 2222 THEN 1e30 WHEN i % 13 > 0 THEN i % 50 * 0.25 END,
+    (i % 97 - 40) / 7.0::float8, date '2023-11-01' + i % 400, timestamp '2023-12-30' + i * interval '7 minutes',
+    CASE WHEN i % 17 = 0 THEN NULL WHEN i < 1200 THEN 'tag' || i % 5 ELSE 'a longer tag ' || i % 700 END,
+    'c' || i % 4, i % 3 = 0";
+
+const COLUMNS: &str =
+    "(id int PRIMARY KEY, k int, run int, big bigint, amount numeric, weight float8, day date, at timestamp,
+    tag text, code char(4), flag bool)";
+
+const KEYS: &[&str] = &[
+    "id",
+    "k",
+    "run",
+    "big",
+    "amount",
+    "day",
+    "tag",
+    "code",
+    "flag",
+    "weight",
+    "k % 3",
+    "extract(month from @day)",
+    "date_trunc('hour', @at)",
+    "coalesce(@tag, 'none')",
+    "CASE WHEN @flag THEN 'y' WHEN @k > 700 THEN @tag END",
+    "left(@tag, 4)",
+    "substring(@code from 2)",
+    "length(@tag)",
+    "to_char(@at, 'YYYY-MM')",
+];
+
+const CALLS: &[&str] = &[
+    "count(*)",
+    "count(@tag)",
+    "count(DISTINCT @k)",
+    "count(DISTINCT @tag)",
+    "sum(@k)",
+    "sum(@big)",
+    "sum(@amount * @k)",
+    "avg(@amount)",
+    "avg(@run)",
+    "sum(@weight * 0.1)",
+    "stddev(@weight)",
+    "var_pop(@k)",
+    "min(@tag)",
+    "max(@amount)",
+    "min(@day)",
+    "bool_or(@flag)",
+    "sum(CASE WHEN @flag THEN @amount ELSE 0 END)",
+    "sum(100 / @k) FILTER (WHERE @k <> 0)",
+    "count(*) FILTER (WHERE @amount > 3)",
+    "max(10 / (@id - 2900))",
+    "string_agg(@code, '')",
+];
+
+const FILTERS: &[&str] = &[
+    "true",
+    "true",
+    "@k < 300",
+    "@k BETWEEN 100 AND 1200 AND @flag",
+    "@amount >= 2.505",
+    "@amount = 2",
+    "@tag LIKE '%tag%1%'",
+    "@code = 'c1' OR @k IS NULL",
+    "@day < timestamp '2024-02-01 12:00'",
+    "@k IN (7, 14, 21, 700)",
+    "@id < 0",
+    "@tag IS NULL OR @weight * 2 > 3",
+    "md5(@tag) < '8'",
+    "1000 / (@id - 1777) <> 3",
+];
+
+const JOIN_KEYS: &[&str] = &[
+    "a.k = b.id",
+    "a.id = b.k",
+    "a.big = b.big AND a.k = b.k",
+    "a.tag = b.tag AND a.k = b.k",
+    "a.run = b.run",
+    "a.id = b.id",
+    "a.amount = b.id",
+    "a.code = b.code AND a.id + 4 = b.id",
+];
+
+const JOIN_FILTERS: &[&str] = &["true", "true", "a.day < b.day", "a.k <> b.k OR b.flag", "100 / (a.id - b.id) > 0"];
+
+async fn database(nodes: usize) -> (Cluster, Client) {
+    let cluster = start_cluster(nodes, Knobs { scan_page_rows: 256, ..Knobs::default() }).await;
+    let client = sql_client::connect(cluster.node(nodes - 1)).await;
+    let schema = format!(
+        "CREATE TABLE fact {COLUMNS}; INSERT INTO fact {ROWS} FROM generate_series(1, 3000) i;
+        CREATE TABLE small {COLUMNS}; INSERT INTO small {ROWS} FROM generate_series(1, 2800, 7) i;
+        CREATE TABLE parted {COLUMNS} PARTITION BY RANGE (id);
+        CREATE TABLE early PARTITION OF parted FOR VALUES FROM (0) TO (2100); CREATE TABLE late PARTITION OF parted DEFAULT;
+        INSERT INTO parted TABLE fact; CREATE INDEX ON fact (run)"
+    );
+    for statement in [&schema, "ALTER TABLE fact SPLIT AT VALUES (1000), (2000)", "ANALYZE"] {
+        run(&client, statement).await;
+    }
+    (cluster, client)
+}
+
+/// The rows in their order, or the SQLSTATE.
+async fn outcome(client: &Client, mode: &str, query: &str) -> Result<Vec<String>, String> {
+    run(client, &format!("SET cairn.fast_paths = {mode}")).await;
+    match client.simple_query(query).await {
+        Ok(messages) => Ok(messages.iter().filter_map(line).collect()),
+        Err(error) => Err(error.code().expect("the server has sent the error").code().to_owned()),
+    }
+}
+
+fn line(message: &tokio_postgres::SimpleQueryMessage) -> Option<String> {
+    let tokio_postgres::SimpleQueryMessage::Row(row) = message else { return None };
+    Some((0..row.len()).map(|column| row.get(column).unwrap_or("NULL")).collect::<Vec<_>>().join("|"))
+}
+
+async fn pipelines_used(client: &Client) -> u64 {
+    run(client, "SELECT uses FROM cairn.fast_paths WHERE name = 'pipeline'").await[0].parse().unwrap()
+}
+
+struct Generator(SmallRng);
+
+impl Generator {
+    fn pick(&mut self, items: &[&str]) -> String {
+        items[self.0.random_range(0..items.len())].to_owned()
+    }
+
+    /// An expression over one of the tables with these aliases.
+    fn over(&mut self, items: &[&str], aliases: &[&str]) -> String {
+        let (item, alias) = (self.pick(items), self.pick(aliases));
+        let is_bare = !item.contains('@') && items == KEYS;
+        if is_bare { format!("{alias}.{item}") } else { item.replace('@', &format!("{alias}.")) }
+    }
+
+    fn query(&mut self) -> String {
+        let (left, right) = (self.pick(&["fact", "fact", "parted"]), self.pick(&["fact", "small", "parted"]));
+        let on =
+            format!("{} AND ({}) AND ({})", self.pick(JOIN_KEYS), self.pick(JOIN_FILTERS), self.over(FILTERS, &["b"]));
+        let filter = self.over(FILTERS, &["a"]);
+        let (from, aliases): (_, &[&str]) = match self.0.random_range(0..5) {
+            0 => (format!("{left} a WHERE ({filter})"), &["a"]),
+            1 => {
+                let exists = self.pick(&["EXISTS", "NOT EXISTS"]);
+                (format!("{left} a WHERE ({filter}) AND {exists} (SELECT FROM {right} b WHERE {on})"), &["a"])
+            }
+            2 => (
+                format!("{left} a JOIN {right} b ON {on} JOIN small c ON c.id = b.k WHERE ({filter})"),
+                &["a", "b", "c"],
+            ),
+            _ => {
+                let kind = self.pick(&["INNER", "LEFT", "RIGHT", "FULL"]);
+                (format!("(SELECT * FROM {left} a WHERE {filter}) a {kind} JOIN {right} b ON {on}"), &["a", "b"])
+            }
+        };
+        let keys = [self.over(KEYS, aliases), self.over(KEYS, aliases)][..self.0.random_range(1..3)].join(", ");
+        let calls = format!("{}, {}", self.over(CALLS, aliases), self.over(CALLS, aliases));
+        match self.0.random_range(0..6) {
+            0 => format!("SELECT {keys} FROM {from}"),
+            1 => format!("SELECT DISTINCT {keys} FROM {from}"),
+            2 => format!("SELECT {calls} FROM {from}"),
+            3 => format!("SELECT {calls}, {keys} FROM {from} GROUP BY {keys} ORDER BY 1 DESC, 3 LIMIT 20"),
+            _ => format!("SELECT {keys}, {calls} FROM {from} GROUP BY {keys}"),
+        }
+    }
+}
+
+async fn compare_generated_queries(nodes: usize, count: u64) {
+    let (_cluster, client) = database(nodes).await;
+    let mut failures = 0;
+    for seed in 0..count {
+        let query = Generator(SmallRng::seed_from_u64(seed * 10 + nodes as u64)).query();
+        let expected = outcome(&client, "off", &query).await;
+        failures += u64::from(expected.is_err());
+        for mode in ["on", "eager"] {
+            assert_eq!(outcome(&client, mode, &query).await, expected, "{mode}: {query}");
+        }
+    }
+    assert!((1..count / 2).contains(&failures), "{failures} queries fail");
+    assert!(pipelines_used(&client).await > count, "most queries run in pipelines");
+}
+
+#[tokio::test(start_paused = true)]
+async fn generated_queries_agree_on_one_node() {
+    compare_generated_queries(1, 250).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn generated_queries_agree_on_three_nodes() {
+    compare_generated_queries(3, 60).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_row_decides_the_error_whichever_stage_raises_it() {
+    let (_cluster, client) = database(1).await;
+    let query = |filtered: u32, projected: u32| {
+        let (filter, output) = (
+            format!("1 / (a.id - {filtered} + 0 * coalesce(b.id, 0))"),
+            format!("(32767 + (a.id = {projected})::int)::int2"),
+        );
+        format!("SELECT {output} FROM fact a LEFT JOIN small b ON b.k = a.k WHERE {filter} < 2")
+    };
+    for (filtered, projected, state) in
+        [(100, 101, "22012"), (101, 100, "22003"), (2900, 5, "22003"), (5, 2900, "22012")]
+    {
+        assert_eq!(outcome(&client, "eager", &query(filtered, projected)).await, Err(state.to_owned()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_aggregate_that_overflows_fails_before_a_later_row() {
+    let (_cluster, client) = database(1).await;
+    let query = "SELECT run, sum(1e308 + weight), sum(1 / (id - 2000)) FROM (SELECT run % 2 AS run, weight, id FROM fact) f GROUP BY run";
+    assert_eq!(outcome(&client, "eager", query).await, Err("22003".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_that_each_keep_a_repeated_value_stay_near_the_memory_limit() {
+    let (_cluster, client) = database(1).await;
+    run(
+        &client,
+        "CREATE TABLE note AS SELECT flag, repeat('x', 16000) AS body FROM (VALUES (true), (false)) v (flag); SET statement_memory = '32MB'",
+    )
+    .await;
+    run(&client, "SET cairn.fast_paths = eager").await;
+    let plan =
+        run(&client, "EXPLAIN ANALYZE SELECT id, max(body), sum(weight) FROM fact JOIN note USING (flag) GROUP BY id")
+            .await;
+    let peaks = plan.iter().filter_map(|line| line.trim().strip_prefix("Peak Memory Usage: ")?.strip_suffix(" kB"));
+    assert!(peaks.map(|peak| peak.parse::<u64>().unwrap()).max().is_some_and(|peak| peak < 32 << 10), "{plan:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_condition_that_computes_with_parameters_keeps_its_key_filter() {
+    let (_cluster, client) = database(1).await;
+    let join = "SELECT count(*) FROM fact a JOIN small b ON b.k = a.k WHERE a.day < $1 + 400 AND b.id < 30";
+    run(&client, &format!("PREPARE report (date) AS {join}; SET plan_cache_mode = force_generic_plan")).await;
+    let plan = run(&client, "EXPLAIN ANALYZE EXECUTE report ('2024-01-01')").await;
+    assert!(plan.iter().any(|line| line.contains("Scan on fact") && line.contains(" rows=7 loops")), "{plan:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_table_beyond_the_memory_is_left_to_the_operator_that_spills() {
+    let (_cluster, client) = database(1).await;
+    let wide = "CREATE TABLE wide AS SELECT id, k, repeat(md5(id::text), 16) AS body FROM fact; ANALYZE wide";
+    run(&client, &format!("{wide}; SET statement_memory = '1MB'")).await;
+    for query in [
+        "SELECT count(*), max(a.body || b.body) FROM wide a JOIN wide b ON b.id = a.k",
+        "SELECT count(*), sum(n) FROM (SELECT body, sum(k) AS n FROM wide GROUP BY body) groups",
+    ] {
+        assert_eq!(outcome(&client, "off", query).await, outcome(&client, "on", query).await, "{query}");
+        let plan = run(&client, &format!("EXPLAIN ANALYZE {query}")).await.join("\n");
+        assert!(plan.contains("Disk Usage") && plan.contains("Pipeline: "), "{plan}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_value_that_a_join_repeats_is_not_copied_for_a_whole_chunk() {
+    let (_cluster, client) = database(1).await;
+    run(
+        &client,
+        "CREATE TABLE note AS SELECT true AS flag, repeat('x', 100000) AS body; SET statement_memory = '64MB'",
+    )
+    .await;
+    let query = "SELECT count(*), min(right(body || id, 5)) FROM fact JOIN note USING (flag)";
+    assert_eq!(outcome(&client, "on", query).await, Ok(vec!["1000|x1002".to_owned()]));
+    assert_eq!(pipelines_used(&client).await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn explain_shows_the_tasks_and_a_local_range_encodes_no_rows() {
+    let cluster = start_cluster(1, Knobs::default()).await;
+    let client = connect(&cluster, 1).await.remove(0);
+    run(
+        &client,
+        "CREATE TABLE t (id int PRIMARY KEY, k int); INSERT INTO t SELECT i, i % 50 FROM generate_series(1, 4000) i",
+    )
+    .await;
+    run(&client, "ANALYZE t; SET cairn.fast_paths = eager").await;
+    let plan =
+        run(&client, "EXPLAIN ANALYZE SELECT sum(a.id + b.k) FROM t a JOIN t b ON b.id = a.k + 1").await.join("\n");
+    assert_eq!(plan.matches("rows=4000 loops=1").count(), 3, "{plan}");
+    assert_eq!(plan.matches("Pipeline: tasks=4 ").count(), 2, "{plan}");
+    assert!(plan.contains("bytes=0 entries=8000"), "{plan}");
+    // The projection above the join has no line of its own.
+    let plan = run(&client, "EXPLAIN ANALYZE SELECT a.id + b.k FROM t a JOIN t b ON b.id = a.k + 1").await.join("\n");
+    assert_eq!(plan.matches("Pipeline: tasks=4 ").count(), 2, "{plan}");
+}
