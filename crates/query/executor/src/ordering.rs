@@ -134,7 +134,7 @@ impl RowOrder {
         Ok(entries)
     }
 
-    /// Abbreviates the first column in which the rows differ, and returns its number.
+    /// Computes abbreviated keys for the first column in which the rows differ, and returns its index.
     fn abbreviate_ties(&self, rows: &Batch, ties: &mut [Entry]) -> Option<usize> {
         for (number, column) in self.0.iter().enumerate() {
             let value = |entry: &Entry| &rows.row(entry.1)[column.position];

@@ -64,7 +64,7 @@ impl Sink for Collect {
     }
 }
 
-/// The result of a job that builds a part of the table.
+/// A finished piece of the join's table, which one task builds.
 enum Built {
     Index(KeyIndex),
     Filter(usize, KeyFilter),
