@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catalog::Catalog;
 use env::{BoxFuture, Mono};
-use jobs::{Job, JobKind, JobState, Lease, NewJob, protection_owner};
+use jobs::{Job, JobKind, JobState, Lease, NewJob, ProtectionScope, protection_owner};
 use keyspace::cluster_version::V9;
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
@@ -27,6 +27,9 @@ pub const JOB_KIND: &str = "changefeed";
 
 /// The longest time between two checkpoints, which bounds the duplicates after a restart.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long the history of a new feed waits for its job, if the node that creates it fails.
+const PROVISIONAL_TTL: Duration = Duration::from_secs(120);
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct Checkpoint {
@@ -105,25 +108,39 @@ impl Feed {
         let description = self.describe(service)?;
         let (user, details) = (user.to_owned(), self.encode_to_vec().into());
         let new = NewJob { kind: JOB_KIND, description, user, details, role: Some(self.owner), ..NewJob::default() };
+        // The history is protected before the job exists, so that no feed is created without it.
+        let (start, provisional) = (Timestamp(self.start), format!("new feed {}", service.env.random_below(u64::MAX)));
+        let Some(scope) = self.scope(&then, "a new change feed".to_owned()) else { return Err(all_dropped()) };
+        service.protections.protect_scope(&provisional, start, PROVISIONAL_TTL, &scope).await?;
         let id = service.jobs.create(&new).await?.id;
-        match self.protect(service, id, Timestamp(self.start)).await {
-            Err(error) if !jobs::is_transient(&error) => Err(error),
-            // A failure is ignored: the job protects its history too, and a client's retry would create a second feed.
-            Ok(()) | Err(_) => Ok(id),
+        // A failure is ignored: the job protects its history too, and a client's retry would create a second feed.
+        if self.protect(service, id, start).await.is_ok() {
+            service.protections.release(&provisional).await.ok();
         }
+        Ok(id)
     }
 
     /// Protects the history of the feed's tables from `at` on.
     async fn protect(&self, service: &Service, job: u64, at: Timestamp) -> SqlResult<()> {
-        let catalog = service.catalog_at(at).await?;
-        let tables = self.tables_in(&catalog);
-        let Some(database) = tables.first().map(|table| table.database) else { return Ok(()) };
+        match self.scope(&*service.catalog_at(at).await?, format!("change feed job {job}")) {
+            Some(scope) => service.protect(&protection_owner(job), at, &scope).await,
+            None => Ok(()),
+        }
+    }
+
+    /// `None` if the catalog has none of the feed's tables.
+    fn scope(&self, catalog: &Catalog, description: String) -> Option<ProtectionScope> {
+        let tables = self.tables_in(catalog);
+        let database = tables.first()?.database;
         // Any table of the database may become a partition.
         let is_fixed = tables.iter().all(|table| table.partition_scheme().is_none());
         let tables = if is_fixed { tables.iter().map(|table| table.oid).collect() } else { Vec::new() };
-        let scope = jobs::ProtectionScope { database, tables, description: format!("change feed job {job}") };
-        service.protect(&protection_owner(job), at, &scope).await
+        Some(ProtectionScope { database, tables, description })
     }
+}
+
+fn all_dropped() -> SqlError {
+    SqlError::new(sqlstate::UNDEFINED_TABLE, "all tables of the change feed have been dropped")
 }
 
 impl FeedJobs {
@@ -174,8 +191,7 @@ impl FeedJobs {
         if !rest.tables.is_empty() {
             return rest.replace(service, job.id, &details).await;
         }
-        let error = SqlError::new(sqlstate::UNDEFINED_TABLE, "all tables of the change feed have been dropped")
-            .with_detail("Their last changes were delivered.");
+        let error = all_dropped().with_detail("Their last changes were delivered.");
         service.jobs.update(lease, |update| update.revert(Some(&error))).await.map(drop)
     }
 }
