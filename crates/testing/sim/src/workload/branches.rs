@@ -31,19 +31,20 @@ const ERRORS: &[&str] = &[
     sqlstate::ADMIN_SHUTDOWN,
 ];
 
+/// Clients run it at the same time. One may meet the objects of another at any statement, and must then fail to commit.
 const SCHEMA: &str = r"CREATE DATABASE tree0
     \c tree0
     CREATE TYPE colour AS ENUM ('green', 'red');
-    CREATE TABLE leaf (id int PRIMARY KEY, size int, colour colour DEFAULT 'green');
+    CREATE TABLE IF NOT EXISTS leaf (id int PRIMARY KEY, size int, colour colour DEFAULT 'green');
     CREATE INDEX ON leaf (size);
     INSERT INTO leaf SELECT id, 1 FROM generate_series(1, 24) id;
-    CREATE TABLE digest AS SELECT sum(id * size) AS total FROM leaf;
-    CREATE FUNCTION digest_change() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    CREATE TABLE IF NOT EXISTS digest AS SELECT sum(id * size) AS total FROM leaf;
+    CREATE OR REPLACE FUNCTION digest_change() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         UPDATE digest SET total = total + coalesce(new.id * new.size, 0) - coalesce(old.id * old.size, 0);
         RETURN NULL;
     END $$;
     CREATE TRIGGER digest_change AFTER INSERT OR UPDATE OR DELETE ON leaf FOR EACH ROW EXECUTE FUNCTION digest_change();
-    CREATE PROCEDURE audit() LANGUAGE plpgsql AS $$ BEGIN
+    CREATE OR REPLACE PROCEDURE audit() LANGUAGE plpgsql AS $$ BEGIN
         ASSERT (SELECT coalesce(sum(id * size), 0) FROM leaf WHERE colour = 'green') = (TABLE digest), 'a scan differs';
         ASSERT (SELECT coalesce(sum(id * size), 0) FROM (TABLE leaf ORDER BY id DESC LIMIT 99) every_row) = (TABLE digest),
             'a reverse scan differs';
