@@ -223,6 +223,27 @@ async fn a_new_expression_of_a_virtual_column_is_sent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_feed_is_created_whose_history_cannot_be_protected() {
+    let mut options = options(3);
+    options.knobs.gc_ttl = Duration::from_secs(1);
+    let mut cluster = start_in_virtual_time(options).await;
+    let leader = (0..3).find(|index| cluster.node(*index).placement().cluster_state().is_some()).unwrap();
+    let gateway = (leader + 1) % 3;
+    cluster.set_external_dir(ExternalDir::Memory(Arc::default()));
+    cluster.stop(gateway).await;
+    cluster.restart(gateway).await.unwrap();
+    let client = connect(cluster.node(gateway)).await;
+    execute(&client, &["CREATE TABLE t (id int PRIMARY KEY)"]).await;
+    // The next leader cannot know that this transaction has kept the history.
+    let holder = cluster.node(gateway).txn().begin(txn::TxnOptions::default()).await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    cluster.stop(leader).await;
+    let create = format!("CREATE CHANGEFEED FOR TABLE t INTO 'file:f' AS OF SYSTEM TIME '{}'", holder.timestamp().at.0);
+    assert_eq!(run(&client, &create).await, "40001");
+    assert_eq!(run(&client, "SELECT count(*) FROM cairn.jobs WHERE kind = 'changefeed'").await, "0");
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_owner_controls_a_feed() {
     let site = Site::new("CREATE TABLE t (a int)", "FOR TABLE t INTO 'file:f'").await;
     for (action, state) in [("PAUSE", "paused"), ("RESUME", "running")] {
