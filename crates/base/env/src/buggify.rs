@@ -17,6 +17,7 @@ pub const BUGGIFIED: &[&str] = &[
     "fast_path_declined",
     "reads_from_disk",
     "short_scan_reads_ahead",
+    "column_file_is_damaged",
     "flush_is_due",
     "merge_ends_early",
     "few_keys_are_many",

@@ -53,6 +53,8 @@ fast_paths! {
     ParallelScan: "parallel scan", 32_000;
     // Estimated rows of the largest scan. Fewer are joined or grouped in the time that preparing the stages takes.
     Pipeline: "pipeline", 2000;
+    // Estimated rows. Fewer are read in the time that the requests to the other nodes take.
+    ReplicaScan: "replica scan", 100_000;
     // Values in the list.
     SortedList: "sorted list", 9;
     // Estimated outer rows. With fewer, no values are expected to repeat.

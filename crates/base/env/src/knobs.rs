@@ -115,6 +115,8 @@ pub struct Knobs {
     pub scan_tasks: usize,
     /// The memory for the decoded columns of spans that large scans have read.
     pub column_cache_bytes: usize,
+    /// The disk space for the same columns. `None` stands for a tenth of the disk.
+    pub column_file_bytes: Option<u64>,
     /// Which caches and read-aheads are on.
     pub caches: CacheSwitches,
     /// True also checks the invariants that cost time, and compares some hits of each cache with the engine. It is set in debug
@@ -223,6 +225,7 @@ impl Default for Knobs {
             large_value_bytes: 8 << 10,
             scan_tasks: 4,
             column_cache_bytes: 64 << 20,
+            column_file_bytes: None,
             caches: CacheSwitches::default(),
             checks_invariants: cfg!(debug_assertions),
             timestamp_cache_spans: 4096,

@@ -178,6 +178,11 @@ pub const PROBES_ELSEWHERE: &[&str] = &[
     "transaction_restarted",
     "statement_shuffled",
     "shuffle_task_repeated",
+    "column_file_read",
+    "column_file_recovered",
+    "follower_scanned_blocks",
+    "piece_ran_remotely",
+    "remote_piece_repeated",
 ];
 
 static HITS: [AtomicU64; PROBES.len()] = [const { AtomicU64::new(0) }; PROBES.len()];

@@ -2,7 +2,7 @@
 
 use keyspace::{Key, Span, TRACKED_KEY_BYTES_MAX, Timestamp};
 
-use crate::Direction;
+use crate::{Direction, NEWER_KEYS_MAX};
 
 /// A shorter run is cheaper to step over than to remember.
 const RUN_KEYS_MIN: u64 = 16;
@@ -37,6 +37,8 @@ pub(crate) struct RunFinder {
     /// True once the scan has passed a key that is not deleted.
     has_met_row: bool,
     pub runs: Vec<DeletedRun>,
+    /// See [`Skipped::newer`](crate::Skipped::newer).
+    pub newer: Vec<(Key, Timestamp)>,
 }
 
 impl RunFinder {
@@ -48,6 +50,14 @@ impl RunFinder {
         key.clone_into(&mut self.last);
         self.keys += 1;
         self.since = self.since.max(at);
+    }
+
+    /// The newest version of `key` is at `at`, above the read timestamp.
+    #[cold]
+    pub fn note_newer(&mut self, key: &[u8], at: Timestamp) {
+        if self.newer.len() < NEWER_KEYS_MAX {
+            self.newer.push((key.into(), at));
+        }
     }
 
     /// The scan of `scanned` has met a key that is not known to be deleted.

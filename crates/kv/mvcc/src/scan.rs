@@ -54,12 +54,21 @@ pub fn scan<E: From<Error>>(
     limits: Limits,
     visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
 ) -> std::result::Result<Option<Span>, E> {
-    let (rest, _runs) = scan_parts(snapshot, span, [span.clone()], at, direction, limits, visit)?;
-    Ok(rest)
+    Ok(scan_parts(snapshot, span, [span.clone()], at, direction, limits, visit)?.0)
 }
 
-/// [`scan`] for a caller that knows that all rows of `span` are in `parts`, which are in scan order. Also returns the runs of
-/// deleted keys that the scan stepped over.
+/// What a scan has stepped over.
+#[derive(Default)]
+pub struct Skipped {
+    pub deleted: Vec<DeletedRun>,
+    /// In a forward scan: keys that have a version above the read timestamp, each with the timestamp of its newest. These are
+    /// all if there are fewer than [`NEWER_KEYS_MAX`].
+    pub newer: Vec<(Key, Timestamp)>,
+}
+
+pub const NEWER_KEYS_MAX: usize = 1024;
+
+/// [`scan`] for a caller that knows that all rows of `span` are in `parts`, which are in scan order.
 pub fn scan_parts<E: From<Error>>(
     snapshot: &dyn Snapshot,
     span: &Span,
@@ -68,10 +77,11 @@ pub fn scan_parts<E: From<Error>>(
     direction: Direction,
     limits: Limits,
     visit: impl FnMut(Row<'_>) -> std::result::Result<Visit, E>,
-) -> std::result::Result<(Option<Span>, Vec<DeletedRun>), E> {
-    let (mut visitor, mut runs) = (Visitor::new(visit, limits), Vec::new());
+) -> std::result::Result<(Option<Span>, Skipped), E> {
+    let (mut visitor, mut skipped) = (Visitor::new(visit, limits), Skipped::default());
     for part in parts {
         let mut finder = RunFinder::default();
+        finder.newer = skipped.newer;
         let stop = match leaves::scan(snapshot, &part, at, direction, &mut finder, &mut visitor)? {
             leaves::End::Reached => None,
             leaves::End::Stopped(stop) => Some(stop),
@@ -80,12 +90,13 @@ pub fn scan_parts<E: From<Error>>(
         if stop.is_none() {
             finder.finish(&part, direction, span.start < part.start && part.end < span.end);
         }
-        runs.append(&mut finder.runs);
+        skipped.deleted.append(&mut finder.runs);
+        skipped.newer = finder.newer;
         if let Some(Stop { key, keeps_row }) = stop {
-            return Ok((Some(rest_of(span, direction, key, keeps_row)).filter(|rest| !rest.is_empty()), runs));
+            return Ok((Some(rest_of(span, direction, key, keeps_row)).filter(|rest| !rest.is_empty()), skipped));
         }
     }
-    Ok((None, runs))
+    Ok((None, skipped))
 }
 
 /// The caller's function, and what is left of the limits.

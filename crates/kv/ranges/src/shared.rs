@@ -131,7 +131,7 @@ impl Shared {
     /// Also returns the receiving end of the log loop's inbox.
     pub(crate) fn new(config: StoreConfig) -> storage::Result<(Arc<Shared>, mpsc::UnboundedReceiver<Input>)> {
         let StoreConfig { env, node, engine, network, cache_bytes, pinned_memory, on_fatal } = config;
-        let reader = Arc::new(RangeReader::new(&env, engine, cache_bytes));
+        let reader = Arc::new(RangeReader::new(&env, engine, cache_bytes)?);
         let engine = reader.engine();
         let (inbox, inputs) = Inbox::new(env.knobs().raft_threads);
         let inbox = Arc::new(inbox);

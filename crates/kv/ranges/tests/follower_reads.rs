@@ -1,10 +1,13 @@
 //! Follower reads, whose results must never change afterwards.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cluster::{Cluster, replicated, split_at, text, with_leader, writes};
+use crate::cluster::{Cluster, replicated, split_at, text, until, with_leader, writes};
+use columnar::BlockPage;
 use keyspace::{NodeId, ReplicaId, Span, Timestamp};
 use ranges::peer_message::PeerMessage;
+use rpc::local::{LocalRanges, LocalScan};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
 
@@ -68,6 +71,33 @@ async fn nothing_commits_below_a_closed_timestamp() {
     assert_eq!(ask(&cluster, away, "a", at).await, Ok(Some("1".to_owned())));
     let later = client.0.now();
     assert!(matches!(ask(&cluster, away, "a", later).await, Err(KvError::NotLeader { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fenced_span_is_read_at_the_index_of_its_leader() {
+    let (cluster, client, leader) = with_leader(61).await;
+    let (follower, span) = (others(leader).next().unwrap(), Span::new("b".into(), "d".into()));
+    cluster.lose_appends_to(&[follower]);
+    client.put("b", "1").await.unwrap();
+    let (late, at) = (client.0.txn(), client.0.now());
+    let fenced = client.0.ask(&span.start, RangeBody::Fence { span: span.clone(), at, txn: None }).await;
+    let Ok(RangeReply::Closed { index, .. }) = fenced else { panic!("{fenced:?}") };
+    let refused = client.commit_at(late, late.start(), &[("c", Some("2"))]).await;
+    assert!(matches!(refused, Err(KvError::Pushed { .. })), "{refused:?}");
+    client.commit_at(late, late.start(), &[("e", Some("2"))]).await.expect("other keys are not fenced");
+
+    let store = cluster.store(follower);
+    let (range, _) = store.lookup(&span.start).unwrap();
+    let scan = ScanOp { span, reverse: false, rows_max: 0, program: None };
+    let rows = || {
+        let mut page = BlockPage { wanted: Arc::default(), is_one_off: false, blocks: Vec::new() };
+        let read = store.scan_fenced(range.id, range.epoch, index, LocalScan { scan: &scan, at, txn: None }, &mut page);
+        read.map(|page| page.rows)
+    };
+    assert_eq!((store.catch_up(range.id, index).await, rows()), (false, None));
+    cluster.lose_appends_to(&[]);
+    until("the follower has caught up", || rows().is_some()).await;
+    assert_eq!((store.catch_up(range.id, index).await, rows()), (true, Some(1)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -78,6 +78,17 @@ pub trait LocalRanges: Send + Sync + 'static {
         None
     }
 
+    /// Waits briefly until the replica has applied its log up to `index`. Returns false if it has not.
+    fn catch_up(&self, _: RangeId, _index: u64) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
+    /// Like [`LocalRanges::scan_blocks`] at any replica, for a span that the leader has [fenced](crate::range::RangeBody::Fence)
+    /// under this epoch and at this log `index`.
+    fn scan_fenced(&self, _: RangeId, _: Epoch, _index: u64, _: LocalScan<'_>, _: &mut dyn Any) -> Option<LocalPage> {
+        None
+    }
+
     /// Like [`LocalRanges::scan`] for the leading keys that are in the range. Returns their count, which is not 0.
     fn get_many(&self, _: RangeId, _: Epoch, _: LocalGets<'_>, _: ValueVisitor<'_>) -> Option<usize> {
         None

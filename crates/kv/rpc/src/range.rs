@@ -71,6 +71,13 @@ pub enum RangeBody {
     Admin(AdminRequest),
     FollowerRead(FollowerReadRequest),
     Close(CloseRequest),
+    /// Fences a span for a reader at any replica, without reading (protocol.md, rule 67). The reply is [`RangeReply::Closed`].
+    /// Cluster version 9 adds it.
+    Fence {
+        span: Span,
+        at: Timestamp,
+        txn: Option<TxnId>,
+    },
     SkipLocked(SkipLockedRequest),
     Sequence(SequenceRequest),
     Export(ExportRequest),

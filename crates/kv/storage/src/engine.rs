@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keyspace::Span;
 
 use crate::family::{Family, SUFFIX_LEN};
-use crate::{Batch, LeafReader, LogStore, Result, SortedBatch};
+use crate::{Batch, CacheFiles, LeafReader, LogStore, Result, SortedBatch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
@@ -27,6 +27,11 @@ pub trait Engine: Pressure + Stats + Send + Sync + 'static {
 
     /// A snapshot of the current state, which does not see later writes.
     fn snapshot(&self) -> Box<dyn Snapshot>;
+
+    /// The files for the column cache, if the engine has a place for them.
+    fn cache_files(&self) -> Option<CacheFiles> {
+        None
+    }
 
     /// The raft logs.
     fn logs(&self) -> &dyn LogStore;

@@ -37,7 +37,7 @@ impl SortedBatch {
     }
 
     /// The first and the last key.
-    pub(crate) fn bounds(&self) -> Option<(&[u8], &[u8])> {
+    pub fn bounds(&self) -> Option<(&[u8], &[u8])> {
         self.entries.last_key().map(|last| (self.entries().key(0), last))
     }
 

@@ -1,6 +1,6 @@
 //! Reads that another task or node makes for a transaction (protocol.md, rule 51).
 
-use keyspace::{Span, Timestamp, TxnId};
+use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
 
 use crate::{Isolation, Snapshot, Transaction, TxnOptions};
 
@@ -19,8 +19,15 @@ impl DelegatedRead {
 }
 
 impl Transaction {
-    /// Adds `spans` to the read set, for a delegate that reads them. The snapshot must see no own write in them, and the
-    /// transaction must do nothing else until the delegate has finished.
+    /// The nodes that probably have a replica of `key`, which [`Scan::fence`](crate::Scan::fence) can use. There are none for a
+    /// transaction so far in the past that a follower serves it without the leader.
+    pub fn replicas_of(&self, key: &Key) -> Vec<NodeId> {
+        let core = self.core();
+        if core.settled.is_some() { Vec::new() } else { core.client.router.replicas_of(key) }
+    }
+
+    /// Adds `spans` to the read set, for a delegate that reads them. The snapshot must see no own write in them. The
+    /// transaction must do nothing else until the delegate has finished, unless that reads only fenced spans.
     pub fn delegate_reads<'s>(&self, snapshot: Snapshot, spans: impl Iterator<Item = &'s Span>) -> DelegatedRead {
         let core = self.core();
         let state = &mut *core.state.lock();

@@ -23,7 +23,7 @@ use crate::error::unexpected;
 use crate::read::CHECK_TRIES_MAX;
 use crate::read_ahead::{ReadAhead, Reply};
 use crate::read_group::{ReadGroup, yield_now};
-use crate::route::{Route, Sent};
+use crate::route::{FencedSpan, Route, Sent};
 use crate::state::Core;
 use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
@@ -87,6 +87,7 @@ pub struct Scan {
     covered: Option<Span>,
     check_timestamp: Option<Timestamp>,
     ahead: ReadAhead,
+    fenced: Option<Box<FencedSpan>>,
     program_has_own_writes: bool,
     enters_read_set: bool,
 }
@@ -124,6 +125,7 @@ impl Scan {
             covered: None,
             check_timestamp: spec.checked_at,
             ahead: ReadAhead::default(),
+            fenced: None,
             program_has_own_writes: false,
             enters_read_set: true,
             core,

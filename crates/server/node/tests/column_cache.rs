@@ -12,7 +12,11 @@ const REPORT: &str = "SELECT region, count(*), sum(amount) FROM sale GROUP BY re
 
 /// The ids are even, from 2 on.
 async fn sales(rows: u32, block_rows: usize, caches: CacheSwitches) -> (Cluster, Vec<Client>) {
-    let cluster = single_node(Knobs { scan_page_rows: block_rows, caches, ..Knobs::default() }).await;
+    sales_with(rows, Knobs { scan_page_rows: block_rows, caches, ..Knobs::default() }).await
+}
+
+async fn sales_with(rows: u32, knobs: Knobs) -> (Cluster, Vec<Client>) {
+    let cluster = single_node(knobs).await;
     let clients = connect(&cluster, 2).await;
     run(&clients[0], "CREATE TABLE sale (id int PRIMARY KEY, region text, amount numeric, units int, note text)").await;
     let values = "2 * i, i % 3, i % 100, i, md5(i::text) || '.'";
@@ -81,8 +85,51 @@ async fn each_switch_turns_off_its_part() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn columns_beyond_the_memory_and_after_a_restart_come_from_their_files() {
+    let knobs = Knobs { scan_page_rows: 1000, column_cache_bytes: 16 << 10, ..Knobs::default() };
+    let (mut cluster, clients) = sales_with(8000, knobs).await;
+    // The intents of so large a commit are resolved afterwards.
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    assert_eq!(check(&cluster, &clients[0], REPORT).await, [8000, 0]);
+    assert_eq!(check(&cluster, &clients[0], REPORT).await, [0, 0]);
+    assert!(cluster.node(0).env().metrics().counted("column_blocks_read") >= 4);
+    run(&clients[0], "UPDATE sale SET amount = -1 WHERE id IN (2, 9000); DELETE FROM sale WHERE id = 16000").await;
+    drop(clients);
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    let client = connect(&cluster, 1).await.remove(0);
+    assert_eq!(check(&cluster, &client, REPORT).await, [0, 3]);
+    run(&client, "ALTER TABLE sale SPLIT AT VALUES (8002)").await;
+    assert_eq!(check(&cluster, &client, REPORT).await[0], 0, "blocks outlive a split");
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_disk_space_only_memory_is_used() {
+    let knobs = Knobs { scan_page_rows: 250, column_file_bytes: Some(0), ..Knobs::default() };
+    let (mut cluster, clients) = sales_with(1000, knobs).await;
+    assert_eq!(check(&cluster, &clients[0], REPORT).await, [1000, 0]);
+    assert_eq!(check(&cluster, &clients[0], REPORT).await, [0, 0]);
+    drop(clients);
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    assert_eq!(check(&cluster, &connect(&cluster, 1).await[0], REPORT).await, [1000, 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn patched_blocks_have_the_rows_of_each_reader() {
-    let (cluster, clients) = sales(100, 24, CacheSwitches::default()).await;
+    for (column_cache_bytes, column_file_bytes) in [(64 << 20, Some(0)), (64 << 20, None), (12 << 10, None)] {
+        compare_after_random_writes(Knobs {
+            scan_page_rows: 24,
+            column_cache_bytes,
+            column_file_bytes,
+            ..Knobs::default()
+        })
+        .await;
+    }
+}
+
+async fn compare_after_random_writes(knobs: Knobs) {
+    let (cluster, clients) = sales_with(100, knobs).await;
     let (mut random, mut patched) = (SmallRng::seed_from_u64(1), 0);
     let values = ["'1', 5, 5, 'a'", "NULL, NULL, NULL, NULL", "'far', 0.25, -70000, ''", "'2', 1e30, 300, 'b'"];
     for _ in 0..100 {

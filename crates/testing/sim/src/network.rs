@@ -483,6 +483,7 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::CheckKeys(_) => "CheckKeys",
             RangeBody::FollowerRead(_) => "FollowerRead",
             RangeBody::Close(_) => "Close",
+            RangeBody::Fence { .. } => "Fence",
             RangeBody::SkipLocked(_) => "SkipLocked",
             RangeBody::Sequence(_) => "Sequence",
             RangeBody::Export(_) => "Export",

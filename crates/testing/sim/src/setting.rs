@@ -103,6 +103,7 @@ pub fn draw_knobs(random: &mut Random) -> Knobs {
     knobs.lock_part_bytes = random.between(0, 200) as usize;
     knobs.column_cache_bytes = [0, 4 << 10, 64 << 20][random.below(3) as usize];
     knobs.caches = env::CacheSwitches::for_memory(knobs.column_cache_bytes);
+    knobs.column_file_bytes = [Some(0), Some(8 << 10), None, None][random.below(4) as usize];
     knobs.scan_tasks = random.between(1, 4) as usize;
     knobs.inline_sync_entries = [0, 16][random.below(2) as usize];
     knobs.raft_threads = [0, 1, 2, 3, 4, 4][random.below(6) as usize];

@@ -8,6 +8,7 @@ use types::stored::Malformed;
 use types::{Datum, Row};
 
 use crate::block::Block;
+use crate::codec::{Unencodable, put_number, take_list, take_number};
 use crate::selection::{RowIndex, Selection, gather};
 use crate::vector::Vector;
 
@@ -116,6 +117,18 @@ impl Chunk {
     pub fn concat_column(parts: &[Chunk], column: usize) -> Result<Vector, Malformed> {
         let parts = parts.iter().filter(|part| part.len > 0);
         Vector::concat(&Vec::from_iter(parts.map(|part| (&part.columns[column], part.len))))
+    }
+
+    /// Appends the binary form of a [compact](Chunk::compact) chunk.
+    pub(crate) fn put_all(&self, out: &mut Vec<u8>) -> Result<(), Unencodable> {
+        put_number(out, self.len);
+        put_number(out, self.columns.len());
+        self.columns.iter().try_for_each(|column| column.put_all(out))
+    }
+
+    pub(crate) fn take_all(input: &mut &[u8]) -> Result<Chunk, Malformed> {
+        let len = take_number(input)?;
+        Ok(Chunk { len, columns: take_list(input, |input| Vector::take_all(input, len))? })
     }
 
     /// The memory that it keeps alive.

@@ -16,10 +16,11 @@ pub use self::partition::Partition;
 pub use self::reducer::Reducer;
 use functions::{Aggregate, Expr, SortKey, codec};
 use keyspace::{PackedWrite, Span};
-use types::stored::{self, Malformed, take_count, take_u8};
-use types::{AggregateKind, Datum};
+use types::Datum;
+use types::stored::{self, Malformed, take_u8};
 
 use crate::block::Block;
+use crate::codec::{put_call, put_list, put_sort_key, take_call, take_list, take_number, take_sort_key};
 use crate::key_filter::KeyFilter;
 use crate::patch::ChangedRow;
 use crate::program::Program;
@@ -129,6 +130,11 @@ impl Fragment {
         out
     }
 
+    /// True if these bytes are a fragment, and not a program.
+    pub fn is_in(bytes: &[u8]) -> bool {
+        matches!(bytes.first(), Some(&(FORMAT | PARTITIONED | OWN_WRITES)))
+    }
+
     /// `None` if the bytes are not a fragment, but perhaps a program.
     pub fn decode(mut bytes: &[u8]) -> Result<Option<Fragment>, Malformed> {
         let mut own_writes = None;
@@ -211,46 +217,4 @@ impl<'r> Tuples<'r> {
         self.left -= count;
         Block::of_tuples(width, count, &mut self.input).map(Some)
     }
-}
-
-fn put_list<T>(out: &mut Vec<u8>, items: &[T], put: fn(&mut Vec<u8>, &T)) {
-    stored::put_uint(out, items.len() as u64);
-    items.iter().for_each(|item| put(out, item));
-}
-
-fn take_list<T>(input: &mut &[u8], take: fn(&mut &[u8]) -> Result<T, Malformed>) -> Result<Vec<T>, Malformed> {
-    (0..take_count(input)?).map(|_| take(input)).collect()
-}
-
-fn take_number<T: TryFrom<u64>>(input: &mut &[u8]) -> Result<T, Malformed> {
-    T::try_from(stored::take_uint(input)?).map_err(|_| Malformed)
-}
-
-fn put_call(out: &mut Vec<u8>, call: &Aggregate) {
-    stored::put_uint(out, u64::from(call.function.0));
-    stored::put_type(out, call.ty);
-    put_list(out, &call.args, codec::put);
-    put_list(out, call.filter.as_slice(), codec::put);
-}
-
-fn take_call(input: &mut &[u8]) -> Result<Aggregate, Malformed> {
-    Ok(Aggregate {
-        function: AggregateKind(take_number(input)?),
-        ty: stored::take_type(input)?,
-        args: take_list(input, codec::take)?,
-        filter: take_list(input, codec::take)?.pop(),
-        distinct: false,
-        order_by: Vec::new(),
-        user: None,
-    })
-}
-
-fn put_sort_key(out: &mut Vec<u8>, key: &SortKey) {
-    out.push(u8::from(key.descending) | u8::from(key.nulls_first) << 1);
-    codec::put(out, &key.expr);
-}
-
-fn take_sort_key(input: &mut &[u8]) -> Result<SortKey, Malformed> {
-    let flags = take_u8(input)?;
-    Ok(SortKey { expr: codec::take(input)?, descending: flags & 1 != 0, nulls_first: flags & 2 != 0 })
 }

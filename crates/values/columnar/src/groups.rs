@@ -4,6 +4,7 @@
 //! that another table has made of them. Groups are always in the order of their first rows.
 
 mod call;
+mod codec;
 mod divided;
 mod grouping;
 mod numbering;

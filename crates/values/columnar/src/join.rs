@@ -3,6 +3,7 @@
 //! A probe yields pairs of positions, and its output only refers to the columns of both inputs. Pairs are in the order of the left
 //! rows, and then in that of the right ones.
 
+mod codec;
 mod probe;
 mod table;
 

@@ -1,11 +1,13 @@
 //! The keys of a block's rows, by which a patch finds their positions.
 
 use keyspace::{Span, compare_keys};
+use types::stored::{self, Malformed};
 
+use crate::codec::{checked, whole};
 use crate::column::{Encoded, Splice};
 
 /// In the order of the scan.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 pub struct BlockKeys {
     /// The bytes with which every key of the block's span begins.
     prefix: Vec<u8>,
@@ -33,6 +35,24 @@ impl BlockKeys {
         (0..self.rows()).for_each(|row| copy.push(self.suffixes.get(row)));
         copy.suffixes.shrink_to_fit();
         copy
+    }
+
+    /// Only for ascending keys.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        assert!(!self.is_descending, "the order is not recorded");
+        let mut out = Vec::new();
+        stored::put_body(&mut out, &self.prefix);
+        self.suffixes.put_all(&mut out);
+        out
+    }
+
+    /// There must be so many `rows`.
+    pub fn from_bytes(bytes: &[u8], rows: usize) -> Result<BlockKeys, Malformed> {
+        let take = |input: &mut &[u8]| {
+            let prefix = stored::take_body(input)?.to_vec();
+            Ok(BlockKeys { prefix, suffixes: Encoded::take_all(input)?, is_descending: false })
+        };
+        checked(whole(bytes, take)?, |keys| keys.rows() == rows)
     }
 
     pub fn rows(&self) -> usize {

@@ -8,11 +8,12 @@
 //!
 //! The operators are synchronous, and know neither plans nor tasks. The executor's pipelines take chunks through [`Stage`]s into a
 //! [`join`], [`Groups`](groups::Groups) or a [`TopN`]. A range runs a [`fragment`] of a plan with the same operators, and a push-down
-//! [`program`] a row at a time.
+//! [`program`] a row at a time. Any replica can run a [`piece`] of a pipeline.
 
 mod block;
 mod calendar;
 mod chunk;
+mod codec;
 mod column;
 mod evaluator;
 pub mod fragment;
@@ -26,6 +27,7 @@ mod keys;
 mod nearest;
 mod patch;
 mod pattern;
+pub mod piece;
 pub mod program;
 mod selection;
 mod source;
@@ -37,6 +39,7 @@ mod words;
 
 pub use self::block::{BLOCK_ROWS_MAX, Block, BlockBuilder, BlockPage};
 pub use self::chunk::Chunk;
+pub use self::codec::Unencodable;
 pub use self::column::Column;
 pub use self::key_filter::KeyFilter;
 pub use self::keys::BlockKeys;

@@ -13,6 +13,8 @@ use types::{
     PushedDown, Row, Settings, SqlType, TimeZone, TypeCategory, Volatility, operators,
 };
 
+use crate::codec::{take_list, take_number};
+
 /// The format that this release writes. The previous release writes the lowest one that can express a program.
 const VERSION: u8 = 4;
 /// The first format with [`Layout::composites`].
@@ -165,14 +167,7 @@ fn is_listed(function: FunctionId) -> bool {
 impl Program {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![VERSION];
-        put_layout(&mut out, &self.layout);
-        stored::put_uint(&mut out, self.layout.composites.len() as u64);
-        for (column, layout) in &self.layout.composites {
-            stored::put_uint(&mut out, u64::from(*column));
-            layout.put(&mut out);
-        }
-        stored::put_uint(&mut out, self.layout.zoned.len() as u64);
-        self.layout.zoned.iter().for_each(|column| stored::put_uint(&mut out, u64::from(*column)));
+        put_whole_layout(&mut out, &self.layout);
         out.push(u8::from(self.filter.is_some()));
         if let Some(filter) = &self.filter {
             codec::put(&mut out, filter);
@@ -194,18 +189,7 @@ impl Program {
             return Ok(None);
         }
         let input = &mut input;
-        let mut layout = take_layout(input)?;
-        if *version >= WITH_COMPOSITES {
-            for _ in 0..take_count(input)? {
-                let column = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
-                layout.composites.push((column, CompositeLayout::take(input, 0)?));
-            }
-        }
-        if *version >= WITH_ZONED {
-            for _ in 0..take_count(input)? {
-                layout.zoned.push(u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?);
-            }
-        }
+        let layout = take_layout_of(*version, input)?;
         let filter = match take_u8(input)? {
             0 => None,
             _ => Some(codec::take(input)?),
@@ -227,6 +211,33 @@ impl Program {
     }
 }
 
+pub(crate) fn put_whole_layout(out: &mut Vec<u8>, layout: &Layout) {
+    put_layout(out, layout);
+    stored::put_uint(out, layout.composites.len() as u64);
+    for (column, layout) in &layout.composites {
+        stored::put_uint(out, u64::from(*column));
+        layout.put(out);
+    }
+    stored::put_uint(out, layout.zoned.len() as u64);
+    layout.zoned.iter().for_each(|column| stored::put_uint(out, u64::from(*column)));
+}
+
+pub(crate) fn take_whole_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
+    take_layout_of(VERSION, input)
+}
+
+fn take_layout_of(version: u8, input: &mut &[u8]) -> Result<Layout, Malformed> {
+    let mut layout = take_layout(input)?;
+    if version >= WITH_COMPOSITES {
+        layout.composites = take_list(input, |input| Ok((take_number(input)?, CompositeLayout::take(input, 0)?)))?;
+    }
+    if version >= WITH_ZONED {
+        layout.zoned = take_list(input, take_number)?;
+    }
+    Ok(layout)
+}
+
+/// The part of a layout that all formats have.
 fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
     stored::put_uint(out, layout.width as u64);
     stored::put_uint(out, layout.key.len() as u64);

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use types::rows::Layout;
+use types::stored::Malformed;
 use types::{Datum, stored};
 
-const IN_KEY: u8 = 0;
-const IN_VALUE: u8 = 1;
+use crate::codec::{checked, whole};
+use crate::program::{put_whole_layout, take_whole_layout};
 
 /// A longer value is not likely to be a word, or to repeat.
 const SHORT_BYTES_MAX: usize = 32;
@@ -34,23 +35,31 @@ impl PartialEq for ColumnSource {
 }
 
 impl ColumnSource {
-    fn new(identity: Vec<u8>, layout: Layout) -> ColumnSource {
+    fn new(layout: Layout) -> ColumnSource {
+        let mut identity = Vec::new();
+        put_whole_layout(&mut identity, &layout);
         ColumnSource(Arc::new(Source { hash: FixedState::default().hash_one(&identity), identity, layout }))
+    }
+
+    /// The bytes by which a file names the column.
+    pub fn identity(&self) -> &[u8] {
+        &self.0.identity
+    }
+
+    pub fn from_identity(identity: &[u8]) -> Result<ColumnSource, Malformed> {
+        checked(whole(identity, take_whole_layout)?, |layout| layout.width == 1).map(ColumnSource::new)
     }
 
     /// The source of each column of the row of a program's layout.
     pub fn all_of(layout: &Layout) -> Vec<ColumnSource> {
         let mut sources = vec![ColumnSource::default(); layout.width];
         // A key part is found by skipping those before it.
-        let mut parts = vec![IN_KEY];
-        for (part, (column, position)) in layout.key.iter().enumerate() {
-            stored::put_type(&mut parts, column.ty);
-            parts.push(u8::from(column.descending) | u8::from(column.nulls_first) << 1);
+        for (part, (_, position)) in layout.key.iter().enumerate() {
             if let Some(position) = position {
                 let mut key = layout.key[..=part].to_vec();
                 key.iter_mut().enumerate().for_each(|(own, (_, position))| *position = (own == part).then_some(0));
                 let layout = Layout { key, width: 1, ..Layout::default() };
-                sources[*position] = ColumnSource::new(parts.clone(), layout);
+                sources[*position] = ColumnSource::new(layout);
             }
         }
         for (id, position, default) in &layout.value {
@@ -60,19 +69,13 @@ impl ColumnSource {
     }
 
     fn in_value(id: u32, default: &Datum, whole: &Layout) -> ColumnSource {
-        let layout = Layout {
+        ColumnSource::new(Layout {
             value: vec![(id, 0, default.clone())],
             composites: whole.composites.iter().filter(|(column, _)| *column == id).cloned().collect(),
             zoned: whole.zoned.iter().copied().filter(|column| *column == id).collect(),
             width: 1,
             ..Layout::default()
-        };
-        let mut identity = vec![IN_VALUE];
-        stored::put_uint(&mut identity, u64::from(id));
-        stored::put(&mut identity, default);
-        identity.push(u8::from(!layout.zoned.is_empty()));
-        layout.composites.iter().for_each(|(_, fields)| fields.put(&mut identity));
-        ColumnSource::new(identity, layout)
+        })
     }
 
     /// The columns besides `known` that are short in the stored row `value`. They are taken to need no default and no

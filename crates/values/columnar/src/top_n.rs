@@ -11,6 +11,7 @@ use types::{Datum, EvalContext, Row, SqlType, compare, stored};
 use crate::chunk::Chunk;
 use crate::evaluator::Evaluator;
 use crate::nearest::contenders;
+use crate::piece::Reduction;
 use crate::selection::{RowIndex, positions};
 
 /// The candidates are sorted once there are this many more than twice the limit.
@@ -32,6 +33,11 @@ pub struct TopN {
 impl TopN {
     pub fn new(keys: Arc<[SortKey]>, limit: usize) -> TopN {
         TopN { keys, limit, rows: Vec::new(), cutoff: None }
+    }
+
+    /// The same work, for another node.
+    pub fn reduction(&self) -> Reduction {
+        Reduction::FirstRows { keys: self.keys.clone(), limit: self.limit }
     }
 
     /// If a key fails, no row is added.

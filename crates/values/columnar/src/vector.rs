@@ -8,7 +8,8 @@ use types::Datum;
 use types::stored::{self, Malformed};
 use types::word::Kind;
 
-use crate::column::{Column, Encoded, Texts, text_of};
+use crate::codec::{Fixed, Unencodable, checked, put_option, take_list, take_option};
+use crate::column::{Column, Encoded, Texts, put_values, text_of};
 use crate::selection::{RowIndex, Selection, convert};
 use crate::words::Words;
 
@@ -171,6 +172,30 @@ impl Vector {
             (0..*len).try_for_each(|index| part.get(index).map(|value| values.push(value)))?;
         }
         Ok(values.into())
+    }
+
+    /// Appends the binary form of a [compact](Vector::compact) vector.
+    pub(crate) fn put_all(&self, out: &mut Vec<u8>) -> Result<(), Unencodable> {
+        out.push(u8::from(self.stored().is_some()));
+        match self {
+            Vector::Constant(value) => put_values(out, std::slice::from_ref(value)),
+            Vector::Stored { column, rows } => {
+                put_option(out, rows.as_ref().map(|rows| &rows[..]), RowIndex::put_all);
+                column.put_all(out)
+            }
+        }
+    }
+
+    pub(crate) fn take_all(input: &mut &[u8], len: usize) -> Result<Vector, Malformed> {
+        if stored::take_u8(input)? == 0 {
+            return take_list(input, stored::take)?.pop().map(Vector::Constant).ok_or(Malformed);
+        }
+        let (rows, column) = (take_option(input, RowIndex::take_all)?, Column::take_all(input)?);
+        checked((), |()| match &rows {
+            Some(rows) => rows.len() == len && rows.iter().max().is_none_or(|last| (*last as usize) < column.len()),
+            None => column.len() == len,
+        })?;
+        Ok(Vector::Stored { column: Arc::new(column), rows: rows.map(Arc::new) })
     }
 
     fn is_encoded_or_text(&self) -> bool {

@@ -100,6 +100,7 @@ impl<'s> Scan<'s> {
                 self.skip_key()?;
             } else if at > self.at {
                 self.note_key(false);
+                self.finder.note_newer(&self.key, at);
                 self.skip_invisible()?;
                 has_skipped_versions = true;
             } else {

@@ -53,6 +53,7 @@ pub(super) fn scan<E: From<Error>>(
                 return Ok(End::Declined(rest_of(span, direction, key.into(), true)));
             } else {
                 seeks += 1;
+                finder.note_newer(key, head.at);
                 let Some(older) = crate::get(snapshot, key, at)? else { continue };
                 visitor.step(Row { key, value: &older.value, at: older.at, writer: older.writer })?
             };

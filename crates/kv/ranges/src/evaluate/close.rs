@@ -1,16 +1,17 @@
 //! The leader's half of follower reads: it closes a timestamp, at or below which nothing commits in the range any more
-//! ([`closed`](crate::replica::closed)).
+//! ([`closed`](crate::replica::closed)). For a current read it does the same for one span.
 
 use env::Mono;
-use keyspace::Timestamp;
+use keyspace::{Span, Timestamp, TxnId};
 use rpc::range::{CloseRequest, RangeReply};
 use rpc::{KvError, KvResult};
 
-use super::fence::{Covered, unless};
+use super::fence::{Covered, Fenced, unless};
 use super::lock::BRIEF_WAIT;
 use super::{Evaluation, Obstacle, engine_error};
 use crate::format::state;
 use crate::input::{Input, RaftInput};
+use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 
 /// It uses the handshake of a reader of the whole range (rule 12), without reading.
@@ -35,12 +36,50 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
                 continue;
             }
         };
-        let applied = state::applied(&*fenced.snapshot(), replica.range).map_err(engine_error)?;
-        if request.confirm(&ticket).await {
-            request.shared.send(Input::Raft(RaftInput::BroadcastCommit(replica.range)))?;
-            return Ok(RangeReply::Closed { at: up_to, index: applied.index });
+        if let Some(index) = confirmed_index(&fenced, &ticket).await? {
+            return Ok(RangeReply::Closed { at: up_to, index });
         }
     }
+}
+
+/// Takes the steps of a read of `span` except the reading, which any replica can do once it has applied the log index of the
+/// reply (rule 67). That replica sees only versions, so the intents at or below `at` are resolved first.
+pub async fn fence_span(
+    request: &Evaluation<'_>,
+    span: &Span,
+    at: Timestamp,
+    txn: Option<TxnId>,
+) -> KvResult<RangeReply> {
+    let replica = &request.replica;
+    loop {
+        let ticket = request.admit().await?;
+        if !replica.descriptor().spans.contains_span(span) {
+            return Err(request.stale_epoch());
+        }
+        if txn.is_some_and(|txn| !replica.intents.of_txn(span, txn, 1).is_empty()) {
+            return Err(KvError::NotSupported { what: "a read of own intents at another replica".to_owned() });
+        }
+        let look = || unless(request.obstacle(span, at, txn));
+        match request.fence(Read { at, reader: txn }, [Covered::Span(span)], look) {
+            Err(obstacle) => request.wait_out(*obstacle, txn).await?,
+            Ok((fenced, ())) => {
+                if let Some(index) = confirmed_index(&fenced, &ticket).await? {
+                    return Ok(RangeReply::Closed { at, index });
+                }
+            }
+        }
+    }
+}
+
+/// The applied index, which the followers are told to reach. `None` if the request must be evaluated again.
+async fn confirmed_index(fenced: &Fenced<'_>, ticket: &Ticket) -> KvResult<Option<u64>> {
+    let request = fenced.request();
+    let applied = state::applied(&*fenced.snapshot(), request.replica.range).map_err(engine_error)?;
+    if !request.confirm(ticket).await {
+        return Ok(None);
+    }
+    request.shared.send(Input::Raft(RaftInput::BroadcastCommit(request.replica.range)))?;
+    Ok(Some(applied.index))
 }
 
 /// Waits only briefly, because the follower can forward its read to the leader instead.

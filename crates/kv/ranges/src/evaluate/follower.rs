@@ -1,26 +1,30 @@
-//! Follower reads, which any replica serves at a closed timestamp ([`closed`](crate::replica::closed)).
+//! Reads that any replica serves: at a closed timestamp ([`closed`](crate::replica::closed)), or in a span that the leader has
+//! fenced.
 //!
-//! Data that is closed and applied changes only by garbage collection, so the read neither waits nor raises the
-//! timestamp cache. It must only check that the engine still has that state, since replicas can be removed, split or
-//! replaced by a snapshot at any time. Each of those is recorded no later than its effect on the data, so the engine's
-//! snapshot shows it.
+//! Such data changes only by garbage collection, so the read neither waits nor raises the timestamp cache. It must only check that
+//! the engine has had that state throughout, since replicas can be removed, split or replaced by a snapshot at any time. Each of
+//! those is recorded no later than its effect on the data, so a snapshot of the engine after the read shows it.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use env::{Mono, probe};
+use columnar::BlockPage;
+use env::{Env, Mono, probe};
 use keyspace::{Epoch, Timestamp};
-use rpc::range::{CloseRequest, FollowerReadRequest, RangeBody, RangeReply, RangeRequest, ReadReply, ReadRequest};
+use rpc::local::{LocalPage, LocalScan};
+use rpc::range::{CloseRequest, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
 use rpc::{KvError, KvResult, Request, Response};
 use storage::Snapshot;
 
+use super::page::Page;
 use super::read::{self, is_within};
 use super::{Evaluation, engine_error};
 use crate::format::state::{self, Identity};
 use crate::replica::Replica;
 
-/// How long a read waits for its timestamp to be closed.
+/// How long a read waits for its timestamp to be closed, or for the log index of a fence.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// The pause after a failed request to close a timestamp.
+/// The pause after either has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
 
 /// # Errors
@@ -43,13 +47,60 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
             return Err(replica.not_leader());
         }
     }
-    let snapshot = request.shared.engine.snapshot();
-    check_state(replica, &read, &*snapshot)?;
-    let reply = read::read_final(request, &read, &*snapshot)?;
-    replica.check_gc_threshold(read.at)?;
+    let is_final = |descriptor: &RangeDescriptor| {
+        is_closed(replica, read.at, descriptor.epoch) && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
+    };
+    let reply = read_stable(request, read.at, is_final, |snapshot| read::read_final(request, &read, snapshot))?;
     probe!("follower_read_served");
     request.shared.metrics.follower_reads.inc();
     Ok(reply)
+}
+
+/// Reads a page of blocks in a span that the leader has fenced under the request's epoch, at the log `index`.
+pub fn read_fenced_blocks(
+    request: &Evaluation<'_>,
+    index: u64,
+    scan: LocalScan<'_>,
+    page: &mut BlockPage,
+) -> KvResult<LocalPage> {
+    let (replica, span) = (&request.replica, &scan.scan.span);
+    if replica.applied() < index && !env::sabotage("read_before_the_fence_is_applied") {
+        return Err(replica.not_leader());
+    }
+    let is_final = |descriptor: &RangeDescriptor| descriptor.epoch == request.epoch;
+    let page = read_stable(request, scan.at, is_final, |_| Page::read_blocks(request, None, scan, span, page))?;
+    probe!("follower_scanned_blocks");
+    Ok(page)
+}
+
+/// Waits until the log is applied up to `index`. A replica that has just failed at that is not waited for.
+pub async fn catch_up(env: &Env, replica: &Replica, index: u64) -> bool {
+    if replica.applied() < index
+        && env.now() >= *replica.closed.lagging_until.lock()
+        && env.timeout(TIMEOUT, replica.until_applied(index)).await.is_none()
+    {
+        *replica.closed.lagging_until.lock() = env.now() + RETRY_PAUSE;
+    }
+    replica.applied() >= index || env::sabotage("read_before_the_fence_is_applied")
+}
+
+/// Runs `read`, which may use the snapshot or the engine's current state, and checks the replica before and after it.
+fn read_stable<T>(
+    request: &Evaluation<'_>,
+    at: Timestamp,
+    is_final: impl Fn(&RangeDescriptor) -> bool,
+    read: impl FnOnce(&dyn Snapshot) -> KvResult<T>,
+) -> KvResult<T> {
+    let (replica, engine) = (&request.replica, &request.shared.engine);
+    let (last_snapshot, before) = (replica.last_snapshot.load(Ordering::SeqCst), engine.snapshot());
+    check_state(replica, at, &is_final, &*before)?;
+    let had_state = replica.has_state();
+    let result = read(&*before);
+    check_state(replica, at, &is_final, &*engine.snapshot())?;
+    replica.check_gc_threshold(at)?;
+    // A raft snapshot may have been installed between the two checks.
+    let is_stable = had_state && replica.last_snapshot.load(Ordering::SeqCst) == last_snapshot;
+    if is_stable { result } else { Err(replica.not_leader()) }
 }
 
 fn is_closed(replica: &Replica, at: Timestamp, epoch: Epoch) -> bool {
@@ -78,19 +129,18 @@ async fn close(request: &Evaluation<'_>, epoch: Epoch, at: Timestamp, further: T
     Ok(())
 }
 
-/// Checks that the engine's snapshot has the complete state of this replica, for the span that was closed.
-fn check_state(replica: &Replica, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<()> {
+/// Checks that the engine's snapshot has the complete state of this replica, with a descriptor under which the rows are final.
+fn check_state(
+    replica: &Replica,
+    at: Timestamp,
+    is_final: impl Fn(&RangeDescriptor) -> bool,
+    snapshot: &dyn Snapshot,
+) -> KvResult<()> {
     let is_whole =
         replica.defect().is_none() && !state::is_installing(snapshot, replica.range).map_err(engine_error)?;
-    let is_fit = |identity: &Identity| {
-        let descriptor = &identity.descriptor;
-        is_whole
-            && identity.replica == replica.id
-            && is_closed(replica, read.at, descriptor.epoch)
-            && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
-    };
+    let is_fit = |identity: &Identity| is_whole && identity.replica == replica.id && is_final(&identity.descriptor);
     let identity = state::identity(snapshot, replica.range).map_err(engine_error)?.filter(is_fit);
     let Some(Identity { gc_threshold: threshold, .. }) = identity else { return Err(replica.not_leader()) };
     // A raft snapshot brings its own GC threshold, which reaches memory slightly later.
-    if read.at <= threshold { Err(KvError::BelowGcThreshold { at: read.at, threshold }) } else { Ok(()) }
+    if at <= threshold { Err(KvError::BelowGcThreshold { at, threshold }) } else { Ok(()) }
 }

@@ -9,7 +9,9 @@ use rpc::local::{LocalGet, LocalGets, LocalPage, LocalScan, LocalValue, RowVisit
 use rpc::range::{Allocation, SequenceRequest, Writes};
 use rpc::{BoxFuture, KvResult};
 
-use super::{Evaluation, after_error, commit_one_range, cost, implicit_locks, local_scan, point, prefetch, sequence};
+use super::{
+    Evaluation, after_error, commit_one_range, cost, follower, implicit_locks, local_scan, point, prefetch, sequence,
+};
 use crate::shared::Shared;
 
 fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
@@ -68,6 +70,22 @@ pub fn scan_blocks(
     let page = local_scan::blocks_at_once(&request, scan, blocks).ok()??;
     cost::note_scan(&request, &scan.scan.span, page.rows);
     Some(page)
+}
+
+pub async fn catch_up(shared: &Arc<Shared>, range: RangeId, index: u64) -> bool {
+    let Some(replica) = shared.replica(range) else { return false };
+    follower::catch_up(&shared.env, &replica, index).await
+}
+
+pub fn scan_fenced(
+    shared: &Arc<Shared>,
+    range: RangeId,
+    epoch: Epoch,
+    index: u64,
+    scan: LocalScan<'_>,
+    blocks: &mut BlockPage,
+) -> Option<LocalPage> {
+    follower::read_fenced_blocks(&evaluation(shared, range, epoch)?, index, scan, blocks).ok()
 }
 
 pub fn get_many(

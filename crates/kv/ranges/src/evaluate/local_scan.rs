@@ -10,7 +10,7 @@ use rpc::local::{LocalGets, LocalPage, LocalScan, RowVisitor, ValueVisitor};
 use super::fence::{Covered, Fenced};
 use super::page::{Page, ROW_OVERHEAD, RowFilter, Walk};
 use super::point::{has_writer, ticket_at_once};
-use super::prefetch::reads_from_disk;
+use super::prefetch::{has_columns, reads_from_disk};
 use super::read::{is_short, span_of_page};
 use super::{Evaluation, engine_error};
 use crate::replica::leadership::Ticket;
@@ -25,10 +25,7 @@ fn page_at_once(
     debug_assert!(scan.program.is_none() && !scan.span.is_empty());
     let (replica, env) = (&request.replica, &request.shared.env);
     let Some(ticket) = ticket_at_once(request) else { return Ok(None) };
-    if !replica.descriptor().spans.contains_span(&scan.span)
-        || reads_from_disk(request)
-        || buggify!(env, "fast_path_declined", 0.3)
-    {
+    if !replica.descriptor().spans.contains_span(&scan.span) || buggify!(env, "fast_path_declined", 0.3) {
         return Ok(None);
     }
     let mut narrowing = is_short(scan).then(|| RowFilter::new(None)).transpose()?;
@@ -48,7 +45,10 @@ pub fn blocks_at_once(
     scan: LocalScan<'_>,
     page: &mut BlockPage,
 ) -> KvResult<Option<LocalPage>> {
-    page_at_once(request, scan, |fenced, ticket, span| Page::read_blocks(fenced, ticket, scan, span, page).map(Some))
+    if reads_from_disk(request) && !has_columns(request, scan.scan) {
+        return Ok(None);
+    }
+    page_at_once(request, scan, |_, ticket, span| Page::read_blocks(request, Some(*ticket), scan, span, page).map(Some))
 }
 
 /// `None` also if `visit` has refused a row.
@@ -57,6 +57,9 @@ pub fn scan_at_once(
     scan: LocalScan<'_>,
     visit: RowVisitor<'_>,
 ) -> KvResult<Option<LocalPage>> {
+    if reads_from_disk(request) {
+        return Ok(None);
+    }
     page_at_once(request, scan, |fenced, ticket, span| visit_rows(fenced, ticket, scan, span, visit))
 }
 

@@ -173,6 +173,7 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         RangeBody::Admin(admin) => admin::admin(&request, admin).await.map(RangeReply::Admin),
         RangeBody::FollowerRead(read) => follower::read(&request, read).await.map(RangeReply::Read),
         RangeBody::Close(close) => close::close(&request, close).await,
+        RangeBody::Fence { span, at, txn } => close::fence_span(&request, &span, at, txn).await,
         RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),
         RangeBody::Sequence(wanted) => sequence::allocate(&request, wanted).await.map(RangeReply::Allocated),
         RangeBody::Ingest(ingest) => run::ingest(&request, ingest).await.map(|()| RangeReply::Ingested),

@@ -106,17 +106,16 @@ impl Page<'_> {
         .fill(reads, programs)
     }
 
-    /// Reads blocks at the leader for a scan on the same node. The fence has found no intents in `span`.
+    /// Reads blocks for a scan on the same node. `span` is fenced and has no intents. Only a leader has a `ticket`.
     pub fn read_blocks(
-        fenced: &Fenced<'_>,
-        ticket: &Ticket,
+        request: &Evaluation<'_>,
+        ticket: Option<Ticket>,
         LocalScan { scan, at, txn }: LocalScan<'_>,
         span: &Span,
         page: &mut BlockPage,
     ) -> KvResult<LocalPage> {
         let read = &ReadRequest { at, txn, reads: Vec::new(), lock: None, bytes_max: 0, layer: None };
-        let (request, snapshot, empty) = (fenced.request(), &fenced.latest(), fenced.empty_spans(ticket));
-        let (ticket, intents) = (Some(*ticket), KnownIntents::default());
+        let (snapshot, empty, intents) = (&request.latest(), View::default(), KnownIntents::default());
         Page { request, read, snapshot, ticket, empty, intents, bytes: 0, visited_bytes: 0 }.hand_over(scan, span, page)
     }
 
@@ -353,9 +352,9 @@ pub fn scan_occupied(
     visit: impl FnMut(Row<'_>) -> Result<Visit, Failure>,
 ) -> KvResult<Option<Span>> {
     let parts = empty.occupied_parts(span, at, direction);
-    let (rest, runs) =
+    let (rest, skipped) =
         mvcc::scan_parts(snapshot, span, parts, at, direction, limits, visit).map_err(|failure| failure.0)?;
-    empty.record(runs);
+    empty.record(skipped.deleted);
     Ok(rest)
 }
 

@@ -1,5 +1,6 @@
 //! Which rows each kind of request needs, so that the reader can load them while the request occupies no worker.
 
+use columnar::fragment::Fragment;
 use env::buggify;
 use keyspace::{Key, Span, Timestamp};
 use mvcc::{Limits, Row, Visit};
@@ -18,7 +19,11 @@ pub async fn prefetch(request: &Evaluation<'_>, read: &ReadRequest) {
     if !reads_from_disk(request) {
         return;
     }
-    let is_cached = |op: &ReadOp| matches!(op, ReadOp::Get { key, .. } if reader.has_cached(key));
+    let is_cached = |op: &ReadOp| match op {
+        ReadOp::Get { key, .. } => reader.has_cached(key),
+        ReadOp::Scan(scan) => scan.program.as_deref().is_some_and(Fragment::is_in) && has_columns(request, scan),
+        ReadOp::Writer { .. } => false,
+    };
     let missing: Vec<ReadOp> = read.reads.iter().filter(|op| !is_cached(op)).cloned().collect();
     if missing.is_empty() {
         return;
@@ -63,6 +68,11 @@ async fn prefetch_refresh(request: &Evaluation<'_>, refresh: &RefreshRequest) {
         let scans: Vec<ReadOp> = refresh.spans.iter().map(scan).collect();
         request.shared.reader.prefetch(move |latest| load(latest, &scans, to, usize::MAX)).await;
     }
+}
+
+/// True if a scan in columns probably begins without reading rows.
+pub fn has_columns(request: &Evaluation<'_>, scan: &ScanOp) -> bool {
+    !scan.reverse && request.shared.reader.columns.has_block_at(&scan.span)
 }
 
 pub fn reads_from_disk(request: &Evaluation<'_>) -> bool {

@@ -1,313 +1,256 @@
-//! The decoded columns of spans that plan fragments have read.
+//! The decoded columns of spans that large scans have read, in memory and in files.
 //!
-//! A cached block has the rows of its span at one timestamp, at which the leader has read them. That is a fact which no later
-//! write changes, so writes do not touch the cache. A reader at another timestamp takes a copy, and patches it outside the lock.
-//! Columns are evicted one by one: first those that no scan has asked for, and then the least recently used.
+//! The cache mirrors the engine, and knows nothing of ranges or leaders. Every write of versions passes through it, and is noted in
+//! the [`changes`] of the block that has its key. A reader patches a copy of the block with its own rows at those keys. So a block
+//! outlives splits, merges and elections, and serves a follower as it does a leader.
+//!
+//! ## Invariant
+//! For each key of a block's span that is not among its changes, the block has the newest version in the engine.
+//!
+//! A block may also have a [`file`]. The engine then has a manifest of that file, and a mark for each changed key, which is
+//! written before the version. The engine keeps a prefix of its writes in a crash, so the invariant holds after a restart too. An
+//! ingested run can outlive earlier writes, but its log entry is then applied again.
+//!
+//! The base of a branch never changes. Its blocks are kept apart, only in memory and without changes.
 
-use std::collections::BTreeMap;
+mod block;
+mod changes;
+mod directory;
+mod entries;
+mod file;
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release, SeqCst};
+use std::sync::atomic::{AtomicBool, fence};
 
-use columnar::{BlockKeys, Column, ColumnSource};
-use env::sync::Mutex;
-use keyspace::{Epoch, Key, RangeId, Span, Timestamp};
+use columnar::ColumnSource;
+use env::sync::{Mutex, RwLock};
+use env::{Caching, Counter, Env, Gauge, buggify, probe};
+use keyspace::{Key, Span, Timestamp};
+use mvcc::NEWER_KEYS_MAX;
+use storage::{Batch, CacheFiles, Durability, Engine, Family, FreeSpace, Operation, SortedBatch, WriteObserver};
 
-/// The memory that keeping a block or a column costs beside its values.
-const OVERHEAD_BYTES: usize = 400;
+pub use self::block::{CachedColumn, SpanBlock, Version};
+use self::directory::Directory;
+pub use self::directory::{Found, Lookup};
+use self::entries::Entries;
+pub use self::entries::Partition;
+pub use self::file::{BlockFile, Parts};
+
+/// By default the files may take this fraction of the disk.
+const DISK_DIVISOR: u64 = 10;
+
+/// They leave this many times the disk's reserve free, and as much again as they take themselves.
+const RESERVES_SPARED: u64 = 4;
 
 pub struct ColumnCache {
-    blocks: Mutex<Blocks>,
-    capacity_bytes: usize,
+    env: Env,
+    /// It takes the manifests and the marks.
+    engine: Arc<dyn Engine>,
+    files: Option<CacheFiles>,
+    directory: Mutex<Directory>,
+    /// Writers of versions share it. A manifest is written under the exclusive lock, so no write falls between it and the marks.
+    writing: RwLock<()>,
+    /// False while the directory has nothing that a write could concern. It spares writers the lock.
+    is_in_use: AtomicBool,
+    is_on: bool,
+    blocks_read: Counter,
+    file_bytes: Gauge,
 }
 
-/// The rows of a span at a timestamp. It is cheap to clone.
-#[derive(Clone)]
-pub struct SpanBlock {
-    pub span: Span,
-    /// Shared by the clones, which have the same rows.
-    at: Arc<AtomicU64>,
-    pub keys: Arc<BlockKeys>,
-    pub columns: Vec<CachedColumn>,
-    /// It was much smaller than the limits of a block when it was read.
-    pub is_small: bool,
-}
-
-#[derive(Clone)]
-pub struct CachedColumn {
-    pub source: ColumnSource,
-    pub values: Arc<Column>,
-    last_use: Use,
-}
-
-#[derive(Default)]
-pub struct Lookup {
-    /// The block that contains the start of the span.
-    pub block: Option<SpanBlock>,
-    /// Where the next block starts, if that is within the span.
-    pub next_start: Option<Key>,
-    /// A block ends where the span starts, which is the sign of a long scan.
-    pub follows_block: bool,
-    pub has_free_space: bool,
-}
-
-/// A set of blocks that are disjoint.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Partition {
-    pub range: RangeId,
-    pub kind: PartitionKind,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PartitionKind {
-    Ordinary,
-    /// The own rows of an attached branch. They may or may not include the copies of inherited rows.
-    Branch,
-    /// The base of a branch. `wanted_type` is one of that branch's type OIDs if the rows are translated.
-    Base {
-        at: Timestamp,
-        /// The term and the epoch under which a leader has read the rows.
-        leadership: Option<(u64, Epoch)>,
-        wanted_type: Option<u32>,
-    },
-}
-
-/// The partition of a block and the start of its span.
-type BlockId = (Partition, Key);
-
-#[derive(Default)]
-struct Blocks {
-    /// Each block with its last use. That is later than those of its columns, so it is evicted after them.
-    by_start: BTreeMap<BlockId, (Use, SpanBlock)>,
-    uses: Uses,
-    bytes: usize,
-}
-
-/// A position in the order of eviction.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Use {
-    is_wanted: bool,
-    /// The sequence number of the last use, or 0 until the column is cached.
-    number: u64,
-}
-
-/// The last use of each block and of each column.
-#[derive(Default)]
-struct Uses {
-    in_order: BTreeMap<Use, BlockId>,
-    latest: u64,
-}
-
-impl SpanBlock {
-    pub fn new(span: &Span, at: Timestamp, keys: Arc<BlockKeys>, columns: Vec<CachedColumn>, is_small: bool) -> Self {
-        // The bounds are copied, because they may be slices of a large request.
-        let span = Span::new(Key::from(&span.start[..]), Key::from(&span.end[..]));
-        SpanBlock { span, at: Arc::new(AtomicU64::new(at.0)), keys, columns, is_small }
-    }
-
-    pub fn at(&self) -> Timestamp {
-        Timestamp(self.at.load(Ordering::SeqCst))
-    }
-
-    /// Records that the span has the same rows at `at`.
-    pub fn advance(&self, at: Timestamp) {
-        self.at.fetch_max(at.0, Ordering::SeqCst);
-    }
-
-    pub fn column(&self, source: &ColumnSource) -> Option<&Arc<Column>> {
-        self.columns.iter().find(|column| column.source == *source).map(|column| &column.values)
-    }
-
-    pub fn bytes(&self) -> usize {
-        OVERHEAD_BYTES + self.keys.bytes() + self.columns.iter().map(CachedColumn::bytes).sum::<usize>()
-    }
-}
-
-impl CachedColumn {
-    /// `is_wanted` is false for a column that no scan has requested, and that was only decoded along with others.
-    pub fn new(source: ColumnSource, values: Arc<Column>, is_wanted: bool) -> CachedColumn {
-        CachedColumn { source, values, last_use: Use { is_wanted, number: 0 } }
-    }
-
-    /// The column for a patched block, at the same position in the eviction order as this one.
-    pub fn with_values(&self, values: Arc<Column>) -> CachedColumn {
-        CachedColumn { source: self.source.clone(), values, last_use: self.last_use }
-    }
-
-    fn bytes(&self) -> usize {
-        self.values.bytes() + OVERHEAD_BYTES
-    }
+/// Collects the writes to a span while a block of it is being decoded.
+pub struct Watch<'c> {
+    cache: &'c ColumnCache,
+    id: u64,
+    /// The number of writes before it began.
+    pub writes: u64,
 }
 
 impl ColumnCache {
-    pub fn new(capacity_bytes: usize) -> ColumnCache {
-        ColumnCache { blocks: Mutex::default(), capacity_bytes }
+    /// Takes over the files that the last process has left.
+    pub fn open(env: &Env, engine: Arc<dyn Engine>, files: Option<CacheFiles>) -> storage::Result<ColumnCache> {
+        let (knobs, metrics) = (env.knobs(), env.metrics());
+        let capacity_bytes = if knobs.caches.has(Caching::ColumnCache) { knobs.column_cache_bytes } else { 0 };
+        let (stored, leftovers) = file::recover(&*engine.snapshot())?;
+        let mut directory = Directory::new(Entries::new(capacity_bytes, leftovers));
+        for (block, file, changes) in stored {
+            probe!("column_file_recovered");
+            directory.recover(block, file, changes);
+        }
+        directory.entries.discard_unknown(files.iter().flat_map(CacheFiles::list));
+        let cache = ColumnCache {
+            env: env.clone(),
+            engine,
+            files,
+            directory: Mutex::new(directory),
+            writing: RwLock::default(),
+            is_in_use: AtomicBool::new(true),
+            is_on: capacity_bytes > 0,
+            blocks_read: metrics.counter("column_blocks_read", "Blocks whose cached columns were read from disk"),
+            file_bytes: metrics.gauge("column_file_bytes", "Disk space of the cached columns"),
+        };
+        cache.fit_disk(cache.engine.free_space())?;
+        Ok(cache)
     }
 
     pub fn is_on(&self) -> bool {
-        self.capacity_bytes > 0
+        self.is_on
     }
 
-    /// Finds the block with which a scan of `span` begins. Its `wanted` columns count as used.
-    pub fn get(&self, partition: Partition, span: &Span, wanted: &[ColumnSource]) -> Lookup {
-        let id = (partition, span.start.clone());
-        let Blocks { by_start, uses, bytes } = &mut *self.blocks.lock();
-        let mut found = None;
-        if let Some(((own, _), (last_use, block))) = by_start.range_mut::<BlockId, _>(..=&id).next_back()
-            && *own == partition
-            && span.start < block.span.end
-        {
-            let used = block.columns.iter_mut().filter(|column| wanted.contains(&column.source));
-            used.for_each(|column| uses.renew(&mut column.last_use));
-            uses.renew(last_use);
-            found = Some(block.clone());
-        }
-        let previous = by_start.range::<BlockId, _>(..&id).next_back();
-        let follows_block =
-            previous.is_some_and(|((own, _), (_, block))| *own == partition && block.span.end == span.start);
-        let mut starts = by_start.range(id..(partition, span.end.clone())).map(|((_, start), _)| start);
-        let next_start = starts.find(|start| **start > span.start).cloned();
-        Lookup { block: found, next_start, follows_block, has_free_space: *bytes < self.capacity_bytes / 4 * 3 }
+    /// Sets the quota of the files by the state of the disk, and deletes those that are obsolete or beyond it. It may block.
+    pub fn fit_disk(&self, disk: Option<FreeSpace>) -> storage::Result<()> {
+        let knobs = self.env.knobs();
+        let limit = knobs.column_file_bytes.unwrap_or(disk.map_or(u64::MAX, |disk| disk.total_bytes / DISK_DIVISOR));
+        let spared = knobs.disk_reserve.get().saturating_mul(RESERVES_SPARED);
+        self.change(|directory| {
+            let used = directory.entries.file_bytes();
+            let share = disk.map_or(u64::MAX, |disk| disk.free_bytes.saturating_add(used).saturating_sub(spared) / 2);
+            directory.set_quota(if self.files.is_some() { limit.min(share) } else { 0 });
+        })?;
+        self.delete_obsolete_files();
+        Ok(())
     }
 
-    /// Keeps a block in place of those that overlap it. Its columns are new, or come from a block of the same span.
-    pub fn insert(&self, partition: Partition, mut block: SpanBlock) {
-        let (id, bytes) = ((partition, block.span.start.clone()), block.bytes());
-        let blocks = &mut *self.blocks.lock();
-        blocks.remove_overlapping(partition, &block.span);
-        for CachedColumn { last_use, .. } in &mut block.columns {
-            if last_use.number == 0 {
-                *last_use = blocks.uses.add(id.clone(), last_use.is_wanted);
-            } else {
-                let other = blocks.uses.in_order.insert(*last_use, id.clone());
-                assert!(other.is_none(), "a use belongs to one span");
+    /// Finds the block with which a scan of `span` at `at` begins. Its `wanted` columns count as used.
+    pub fn get(&self, partition: Partition, span: &Span, at: Timestamp, wanted: &[ColumnSource]) -> Lookup {
+        self.directory.lock().get(partition, span, at, wanted, self.env.now())
+    }
+
+    /// True if a scan of `span` probably begins without reading rows.
+    pub fn has_block_at(&self, span: &Span) -> bool {
+        self.is_on && self.directory.lock().entries.stored_at(&span.start).is_some_and(|it| !it.changes.are_lost())
+    }
+
+    /// The block of a file, with these of its parts. `None` if the file is gone or damaged, and is then forgotten.
+    pub fn load(&self, found: &Found, parts: Parts<'_>) -> storage::Result<Option<SpanBlock>> {
+        let (Some(files), Some((file, _))) = (&self.files, &found.file) else { return Ok(None) };
+        match file.load(files, &found.block, parts) {
+            Ok(block) if !buggify!(&self.env, "column_file_is_damaged", 0.02) => {
+                probe!("column_file_read");
+                self.blocks_read.inc();
+                return Ok(Some(block));
             }
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "a file of the column cache cannot be read, and is built again");
+            }
+            _ => {}
         }
-        let last_use = blocks.uses.add(id.clone(), true);
-        blocks.by_start.insert(id, (last_use, block));
-        blocks.bytes += bytes;
-        while blocks.bytes > self.capacity_bytes {
-            blocks.evict_oldest();
+        self.change(|directory| directory.remove_file(&found.block.span.start, file.id)).map(|()| None)
+    }
+
+    /// Must precede the view of the engine from which a new block of `span` is decoded.
+    pub fn watch(&self, span: &Span) -> Watch<'_> {
+        let mut directory = self.directory.lock();
+        let (id, writes) = directory.watch(span);
+        self.is_in_use.store(true, Relaxed);
+        // With the fence of a writer: either that notes its versions, or the reader's view has them.
+        fence(SeqCst);
+        Watch { cache: self, id, writes }
+    }
+
+    /// Keeps a new block in place of those that overlap it, and returns the id of its entry. `newer` is as in [`mvcc::Skipped`].
+    pub fn insert(
+        &self,
+        partition: Partition,
+        watch: &Watch<'_>,
+        block: &SpanBlock,
+        newer: &[(Key, Timestamp)],
+    ) -> storage::Result<Option<u64>> {
+        if newer.len() >= NEWER_KEYS_MAX {
+            return Ok(None);
         }
+        self.change(|directory| directory.insert(partition, watch.id, block.clone(), newer))
+    }
+
+    /// Keeps a later state of the block of an entry.
+    pub fn update(&self, partition: Partition, entry: u64, block: &SpanBlock) -> storage::Result<()> {
+        self.change(|directory| directory.update(partition, entry, block.clone()))
+    }
+
+    /// Writes the block of an entry to a new file, if there is space. The block must have its keys.
+    pub fn write_file(&self, entry: u64, block: &SpanBlock) -> storage::Result<()> {
+        let Some(files) = self.files.as_ref().filter(|_| BlockFile::can_hold(block)) else { return Ok(()) };
+        if !self.change(|directory| directory.make_room(block, self.env.now()))? {
+            return Ok(());
+        }
+        match BlockFile::write(files, self.env.random_u64(), block) {
+            Ok(file) => {
+                let _no_writer = self.writing.write();
+                self.change(|directory| directory.set_file(entry, block, file, self.env.now()))?;
+            }
+            Err(error) => tracing::debug!(%error, "a file of the column cache cannot be written"),
+        }
+        self.delete_obsolete_files();
+        Ok(())
     }
 
     pub fn check_invariants(&self) {
-        let Blocks { by_start, uses, bytes } = &*self.blocks.lock();
-        for (((partition, _), (_, block)), (next_partition, next_start)) in by_start.iter().zip(by_start.keys().skip(1))
-        {
-            assert!(
-                partition != next_partition || block.span.end <= *next_start,
-                "the blocks of a partition are disjoint"
-            );
+        self.directory.lock().entries.check_invariants();
+    }
+
+    /// The engine gets the manifests and marks of a change under the lock, and so before any version that comes later.
+    fn change<T>(&self, change: impl FnOnce(&mut Directory) -> T) -> storage::Result<T> {
+        let mut directory = self.directory.lock();
+        let result = change(&mut directory);
+        if !directory.entries.records.batch.is_empty() {
+            self.engine.write(&std::mem::take(&mut directory.entries.records.batch), Durability::Unlogged)?;
         }
-        for (last_use, block) in by_start.values() {
-            assert!(block.columns.iter().all(|column| column.last_use < *last_use), "a block outlives its columns");
-        }
-        let blocks = || by_start.values().map(|(_, block)| block);
-        let parts: usize = blocks().map(|block| 1 + block.columns.len()).sum();
-        assert_eq!(uses.in_order.len(), parts, "everything can be evicted");
-        assert_eq!(*bytes, blocks().map(SpanBlock::bytes).sum::<usize>());
+        self.is_in_use.store(!directory.is_empty(), Release);
+        Ok(result)
+    }
+
+    fn note_write(&self, note: impl FnOnce(&mut Directory)) -> storage::Result<()> {
+        fence(SeqCst);
+        if self.is_in_use.load(Acquire) { self.change(note) } else { Ok(()) }
+    }
+
+    fn delete_obsolete_files(&self) {
+        let obsolete = {
+            let entries = &mut self.directory.lock().entries;
+            self.file_bytes.set(entries.file_bytes() as i64);
+            std::mem::take(&mut entries.records.obsolete_files)
+        };
+        self.files.iter().for_each(|files| obsolete.iter().for_each(|id| files.remove(*id)));
     }
 }
 
-impl Uses {
-    fn add(&mut self, id: BlockId, is_wanted: bool) -> Use {
-        self.latest += 1;
-        let new = Use { is_wanted, number: self.latest };
-        self.in_order.insert(new, id);
-        new
-    }
-
-    fn renew(&mut self, last_use: &mut Use) {
-        let id = self.in_order.remove(last_use).expect("every last use is recorded");
-        *last_use = self.add(id, true);
-    }
-}
-
-impl Blocks {
-    fn remove_overlapping(&mut self, partition: Partition, span: &Span) {
-        let below_end = self.by_start.range(..(partition, span.end.clone())).rev();
-        let overlapping =
-            below_end.take_while(|((own, _), (_, block))| *own == partition && block.span.end > span.start);
-        for id in overlapping.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
-            self.remove(&id);
+impl WriteObserver for ColumnCache {
+    fn write(&self, engine: &dyn Engine, batch: &Batch, durability: Durability) -> storage::Result<()> {
+        let versions = || batch.operations().iter().filter(|operation| operation.family() == Family::Data);
+        if !self.is_on || versions().next().is_none() {
+            return engine.write(batch, durability);
         }
-    }
-
-    fn remove(&mut self, id: &BlockId) {
-        let Some((last_use, block)) = self.by_start.remove(id) else { return };
-        self.bytes -= block.bytes();
-        for last_use in block.columns.iter().map(|column| column.last_use).chain([last_use]) {
-            self.uses.in_order.remove(&last_use);
-        }
-    }
-
-    fn evict_oldest(&mut self) {
-        let (oldest, id) = self.uses.in_order.pop_first().expect("the cache is not empty");
-        let (_, block) = self.by_start.get_mut(&id).expect("only cached blocks have uses");
-        match block.columns.iter().position(|column| column.last_use == oldest) {
-            Some(position) => self.bytes -= block.columns.swap_remove(position).bytes(),
-            None => self.remove(&id),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const RANGE: Partition = Partition { range: RangeId(1), kind: PartitionKind::Ordinary };
-
-    fn insert(cache: &ColumnCache, start: &str, end: &str, at: u64, columns: Vec<CachedColumn>) {
-        let span = Span::new(start.into(), end.into());
-        cache.insert(RANGE, SpanBlock::new(&span, Timestamp(at), Arc::default(), columns, false));
-        cache.check_invariants();
-    }
-
-    fn get(cache: &ColumnCache, start: &str) -> Option<SpanBlock> {
-        cache.get(RANGE, &Span::new(start.into(), "z".into()), &[]).block
-    }
-
-    fn column(is_wanted: bool) -> CachedColumn {
-        let values = columnar::Block::of_rows(1, std::iter::empty()).unwrap().columns.remove(0);
-        CachedColumn::new(ColumnSource::default(), values, is_wanted)
-    }
-
-    #[test]
-    fn blocks_are_replaced_by_overlapping_ones_and_evicted_by_age() {
-        let cache = ColumnCache::new(3 * OVERHEAD_BYTES);
-        let (add, at) =
-            (|start, end, at| insert(&cache, start, end, at, Vec::new()), |key| Some(get(&cache, key)?.at().0));
-        add("a", "c", 1);
-        add("c", "e", 2);
-        add("e", "g", 3);
-        assert_eq!(["a", "b", "g"].map(at), [Some(1), Some(1), None]);
-        add("g", "i", 4);
-        assert_eq!(["a", "c"].map(at), [Some(1), None]);
-        add("f", "h", 5);
-        assert_eq!(["e", "f", "h"].map(at), [None, Some(5), None]);
-    }
-
-    #[test]
-    fn a_column_that_no_scan_has_wanted_is_evicted_first() {
-        let cache = ColumnCache::new(2 * OVERHEAD_BYTES + column(true).bytes());
-        insert(&cache, "a", "b", 1, vec![column(true)]);
-        insert(&cache, "b", "c", 1, vec![column(false)]);
-        assert_eq!(["a", "b"].map(|key| get(&cache, key).unwrap().columns.len()), [1, 0]);
-    }
-
-    #[test]
-    fn threads_may_put_back_blocks_that_were_replaced_meanwhile() {
-        let cache = ColumnCache::new(8 * OVERHEAD_BYTES);
-        let read = || {
-            for step in 0..2_000_u64 {
-                let (start, end) = if step.is_multiple_of(7) { ("b", "d") } else { ("a", "c") };
-                match get(&cache, start).filter(|block| block.span.start == Key::from(start)) {
-                    Some(block) => cache.insert(RANGE, block),
-                    None => insert(&cache, start, end, step, vec![column(true), column(false)]),
+        assert_eq!(durability, Durability::Unlogged, "no version may outlive the marks before it");
+        let note = |directory: &mut Directory| {
+            for operation in versions() {
+                match operation {
+                    Operation::Put { key, .. } | Operation::Delete { key, .. } => directory.note(key),
+                    Operation::DeleteRange { start, end, .. } => directory.note_cleared(start, end),
                 }
-                cache.check_invariants();
             }
         };
-        std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(read))));
+        // The first pass writes the marks. The second one tells readers that the engine has the versions.
+        let _shared = self.writing.read();
+        self.note_write(note)?;
+        engine.write(batch, durability)?;
+        self.note_write(note)
+    }
+
+    fn ingest(&self, engine: &dyn Engine, sorted: &SortedBatch) -> storage::Result<()> {
+        engine.ingest(sorted)?;
+        let Some((first, last)) = sorted.bounds() else { return Ok(()) };
+        self.note_write(|directory| {
+            if directory.concerns(first, &storage::after_entries(last)) {
+                sorted.entries().iter().for_each(|(key, _)| directory.note(key));
+            }
+        })
+    }
+}
+
+impl Drop for Watch<'_> {
+    fn drop(&mut self) {
+        self.cache.directory.lock().unwatch(self.id);
     }
 }

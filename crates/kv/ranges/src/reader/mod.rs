@@ -5,52 +5,45 @@
 
 pub mod column_cache;
 mod read_ahead;
-mod tracked_indexes;
 
 use std::sync::Arc;
 
 use env::{Caching, Env};
-use storage::{CachedEngine, Engine, Latest};
+use storage::{CachedEngine, Engine, Latest, ObservedEngine};
 use tokio::sync::Semaphore;
 
 use self::column_cache::ColumnCache;
-use self::tracked_indexes::TrackedIndexes;
 
 /// The most threads that load rows for requests. A disk gains nothing from more, and flushes need threads too.
 const PREFETCHES_MAX: usize = 128;
 
-/// The fraction of the column cache's memory that is set aside for the keys of changed rows.
-const CHANGES_DIVISOR: usize = 8;
-
 pub struct RangeReader {
     env: Env,
     engine: Arc<dyn Engine>,
-    /// The same engine, if it has the span cache or the row cache.
+    /// The engine below the column cache, if it has the span cache or the row cache.
     cached: Option<Arc<CachedEngine>>,
-    pub columns: ColumnCache,
-    pub tracked: TrackedIndexes,
+    pub columns: Arc<ColumnCache>,
     /// By priority, so that no request waits for the permit of a less important one.
     prefetches: [Arc<Semaphore>; 2],
 }
 
 impl RangeReader {
-    pub fn new(env: &Env, mut engine: Arc<dyn Engine>, cache_bytes: usize) -> RangeReader {
+    pub fn new(env: &Env, mut engine: Arc<dyn Engine>, cache_bytes: usize) -> storage::Result<RangeReader> {
         let (knobs, mut cached) = (env.knobs(), None);
+        let columns = Arc::new(ColumnCache::open(env, engine.clone(), engine.cache_files())?);
         if cache_bytes > 0 {
             let wrapper = CachedEngine::new(engine, cache_bytes / 2, cache_bytes / 16);
             let wrapper = Arc::new(wrapper.with_switches(knobs.caches).with_checks(knobs.checks_invariants));
             cached = Some(wrapper.clone());
             engine = wrapper;
         }
-        let column_bytes = if knobs.caches.has(Caching::ColumnCache) { knobs.column_cache_bytes } else { 0 };
-        RangeReader {
+        Ok(RangeReader {
             env: env.clone(),
-            engine,
+            engine: Arc::new(ObservedEngine { engine, observer: columns.clone() }),
             cached,
-            columns: ColumnCache::new(column_bytes - column_bytes / CHANGES_DIVISOR),
-            tracked: TrackedIndexes::new(column_bytes / CHANGES_DIVISOR),
+            columns,
             prefetches: [PREFETCHES_MAX, PREFETCHES_MAX / 4].map(|count| Arc::new(Semaphore::new(count))),
-        }
+        })
     }
 
     /// The engine for all writes of rows, which keeps the caches current.

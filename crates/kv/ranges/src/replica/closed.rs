@@ -25,6 +25,8 @@ pub struct ClosedPast {
     known: Mutex<Closed>,
     /// Held while the leader is being asked. The value is the earliest time for the next request.
     pub asking: tokio::sync::Mutex<Mono>,
+    /// Until then, readers of fenced spans do not wait for this replica to catch up.
+    pub lagging_until: Mutex<Mono>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

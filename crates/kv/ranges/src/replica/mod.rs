@@ -1,6 +1,5 @@
 //! The in-memory state of one replica, shared between the request tasks and the log loop.
 
-pub mod changed_keys;
 pub mod checksums;
 pub mod closed;
 pub mod empty_spans;
@@ -180,7 +179,7 @@ impl Replica {
     }
 
     pub fn applied(&self) -> u64 {
-        self.applied.load(Ordering::Relaxed)
+        self.applied.load(Ordering::Acquire)
     }
 
     /// False while the replica waits for its first snapshot, or installs one.
@@ -285,7 +284,7 @@ impl Replica {
     }
 
     pub(crate) fn set_applied(&self, applied: &Applied) {
-        self.applied.store(applied.index, Ordering::Relaxed);
+        self.applied.store(applied.index, Ordering::Release);
         self.bytes.store(applied.bytes, Ordering::Relaxed);
         self.versions.store(applied.versions, Ordering::Relaxed);
         self.stale_flag.set();

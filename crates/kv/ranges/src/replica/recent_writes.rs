@@ -5,19 +5,14 @@
 //! mark, since a version above that timestamp is applied after it was fetched. Evicted versions, long keys and sorted runs widen
 //! the gap of their index, so a busy table leaves the list useful for the other tables of the range.
 //!
-//! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41). It passes
-//! the versions of indexes with cached columns on to their [`ChangedKeys`], which reach back further.
+//! While a change stream follows the range, the list also keeps the versions that the stream has not read yet (rule 41).
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Weak};
+use std::collections::VecDeque;
 
-use env::Budget;
 use env::sync::RwLock;
 use keyspace::{Block, Key, Span, TRACKED_KEY_BYTES_MAX, Timestamp, compare_keys, index_prefix};
 use mvcc::VersionHead;
 use smallvec::SmallVec;
-
-use super::changed_keys::ChangedKeys;
 
 /// A refresh compares each of its spans with up to this many keys.
 const CAPACITY: usize = 1024;
@@ -27,9 +22,6 @@ const VISITED_MAX: usize = 256;
 
 /// Beyond this many gaps, the oldest is dropped and raises the horizon.
 const GAPS_MAX: usize = 16;
-
-/// A list of changed keys starts with this many versions, which may be above the timestamp of the scan that asks for it.
-const SEEDS_MAX: usize = 256;
 
 /// A stream that is more versions behind than this has to scan the range.
 const FOLLOWED_CAPACITY: usize = 1 << 16;
@@ -50,20 +42,6 @@ struct State {
     is_complete: bool,
     gaps: Vec<Gap>,
     streams: Vec<Stream>,
-    /// By the prefix of the index.
-    tracked: BTreeMap<Key, Tracked>,
-}
-
-/// A list that receives the versions of an index, and is lost when it no longer does.
-#[derive(Debug)]
-struct Tracked(Weak<ChangedKeys>);
-
-impl Drop for Tracked {
-    fn drop(&mut self) {
-        if let Some(list) = self.0.upgrade() {
-            list.lose();
-        }
-    }
 }
 
 /// The keys from `first` to `last`, whose versions up to `at` may be missing.
@@ -100,18 +78,6 @@ impl State {
         let is_known = self.is_complete && from >= self.horizon.max(beyond_limit.unwrap_or_default());
         let candidates = self.writes.iter().rev().take_while(move |write| write.highest > from);
         is_known.then_some(candidates.filter(move |write| write.head.at > from))
-    }
-
-    fn list_of(&self, index: &[u8]) -> Option<Arc<ChangedKeys>> {
-        self.tracked.get(index)?.0.upgrade()
-    }
-
-    /// Passes versions of one index on to its list, if it has one.
-    fn forward<'k>(&mut self, index: &[u8], keys: impl IntoIterator<Item = &'k [u8]>, at: Timestamp) {
-        let Some(tracked) = self.tracked.get(index) else { return };
-        if !tracked.0.upgrade().is_some_and(|list| list.note(keys, at)) {
-            self.tracked.remove(index);
-        }
     }
 
     fn add_gap(&mut self, first: &[u8], last: &[u8], at: Timestamp) {
@@ -170,47 +136,12 @@ impl RecentWrites {
             state.evict(CAPACITY - 1, head.at);
             state.writes.push_back(Write { key: SmallVec::from_slice(key), head, highest });
         }
-        if !state.tracked.is_empty() {
-            state.forward(index_prefix(key).unwrap_or_default(), [key], head.at);
-        }
     }
 
     /// Records a sorted run of versions.
     pub fn note_run(&self, rows: &Block, at: Timestamp) {
-        let (state, span, entries) = (&mut *self.0.write(), rows.span(), rows.entries());
-        state.add_gap(&span.start, &span.end, at);
-        let mut next = 0;
-        while next < entries.len() && !state.tracked.is_empty() {
-            let index = index_prefix(entries.key(next));
-            let end = index.map_or(next + 1, |index| entries.count_below(&Key::from(index).prefix_end()));
-            state.forward(index.unwrap_or_default(), (next..end).map(|position| entries.key(position)), at);
-            next = end;
-        }
-    }
-
-    /// The list of the changed keys of an index, if one is being kept.
-    pub fn tracked(&self, index: &[u8]) -> Option<Arc<ChangedKeys>> {
-        self.0.read().list_of(index)
-    }
-
-    /// Keeps such a list for as long as the result lives. `None` unless this replica leads.
-    pub fn track(&self, index: &[u8], budget: &Budget) -> Option<Arc<ChangedKeys>> {
-        let state = &mut *self.0.write();
-        let known = state.list_of(index);
-        if known.is_some() || !state.is_complete {
-            return known;
-        }
-        let (start, end) = (Key::from(index), Key::from(index).prefix_end());
-        let gaps = state.gaps.iter().filter(|gap| start <= gap.last && gap.first < end).map(|gap| gap.at);
-        let writes = || state.writes.iter().rev().filter(|write| write.key.starts_with(index));
-        let older = writes().skip(SEEDS_MAX).map(|write| write.head.at);
-        let list = Arc::new(ChangedKeys::new(gaps.chain(older).fold(state.horizon, Timestamp::max), budget));
-        if list.is_lost() || !writes().take(SEEDS_MAX).all(|write| list.note([&write.key[..]], write.head.at)) {
-            return None;
-        }
-        state.tracked.retain(|_, tracked| tracked.0.strong_count() > 0);
-        state.tracked.insert(start, Tracked(Arc::downgrade(&list)));
-        Some(list)
+        let span = rows.span();
+        self.0.write().add_gap(&span.start, &span.end, at);
     }
 
     /// Starts to serve lookups. All versions that were not recorded must be at or below `horizon`.
@@ -223,7 +154,6 @@ impl RecentWrites {
     pub fn raise_horizon(&self, horizon: Timestamp) {
         let state = &mut *self.0.write();
         state.horizon = state.horizon.max(horizon);
-        state.tracked.clear();
     }
 
     /// Frees the memory by evicting everything.
@@ -333,27 +263,6 @@ mod tests {
 
     fn run(keys: &[&str]) -> Block {
         Block::of_monotonic_keys(keys.iter().map(|key| Key::from(*key)).collect::<Vec<_>>().iter()).unwrap()
-    }
-
-    #[test]
-    fn a_tracked_index_gets_all_its_versions_until_some_may_be_missed() {
-        let (index, budget) = (b"\x01t\x01i", Budget::new(1 << 20));
-        let ends: [fn(&RecentWrites); 2] = [RecentWrites::clear, |recent| recent.raise_horizon(Timestamp(50))];
-        for end in ends {
-            let recent = RecentWrites::default();
-            assert!(recent.track(index, &budget).is_none(), "it does not lead");
-            recent.begin(Timestamp(10));
-            recent.note_run(&run(&["\x01t\x01ia"]), Timestamp(15));
-            note(&recent, "\x01t\x01ib", 20);
-            let list = recent.track(index, &budget).unwrap();
-            recent.note_run(&run(&["\x01t\x01hx", "\x01t\x01ic", "\x01t\x01jx"]), Timestamp(30));
-            recent.collapse();
-            note(&recent, "\x01t\x01id", 40);
-            let count = |after| list.changed_in(&Span::all(), Timestamp(after), 9).map(|keys| keys.len());
-            assert_eq!([14, 15, 20, 30, 40].map(count), [None, Some(3), Some(2), Some(1), Some(0)]);
-            end(&recent);
-            assert_eq!(count(40), None);
-        }
     }
 
     #[test]

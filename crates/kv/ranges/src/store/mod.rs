@@ -477,6 +477,21 @@ impl LocalRanges for Store {
         local::scan_blocks(&self.shared, range, epoch, scan, page.downcast_mut()?)
     }
 
+    fn catch_up(&self, range: RangeId, index: u64) -> BoxFuture<'_, bool> {
+        Box::pin(local::catch_up(&self.shared, range, index))
+    }
+
+    fn scan_fenced(
+        &self,
+        range: RangeId,
+        epoch: Epoch,
+        index: u64,
+        scan: LocalScan<'_>,
+        page: &mut dyn Any,
+    ) -> Option<LocalPage> {
+        local::scan_fenced(&self.shared, range, epoch, index, scan, page.downcast_mut()?)
+    }
+
     fn get_many(&self, range: RangeId, epoch: Epoch, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {
         local::get_many(&self.shared, range, epoch, gets, visit)
     }

@@ -40,8 +40,13 @@ pub async fn track_free_space(shared: Weak<Shared>) {
         let Some(env) = shared.upgrade().map(|shared| shared.env.clone()) else { return };
         env.sleep(pause).await;
         let Some(shared) = shared.upgrade() else { return };
-        let (engine, reserve) = (shared.engine.clone(), env.knobs().disk_reserve.get());
-        let measure = move || Some((engine.free_space()?, memtable_and_file_bytes(&*engine)));
+        let (engine, columns) = (shared.engine.clone(), shared.reader.columns.clone());
+        let reserve = env.knobs().disk_reserve.get();
+        let measure = move || {
+            let disk_space = engine.free_space()?;
+            let _the_log_loop_notices_a_failed_engine = columns.fit_disk(Some(disk_space));
+            Some((disk_space, memtable_and_file_bytes(&*engine)))
+        };
         let Some((disk_space, (memtables, files))) = env.blocking(measure).await else { return };
         // Even empty memtables take megabytes, for their Bloom filters.
         empty_memtables = empty_memtables.min(memtables);

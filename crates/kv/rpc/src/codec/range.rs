@@ -42,6 +42,7 @@ wire_enum!(RangeBody {
     27 => ResolveLater(request),
     28 => LatestGet { key },
     29 => IntendDeletes { txn, keys },
+    30 => Fence { span, at, txn },
 });
 wire_enum!(RangeReply {
     1 => Read(reply),

@@ -10,7 +10,7 @@ use env::sync::Mutex;
 use super::files::MemoryDirectory;
 use crate::log::{LogOptions, Position, Recovered, SegmentedLog};
 use crate::log_store::copy_log;
-use crate::{Batch, Error, Family, FreeSpace, LogChange, Operation, Result};
+use crate::{Batch, CacheFiles, Error, Family, FreeSpace, LogChange, Operation, Result};
 
 /// The entries of all families, indexed by [`family_index`].
 pub(super) type Entries = [BTreeMap<Bytes, Bytes>; Family::ALL.len()];
@@ -26,6 +26,7 @@ const LOG_OPTIONS: LogOptions = LogOptions { segment_bytes: 8 << 10, padding_byt
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
     state: Arc<Mutex<DiskState>>,
+    pub cache_files: CacheFiles,
 }
 
 /// Scheduled faults. The call that counts one down to zero fails, and the engine is dead from then on.
@@ -114,7 +115,10 @@ impl MemoryDisk {
     pub fn fork(&self) -> MemoryDisk {
         let state = self.state.lock();
         let (files, base, tail) = (state.files.fork(), state.base.clone(), state.tail.clone());
-        MemoryDisk { state: Arc::new(Mutex::new(DiskState { files, base, tail, ..DiskState::default() })) }
+        MemoryDisk {
+            state: Arc::new(Mutex::new(DiskState { files, base, tail, ..DiskState::default() })),
+            cache_files: CacheFiles::default(),
+        }
     }
 
     /// The changes to the raft logs that the single observer has not seen. That is everything at the first call and

@@ -11,8 +11,8 @@ use super::disk::{MemoryDisk, Origin};
 use super::versioned::Versioned;
 use crate::log::SegmentedLog;
 use crate::{
-    Batch, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Pressure, Result,
-    SUFFIX_LEN, Snapshot, SortedBatch, Stats,
+    Batch, CacheFiles, Durability, Engine, Error, Family, FreeSpace, Iter, LogEntry, LogState, LogStore, Pressure,
+    Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 /// An engine on a [`MemoryDisk`]. Opening the disk again invalidates it, so only one works at a time.
@@ -53,6 +53,10 @@ impl Engine for MemoryEngine {
     fn snapshot(&self) -> Box<dyn Snapshot> {
         let sequence = self.inner.live.write().open_snapshot();
         Box::new(MemorySnapshot { inner: self.inner.clone(), sequence })
+    }
+
+    fn cache_files(&self) -> Option<CacheFiles> {
+        Some(self.inner.disk.cache_files.clone())
     }
 
     fn logs(&self) -> &dyn LogStore {

@@ -5,6 +5,7 @@
 //!   DIR/STORE    format, cluster and node, as text, with a checksum
 //!   DIR/KEYS     the data keys of an encrypted store
 //!   DIR/data/    RocksDB's files, and in log/ the segments of the raft logs
+//!   DIR/columns/ the files of the column cache, which may be deleted at any time
 //! ```
 //!
 //! A directory belongs to one node id. An empty one becomes a new node. A non-empty one without `STORE` is not ours,
@@ -18,7 +19,7 @@ use std::sync::Arc;
 
 use super::poison::io_failed;
 use crate::encryption::{Keyring, StoreKeys};
-use crate::{DiskUsage, Error, FreeSpace, Result};
+use crate::{CacheFiles, DiskUsage, Error, FreeSpace, Result};
 
 const TITLE: &str = "cairn store";
 
@@ -192,6 +193,10 @@ impl StoreDirectory {
 
     pub(super) fn log(&self) -> PathBuf {
         self.data().join("log")
+    }
+
+    pub(super) fn cache_files(&self) -> CacheFiles {
+        CacheFiles::in_directory(self.path.join("columns"), self.keyring())
     }
 
     pub(super) fn has_data(&self) -> bool {

@@ -26,8 +26,8 @@ use super::snapshot::RocksSnapshot;
 use crate::error::WHAT_TO_DO;
 use crate::log::{Position, SegmentedLog};
 use crate::{
-    Batch, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore, Operation, Pressure,
-    Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
+    Batch, CacheFiles, DiskUsage, Durability, Engine, Error, Family, FreeSpace, LogEntry, LogState, LogStore,
+    Operation, Pressure, Result, SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
 
 /// A handle; clones share the database, which closes with the last of them and their snapshots.
@@ -105,6 +105,10 @@ impl Engine for RocksEngine {
         let _fails_the_reads_of_the_snapshot = self.inner.drain();
         disable_perf_counters();
         Box::new(RocksSnapshot::new(self.inner.clone()))
+    }
+
+    fn cache_files(&self) -> Option<CacheFiles> {
+        Some(self.inner.directory.lock().cache_files())
     }
 
     fn logs(&self) -> &dyn LogStore {

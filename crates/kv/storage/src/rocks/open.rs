@@ -81,6 +81,8 @@ fn prepare_encryption(directory: &StoreDirectory) -> Result<()> {
     let failed = |error: std::io::Error| io_failed(&data, &error);
     clear_torn_headers(&data, &keyring).map_err(failed)?;
     if directory.format() == Format::Encrypting {
+        let cached = directory.cache_files();
+        cached.list().into_iter().for_each(|id| cached.remove(id));
         encrypt_all(&data, &keyring).map_err(failed)?;
     }
     Ok(())

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::{FastPath, FastPaths};
 use keyspace::cluster_version::V9;
-use keyspace::{Epoch, Key, RangeId};
+use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
 use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
@@ -44,7 +44,50 @@ impl LocalLeader<'_> {
     }
 }
 
+/// A span that the leader has fenced, so that this node's replica can read it (protocol.md, rule 67).
+pub(crate) struct FencedSpan {
+    pub span: Span,
+    pub at: Timestamp,
+    range: RangeId,
+    epoch: Epoch,
+    index: u64,
+}
+
 impl Router {
+    /// Has the leader fence the part of `span` that one range has, and waits for this node's replica. `None` if there is none, or
+    /// it lags, or the leader refuses.
+    pub async fn fence(&self, span: &Span, at: Timestamp, txn: Option<TxnId>) -> Option<FencedSpan> {
+        let (ranges, mut backoff) = (self.local.as_deref().filter(|_| self.cluster_version() >= V9)?, Backoff::new());
+        loop {
+            let (route, span) = self.route_scan(span, false, &mut backoff).await.ok()?;
+            let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
+            if self.may_inherit(&span.start) || route.descriptor.replicas.iter().all(|it| it.node != self.node) {
+                return None;
+            }
+            let request = || RangeBody::Fence { span: span.clone(), at, txn };
+            match self.send(&route, &mut backoff, request).await.ok()? {
+                Sent::Reply(RangeReply::Closed { index, .. }) => {
+                    return ranges.catch_up(range, index).await.then_some(FencedSpan { span, at, range, epoch, index });
+                }
+                Sent::Reply(_) => return None,
+                Sent::Rerouted => {}
+            }
+        }
+    }
+
+    pub fn scan_fenced(&self, fenced: &FencedSpan, scan: LocalScan<'_>, page: &mut dyn Any) -> Option<LocalPage> {
+        assert!(fenced.span.contains_span(&scan.scan.span) && fenced.at == scan.at, "the read is within its fence");
+        self.local.as_deref()?.scan_fenced(fenced.range, fenced.epoch, fenced.index, scan, page)
+    }
+
+    /// The nodes that can run [`Router::fence`] for `key`, according to the range cache, in ascending order.
+    pub fn replicas_of(&self, key: &Key) -> Vec<NodeId> {
+        let route = self.cached(key).filter(|_| self.cluster_version() >= V9 && !self.may_inherit(key));
+        let mut nodes = Vec::from_iter(route.iter().flat_map(|route| &route.descriptor.replicas).map(|it| it.node));
+        nodes.sort_unstable();
+        nodes
+    }
+
     /// `None` unless this node leads the range of `key`, and the key has no base.
     pub fn local_leader(&self, key: &Key) -> Option<LocalLeader<'_>> {
         let ranges = self.local.as_deref().filter(|_| !self.may_inherit(key))?;

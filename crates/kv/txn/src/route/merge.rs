@@ -80,6 +80,7 @@ fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
         | RangeBody::Ingest(_)
         | RangeBody::Sequence(_)
         | RangeBody::Close(_)
+        | RangeBody::Fence { .. }
         | RangeBody::Admin(_) => false,
     }
 }

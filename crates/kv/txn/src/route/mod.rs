@@ -39,7 +39,7 @@ use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, Ra
 use rpc::{KvError, KvResult, Network, Request, Response};
 use smallvec::SmallVec;
 
-pub(crate) use self::local::LocalLeader;
+pub(crate) use self::local::{FencedSpan, LocalLeader};
 use crate::TxnResult;
 use crate::hull::hull;
 use crate::metrics::Metrics;

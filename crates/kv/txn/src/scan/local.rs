@@ -1,4 +1,4 @@
-//! Pages that a leader on this node shows to the caller, instead of copying them into a response.
+//! Pages that a replica on this node shows to the caller, instead of copying them into a response.
 
 use std::any::Any;
 
@@ -24,7 +24,25 @@ impl Scan {
     pub fn take_blocks(&mut self, page: &mut dyn Any) -> TxnResult<bool> {
         assert!(self.spec.lock.is_none() && self.spec.rows_max == 0 && !self.spec.untracked, "blocks serve bulk reads");
         let Some((left, at)) = self.due_read() else { return Ok(false) };
-        self.read_locally(left.clone(), at, |leader, scan| leader.scan_blocks(scan, page))
+        let Some(fenced) = self.fenced.as_deref().filter(|it| it.at == at && it.span.contains(&left.start)) else {
+            return self.read_locally(left.clone(), at, |leader, scan| leader.scan_blocks(scan, page));
+        };
+        let (left, scan) = (left.clone(), self.local_op(left.intersection(&fenced.span)));
+        let local = LocalScan { scan: &scan, at, txn: self.core.reader() };
+        let read = self.core.client.router.scan_fenced(fenced, local, page);
+        read.map_or(Ok(false), |page| self.take_local(page, left, scan.span))
+    }
+
+    /// Lets [`Scan::take_blocks`] read from this node's replica of the next range, also if that is a follower. Returns false if
+    /// the rows must come from the leader.
+    pub async fn fence(&mut self) -> bool {
+        let (core, command) = (&*self.core, self.snapshot.get().command);
+        let Some((left, at)) = self.due_read().filter(|_| !self.spec.reverse) else { return false };
+        if core.state.lock().buffer.may_show(left, command) {
+            return false;
+        }
+        self.fenced = core.client.router.fence(left, at, core.reader()).await.map(Box::new);
+        self.fenced.is_some()
     }
 
     fn read_locally(
@@ -44,11 +62,18 @@ impl Scan {
         if core.state.lock().buffer.may_show(&span, self.snapshot.get().command) {
             return Ok(false);
         }
-        let scan = ScanOp { span, reverse, rows_max: self.rows_left.min(self.page_rows), program: None };
-        let local = LocalScan { scan: &scan, at, txn: core.reader() };
-        let Some(LocalPage { rows, bytes, resume }) = read(leader, local) else { return Ok(false) };
-        core.count_calls(&mut core.state.lock(), ReadCounts { requests: 1, bytes, entries: rows });
-        self.take(ReadResult { resume, ..ReadResult::default() }, left, scan.span)?;
+        let scan = self.local_op(span);
+        let page = read(leader, LocalScan { scan: &scan, at, txn: core.reader() });
+        page.map_or(Ok(false), |page| self.take_local(page, left, scan.span))
+    }
+
+    fn local_op(&self, span: Span) -> ScanOp {
+        ScanOp { span, reverse: self.spec.reverse, rows_max: self.rows_left.min(self.page_rows), program: None }
+    }
+
+    fn take_local(&mut self, LocalPage { rows, bytes, resume }: LocalPage, left: Span, span: Span) -> TxnResult<bool> {
+        self.core.count_calls(&mut self.core.state.lock(), ReadCounts { requests: 1, bytes, entries: rows });
+        self.take(ReadResult { resume, ..ReadResult::default() }, left, span)?;
         (self.covered, self.rows_left) = (None, self.rows_left - rows);
         Ok(true)
     }

@@ -132,6 +132,10 @@ pub struct Arguments {
     /// Size of the data cache; 0 turns it off [default: a quarter of --memory]
     #[arg(long, env = "CAIRN_CACHE", value_name = "SIZE", value_parser = parse_size_or_zero)]
     cache: Option<u64>,
+    /// Disk space for the cached columns of tables that reports read; 0 keeps them only in memory [default: a tenth of the
+    /// disk]
+    #[arg(long, env = "CAIRN_DISK_CACHE", value_name = "SIZE", value_parser = parse_size_or_zero)]
+    disk_cache: Option<u64>,
     /// Memory for all statements and uncommitted writes together, beyond which they use temporary files [default: a third
     /// of what the cache leaves]
     #[arg(long, env = "CAIRN_SQL_MEMORY", value_name = "SIZE", value_parser = parse_size)]
@@ -230,6 +234,7 @@ pub struct File {
     join_timeout: Option<u64>,
     memory: Option<String>,
     cache: Option<String>,
+    disk_cache: Option<String>,
     sql_memory: Option<String>,
     lock_memory: Option<String>,
     disk_reserve: Option<String>,
@@ -373,6 +378,8 @@ impl Settings {
             flush_bytes: (cores as u64 * 32).clamp(256, 512) << 20,
             ..Knobs::default()
         };
+        let in_file = file.disk_cache.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;
+        knobs.column_file_bytes = arguments.disk_cache.or(in_file);
         let in_file = file.disk_reserve.as_deref().map(parse_size_or_zero).transpose().map_err(Failure::new)?;
         knobs.disk_reserve.set(arguments.disk_reserve.or(in_file).unwrap_or(knobs.disk_reserve.get()));
         let in_file = file.range_bytes_max.as_deref().map(parse_size).transpose().map_err(Failure::new)?;

@@ -2,13 +2,23 @@
 
 use std::ops::Range;
 
+use types::stored::Malformed;
+
+use crate::codec::{Fixed, checked, put_number, take_number};
+
 /// Values in their [`stored`](types::stored) encoding, one after the other.
-#[derive(Default, PartialEq)]
+#[derive(Default)]
 pub(crate) struct Encoded {
     bytes: Vec<u8>,
     ends: Vec<u32>,
     /// No value has more bytes than this.
     longest: usize,
+}
+
+impl PartialEq for Encoded {
+    fn eq(&self, other: &Encoded) -> bool {
+        self.bytes == other.bytes && self.ends == other.ends
+    }
 }
 
 impl Encoded {
@@ -59,6 +69,17 @@ impl Encoded {
         let end = self.end();
         self.ends.extend(other.ends[rows].iter().map(|own| own - from + to));
         debug_assert_eq!(self.start(self.len()), end);
+    }
+
+    pub fn put_all(&self, out: &mut Vec<u8>) {
+        u8::put_all(out, &self.bytes);
+        u32::put_all(out, &self.ends);
+        put_number(out, self.longest);
+    }
+
+    pub fn take_all(input: &mut &[u8]) -> Result<Encoded, Malformed> {
+        let all = Encoded { bytes: u8::take_all(input)?, ends: u32::take_all(input)?, longest: take_number(input)? };
+        checked(all, |all| all.ends.is_sorted() && all.start(all.len()) as usize == all.bytes.len())
     }
 
     #[inline]

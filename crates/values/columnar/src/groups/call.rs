@@ -14,6 +14,8 @@ use crate::words::Words;
 
 pub(super) struct Call {
     pub name: &'static str,
+    /// The call as it reads the columns of the input.
+    pub over_inputs: Aggregate,
     pub initial: Accumulator,
     /// The types of the first argument and of the result.
     pub argument: Option<SqlType>,
@@ -46,13 +48,18 @@ impl Call {
             _ => arg.clone(),
         };
         let argument = call.args.first().map(Expr::ty);
+        let filter = call.filter.clone().map(&mut column_of);
+        let arguments: Vec<usize> = call.args.iter().map(guarded).map(&mut column_of).collect();
+        let column = |index: &usize| Expr::Column { index: *index, ty: inputs[*index].ty() };
+        let (args, over_filter) = (arguments.iter().map(column).collect(), filter.as_ref().map(column));
         Ok(Call {
             name: name_of(call),
+            over_inputs: Aggregate { args, filter: over_filter, ..call.clone() },
             initial: Accumulator::new(call)?,
             argument,
             result: call.ty,
-            filter: call.filter.clone().map(&mut column_of),
-            arguments: call.args.iter().map(guarded).map(&mut column_of).collect(),
+            filter,
+            arguments,
             distinct: call.distinct.then(|| KeyFormat::new([SqlType::INT8].into_iter().chain(argument))),
         })
     }

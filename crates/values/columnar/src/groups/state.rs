@@ -81,8 +81,8 @@ pub(super) enum State {
 /// No number of words that `rows` can count overflows the sum.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Total {
-    sum: i128,
-    rows: i64,
+    pub sum: i128,
+    pub rows: i64,
 }
 
 #[inline]
@@ -107,7 +107,7 @@ impl State {
         }
     }
 
-    fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             State::Count(counts) => counts.len(),
             State::Total { totals, .. } => totals.len(),

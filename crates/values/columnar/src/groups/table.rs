@@ -44,6 +44,10 @@ impl Groups {
         }
     }
 
+    pub fn grouping(&self) -> &Arc<Grouping> {
+        &self.grouping
+    }
+
     pub fn count(&self) -> usize {
         self.len
     }

@@ -6,6 +6,7 @@ use types::SqlType;
 use types::stored::Malformed;
 
 use crate::chunk::Chunk;
+use crate::codec::{Fixed, checked, put_number, put_option, take_number, take_option};
 use crate::column::Texts;
 use crate::selection::{RowIndex, gather};
 use crate::text::without_padding;
@@ -173,6 +174,23 @@ impl Keys {
             }
         }
         all
+    }
+
+    pub fn put_all(&self, out: &mut Vec<u8>) {
+        u64::put_all(out, &self.words);
+        put_number(out, self.len);
+        put_number(out, self.width);
+        let ends = self.ends.as_ref().map(|ends| Vec::from_iter(ends.iter().map(|end| *end as u64)));
+        put_option(out, ends.as_deref(), u64::put_all);
+    }
+
+    pub fn take_all(input: &mut &[u8]) -> Result<Keys, Malformed> {
+        let (words, len, width) = (u64::take_all(input)?, take_number(input)?, take_number(input)?);
+        let ends = take_option(input, u64::take_all)?.map(|ends| ends.into_iter().map(|end| end as usize).collect());
+        checked(Keys { words, len, width, ends }, |keys| match &keys.ends {
+            Some(ends) => ends.len() == len && ends.is_sorted() && ends.last().unwrap_or(&0) == &keys.words.len(),
+            None => len.checked_mul(width) == Some(keys.words.len()),
+        })
     }
 
     pub fn select(&self, rows: &[RowIndex]) -> Keys {

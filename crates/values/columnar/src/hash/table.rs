@@ -82,6 +82,10 @@ impl HashTable {
         self.heads[bucket].store(position as Entry + 1, Relaxed);
     }
 
+    pub fn keys(&self) -> &Keys {
+        &self.keys
+    }
+
     pub fn into_keys(self) -> Keys {
         self.keys
     }

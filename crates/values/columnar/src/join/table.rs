@@ -7,6 +7,7 @@ use functions::Expr;
 use types::stored::Malformed;
 
 use crate::chunk::Chunk;
+use crate::codec::{Unencodable, checked, put_flags, put_option, take_flags, take_option};
 use crate::hash::{HashTable, KeyFormat, Keys};
 use crate::selection::RowIndex;
 use crate::vector::Vector;
@@ -15,6 +16,7 @@ use crate::vector::Vector;
 #[derive(Clone)]
 pub struct JoinKeys {
     pub(super) left: Vec<Expr>,
+    pub(super) right: Vec<Expr>,
     pub(super) format: KeyFormat,
 }
 
@@ -33,6 +35,7 @@ pub struct KeyIndex {
 
 pub struct JoinTable {
     pub(super) index: HashTable,
+    nulls: Option<Vec<bool>>,
     /// They end with a further row of NULLs, with which unmatched left rows are paired.
     pub(super) rows: Chunk,
     /// Whether each row has had a match. It is empty unless the join returns those that have not.
@@ -43,7 +46,7 @@ pub struct JoinTable {
 impl JoinKeys {
     pub fn new(left: Vec<Expr>, right: &[Expr]) -> JoinKeys {
         let format = KeyFormat::of_pairs(left.iter().zip(right).map(|(left, right)| (left.ty(), right.ty())));
-        JoinKeys { left, format }
+        JoinKeys { left, right: right.to_vec(), format }
     }
 
     /// Encodes the right keys in the columns of `keys`.
@@ -85,8 +88,8 @@ impl JoinTable {
     pub fn new(index: KeyIndex, columns: Vec<Vector>, notes_matches: bool) -> JoinTable {
         let len = index.table.len();
         let matched = std::iter::repeat_with(AtomicBool::default).take(if notes_matches { len } else { 0 }).collect();
-        let is_empty = len == 0 || !notes_matches && index.nulls.is_some_and(|nulls| !nulls.contains(&false));
-        JoinTable { index: index.table, rows: Chunk { len: len + 1, columns }, matched, is_empty }
+        let is_empty = len == 0 || !notes_matches && index.nulls.as_ref().is_some_and(|nulls| !nulls.contains(&false));
+        JoinTable { index: index.table, nulls: index.nulls, rows: Chunk { len: len + 1, columns }, matched, is_empty }
     }
 
     /// True if none of its rows can be returned.
@@ -95,7 +98,29 @@ impl JoinTable {
     }
 
     pub fn bytes(&self) -> usize {
-        self.index.bytes() + self.rows.bytes() + self.matched.len()
+        self.index.bytes() + self.nulls.as_ref().map_or(0, Vec::len) + self.rows.bytes() + self.matched.len()
+    }
+
+    pub fn row_count(&self) -> usize {
+        self.index.len()
+    }
+
+    /// A table that notes its matches has no binary form, because a copy would note its own.
+    pub(super) fn put_all(&self, out: &mut Vec<u8>) -> Result<(), Unencodable> {
+        if !self.matched.is_empty() {
+            return Err(Unencodable);
+        }
+        self.index.keys().put_all(out);
+        put_option(out, self.nulls.as_deref(), put_flags);
+        self.rows.put_all(out)
+    }
+
+    pub(super) fn take_all(input: &mut &[u8]) -> Result<JoinTable, Malformed> {
+        let (keys, nulls, rows) = (Keys::take_all(input)?, take_option(input, take_flags)?, Chunk::take_all(input)?);
+        checked((), |()| rows.len == keys.len() + 1 && nulls.as_ref().is_none_or(|nulls| nulls.len() == keys.len()))?;
+        let index = KeyIndex { table: HashTable::unlinked(keys), nulls };
+        index.link(0, 1);
+        Ok(JoinTable::new(index, rows.columns, false))
     }
 
     pub(super) fn note_matches(&self, rows: &[RowIndex]) {

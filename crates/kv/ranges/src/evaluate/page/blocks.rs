@@ -1,53 +1,42 @@
-//! The blocks of a scan's stored rows, from the column cache where that is cheaper than decoding them.
+//! The blocks of a scan's stored rows, from the [column cache](crate::reader::column_cache) where that is cheaper than decoding them.
 //!
-//! A cached block is of timestamp B, and the reader's is R. Their rows differ only at the keys that have a version at or above
-//! the lower of the two. (A transaction may commit at the timestamp at which it has read.) The reader looks these keys up at R
-//! and patches a copy, whichever timestamp is the later one.
+//! The cache names the keys at which the reader's rows may differ from a block's. The reader looks these up, and patches a copy. If
+//! its timestamp is the later one, the copy replaces the block.
 //!
-//! The base of a branch never changes, so it has blocks of its own that are never patched. An attached branch has separate blocks
-//! too, because inherited rows are copied in below their timestamp. Only a reader that brings those rows along may miss the copies.
-//!
-//! ## Invariant
-//! When a block is cached at a timestamp, every version of its span below that has been applied, and so is among the range's
-//! recent writes. That needs a fence over the whole span, and no intent of a committed transaction in it.
-//!
-//! A block is cached before the leadership is confirmed, so a deposed leader may cache one that lacks versions. No later leadership
-//! uses it: the recent writes do not reach back to it, and the blocks of a base are kept apart by term and epoch.
+//! The base of a branch has blocks of its own, which are never patched. A deposed leader may cache one
+//! that lacks versions, so they are kept apart by term and epoch.
 
-use std::cell::OnceCell;
 use std::sync::Arc;
 
-use columnar::{BLOCK_ROWS_MAX, Block, ChangedRow, ColumnSource, Patch};
+use columnar::{BLOCK_ROWS_MAX, Block, BlockKeys, ChangedRow, ColumnSource, Patch};
 use env::Caching;
 use keyspace::branch::INHERITED;
-use keyspace::{Key, Span, Timestamp};
+use keyspace::cluster_version::V9;
+use keyspace::{Key, Span};
 use rpc::{KvError, KvResult};
 
-use super::decode::{ReadOptions, decode_keys, malformed};
+use super::decode::{Decoded, ReadOptions, decode_keys, malformed};
 use super::{Page, ROW_OVERHEAD, VISITED_BYTES_MAX};
 use crate::evaluate::engine_error;
-use crate::reader::column_cache::{CachedColumn, Lookup, Partition, PartitionKind, SpanBlock};
-use crate::replica::changed_keys::ChangedKeys;
+use crate::reader::column_cache::{CachedColumn, ColumnCache, Found, Lookup, Partition, Parts, SpanBlock, Version};
 
-/// A lookup costs as much as a scan of this many rows.
-const ROWS_PER_LOOKUP: usize = 8;
-/// A block with up to this many changes is always patched, however few rows it has.
-const CHANGES_MIN: usize = 8;
 /// A block that has grown beyond these limits is decoded again, in parts.
 const GROWN_ROWS_MAX: usize = 2 * BLOCK_ROWS_MAX;
 const GROWN_BYTES_MAX: usize = 4 * VISITED_BYTES_MAX;
 
+/// A file is written again when it has this many changes, and one for so many of its rows.
+const REWRITE_CHANGES_MIN: usize = 8;
+const ROWS_PER_REWRITE_CHANGE: usize = 32;
+
 pub(super) struct BlockReader<'r> {
     page: &'r Page<'r>,
+    cache: &'r ColumnCache,
     unread: Span,
     is_reverse: bool,
     is_one_off: bool,
     wanted: &'r [ColumnSource],
     uses_cache: bool,
     partition: Partition,
-    /// Initialized on first use, so that a scan which neither finds nor caches a block does not start tracking its
-    /// index.
-    changes: OnceCell<Option<Arc<ChangedKeys>>>,
     /// The size of the rows that were read from the engine.
     bytes_read: usize,
 }
@@ -60,30 +49,18 @@ impl<'r> BlockReader<'r> {
         wanted: &'r [ColumnSource],
         is_one_off: bool,
     ) -> BlockReader<'r> {
-        let shared = page.request.shared;
-        let uses_cache = !is_reverse && shared.reader.columns.is_on();
-        let kind = match &page.read.layer {
-            Some(layer) if layer.is_base => PartitionKind::Base {
+        let cache = &*page.request.shared.reader.columns;
+        let partition = match &page.read.layer {
+            Some(layer) if layer.is_base => Partition::Base {
+                range: page.request.replica.range,
                 at: page.read.at,
                 leadership: page.ticket.map(|ticket| (ticket.term, ticket.epoch)),
                 wanted_type: layer.types.first().map(|ty| ty.wanted),
             },
-            Some(_) => PartitionKind::Branch,
-            None => PartitionKind::Ordinary,
+            _ => Partition::Stored,
         };
-        let partition = Partition { range: page.request.replica.range, kind };
-        let changes = OnceCell::new();
-        BlockReader {
-            page,
-            unread: span.clone(),
-            is_reverse,
-            is_one_off,
-            wanted,
-            uses_cache,
-            partition,
-            changes,
-            bytes_read: 0,
-        }
+        let (unread, uses_cache) = (span.clone(), !is_reverse && cache.is_on());
+        BlockReader { page, cache, unread, is_reverse, is_one_off, wanted, uses_cache, partition, bytes_read: 0 }
     }
 
     pub fn bytes_read(&self) -> usize {
@@ -95,21 +72,22 @@ impl<'r> BlockReader<'r> {
         (Some(self.unread).filter(|rest| !rest.is_empty()), self.bytes_read)
     }
 
-    /// A block with at least the wanted columns. Its rows at the keys of visible intents are arbitrary.
-    pub fn next_block(&mut self) -> KvResult<Option<SpanBlock>> {
+    /// A block with at least the wanted columns. Its rows at the keys of visible intents are arbitrary. It has its keys if
+    /// `next_overlaid`, the first key of the overlay that is left, is in its span.
+    pub fn next_block(&mut self, next_overlaid: Option<&[u8]>) -> KvResult<Option<SpanBlock>> {
         if self.unread.is_empty() {
             return Ok(None);
         }
-        let request = self.page.request;
         let mut lookup = match self.uses_cache {
-            true => request.shared.reader.columns.get(self.partition, &self.unread, self.wanted),
+            true => self.cache.get(self.partition, &self.unread, self.page.read.at, self.wanted),
             false => Lookup::default(),
         };
         // A small block is used only at the end of the span. Elsewhere it is read again, which merges it with the next
         // one.
-        let cached = lookup.block.take().filter(|block| !block.is_small || block.span.end >= self.unread.end);
-        let was_cached = cached.is_some();
-        let block = match cached.map(|cached| self.reuse(cached)).transpose()?.flatten() {
+        let found = lookup.found.take().filter(|it| !it.block.is_small || it.block.span.end >= self.unread.end);
+        let was_cached = found.is_some();
+        let reused = found.map(|found| self.reuse(&found, next_overlaid, lookup.has_free_disk));
+        let block = match reused.transpose()?.flatten() {
             Some(block) => block,
             None => self.decode(lookup, was_cached)?,
         };
@@ -123,99 +101,116 @@ impl<'r> BlockReader<'r> {
 
     /// The wanted columns, with `overlay` in place of the stored rows.
     pub fn wanted_columns(&self, stored: &SpanBlock, overlay: &[ChangedRow<'_>]) -> KvResult<Block> {
-        let rows = stored.keys.rows();
-        let patch = (!overlay.is_empty()).then(|| Patch::new(&stored.keys, 0..rows, overlay));
+        let patch = (!overlay.is_empty()).then(|| Patch::new(keys_of(stored), 0..stored.rows, overlay));
         let column = |source: &ColumnSource| {
             let values = stored.column(source).expect("the block has the wanted columns");
             patch.as_ref().map_or_else(|| Ok(values.clone()), |patch| patch.column(source, values))
         };
         let columns = self.wanted.iter().map(column).collect::<Result<_, _>>().map_err(malformed)?;
-        Ok(Block { len: patch.as_ref().map_or(rows, Patch::rows), columns })
+        Ok(Block { len: patch.as_ref().map_or(stored.rows, Patch::rows), columns })
     }
 
     /// Marks the rows of the last block as unread from `position` on, which is an index into the rows of
     /// [`BlockReader::wanted_columns`].
-    pub fn rewind(&mut self, stored: &SpanBlock, overlay: &[ChangedRow<'_>], position: usize) {
-        let key = Key::from(Patch::new(&stored.keys, 0..stored.keys.rows(), overlay).keys().get(position));
+    pub fn rewind(&mut self, stored: &SpanBlock, overlay: &[ChangedRow<'_>], position: usize) -> KvResult<()> {
+        let keys = match &stored.keys {
+            Some(keys) => keys.clone(),
+            None => {
+                keys_of(&self.decode_again(stored, &[])?.ok_or_else(|| self.page.request.replica.not_leader())?).clone()
+            }
+        };
+        let key = Key::from(Patch::new(&keys, 0..stored.rows, overlay).keys().get(position));
         match self.is_reverse {
             true => self.unread.end = key.successor(),
             false => self.unread.start = key,
         }
+        Ok(())
     }
 
     /// The unread part of a cached block as the reader sees it. `None` if it is better decoded again.
-    fn reuse(&mut self, mut block: SpanBlock) -> KvResult<Option<SpanBlock>> {
-        let (span, at, cached_at) = (block.span.intersection(&self.unread), self.page.read.at, block.at());
-        let kept = match span == block.span {
-            true => 0..block.keys.rows(),
-            false => block.keys.search(&span.start).0..block.keys.search(&span.end).0,
-        };
-        let may_patch = self.has(Caching::ColumnPatches) && block.keys.rows() <= GROWN_ROWS_MAX;
-        let changes_max = if may_patch { CHANGES_MIN + kept.len() / ROWS_PER_LOOKUP } else { 0 };
-        let Some(changed) = self.changed_keys(&span, cached_at, changes_max) else { return Ok(None) };
-        let (is_whole, has_intents) = (span == block.span, self.has_intents(&span));
-        let may_replace = is_whole && !has_intents && (changed.is_empty() || at >= cached_at);
+    fn reuse(
+        &mut self,
+        found: &Found,
+        next_overlaid: Option<&[u8]>,
+        has_free_disk: bool,
+    ) -> KvResult<Option<SpanBlock>> {
+        let (span, at) = (found.block.span.intersection(&self.unread), self.page.read.at);
+        let is_whole = span == found.block.span;
+        let may_replace = |changed: &[Key]| is_whole && (changed.is_empty() || at >= found.block.version.at);
+        let writes_file = is_whole && at >= found.block.version.at && self.is_file_due(found, has_free_disk);
+        let needs_keys = !is_whole || writes_file || next_overlaid.is_some_and(|key| span.contains(key));
+        let Some((mut block, changed)) = self.choose_copy(found, needs_keys, writes_file)? else { return Ok(None) };
+        let may_patch = self.has(Caching::ColumnPatches) && block.rows <= GROWN_ROWS_MAX;
+        if !changed.is_empty() && !may_patch {
+            return Ok(None);
+        }
+        let may_replace = may_replace(changed) && self.may_keep();
         if !may_replace {
             block.columns.retain(|column| self.wanted.contains(&column.source));
         }
         if !is_whole || !changed.is_empty() {
-            let Some(patched) = self.patch(&block, &span, kept, &changed)? else { return Ok(None) };
+            let Some(patched) = self.patch(&block, &span, changed, found.writes)? else { return Ok(None) };
             block = patched;
-        } else if may_replace {
-            block.advance(at);
         }
         let missing: Vec<_> = self.wanted.iter().filter(|source| block.column(source).is_none()).cloned().collect();
-        let is_new = !changed.is_empty() || !missing.is_empty();
+        let is_new = !changed.is_empty() || self.wanted.iter().any(|source| found.block.column(source).is_none());
         if !missing.is_empty() && (!may_replace || !self.add_columns(&mut block, missing)?) {
             return Ok(None);
         }
-        if !has_intents {
+        if !self.has_intents(&span) {
             self.page.check_cached_block(&block, self.wanted)?;
         }
         if may_replace && is_new {
-            self.keep(&block);
+            self.cache.update(self.partition, found.entry, &block).map_err(engine_error)?;
+        }
+        if may_replace && writes_file {
+            self.cache.write_file(found.entry, &block).map_err(engine_error)?;
         }
         Ok(Some(block))
     }
 
-    /// The keys at which the rows of `span` at `other` may differ from the reader's. `None` if they are unknown or too many.
-    fn changed_keys(&self, span: &Span, other: Timestamp, count_max: usize) -> Option<Vec<Key>> {
-        if matches!(self.partition.kind, PartitionKind::Base { .. }) {
-            return Some(Vec::new());
-        }
-        let (after, until) = (other.min(self.page.read.at).before(), other.max(self.page.read.at));
-        let tracked = self.changes().and_then(|changes| changes.changed_in(span, after, count_max + 1));
-        // The recent writes also leave out the versions above both timestamps.
-        tracked.filter(|keys| keys.len() <= count_max).or_else(|| {
-            let recent = &self.page.request.replica.recent_writes;
-            let (keys, are_all) = recent.keys_changed(std::slice::from_ref(span), after, until, count_max)?;
-            are_all.then_some(keys)
-        })
+    /// True if the block has no file, or one that lacks wanted columns or many changes.
+    fn is_file_due(&self, found: &Found, has_free_disk: bool) -> bool {
+        let changes_max = REWRITE_CHANGES_MIN.max(found.block.rows / ROWS_PER_REWRITE_CHANGE);
+        self.may_write_files()
+            && found.file.as_ref().map_or(has_free_disk, |(file, changed)| {
+                changed.as_ref().is_none_or(|keys| keys.len() >= changes_max)
+                    || !self.wanted.iter().all(|it| file.has(it))
+            })
     }
 
-    fn changes(&self) -> Option<&ChangedKeys> {
-        let request = self.page.request;
-        let track = || request.shared.reader.tracked.changes_of(&request.replica, &self.unread);
-        if self.is_one_off || !self.has(Caching::ColumnPatches) {
-            None
-        } else {
-            self.changes.get_or_init(track).as_deref()
+    /// The block from memory, or else from its file, and the keys to patch it with. If there are any, or if a column must be
+    /// decoded, the block has its keys. For a new file it also has the other columns of the old one.
+    fn choose_copy<'f>(
+        &self,
+        found: &'f Found,
+        needs_keys: bool,
+        writes_file: bool,
+    ) -> KvResult<Option<(SpanBlock, &'f [Key])>> {
+        let in_memory = found.changed.as_deref().map(|changed| (found.block.clone(), changed));
+        let Some((file, Some(changed))) = &found.file else {
+            return Ok(in_memory.filter(|(block, _)| block.keys.is_some()));
+        };
+        let is_complete = |(block, changed): &(SpanBlock, &[Key])| {
+            let has_keys = block.keys.is_some() || !needs_keys && changed.is_empty();
+            has_keys && self.wanted.iter().all(|source| block.column(source).is_some())
+        };
+        if let Some(copy) = in_memory.filter(|copy| !writes_file && is_complete(copy)) {
+            return Ok(Some(copy));
         }
+        let others = if writes_file { file.sources().collect() } else { Vec::new() };
+        let keys = needs_keys || !changed.is_empty() || !self.wanted.iter().all(|source| file.has(source));
+        let loaded =
+            self.cache.load(found, Parts { wanted: self.wanted, others: &others, keys }).map_err(engine_error)?;
+        Ok(loaded.map(|block| (block, &changed[..])))
     }
 
-    /// Patches `kept`, the rows of `span`, with the reader's rows at the `changed` keys. `None` if the result is too
-    /// large.
-    fn patch(
-        &mut self,
-        block: &SpanBlock,
-        span: &Span,
-        kept: std::ops::Range<usize>,
-        changed: &[Key],
-    ) -> KvResult<Option<SpanBlock>> {
+    /// The rows of `span`, with the reader's at the `changed` keys. `None` if the result is too large.
+    fn patch(&mut self, block: &SpanBlock, span: &Span, changed: &[Key], writes: u64) -> KvResult<Option<SpanBlock>> {
         let (page, mut values, mut bytes) = (self.page, Vec::with_capacity(changed.len()), 0);
-        let bytes_max = GROWN_BYTES_MAX.saturating_sub(block.bytes());
+        let (latest, bytes_max) = (page.request.latest(), GROWN_BYTES_MAX.saturating_sub(block.bytes()));
         for key in changed {
-            let value = mvcc::get(page.snapshot, key, page.read.at).map_err(engine_error)?.map(|it| it.value);
+            let value = mvcc::get(&latest, key, page.read.at).map_err(engine_error)?.map(|it| it.value);
             bytes += key.len() + value.as_ref().map_or(0, |value| value.len()) + ROW_OVERHEAD;
             if bytes > bytes_max {
                 return Ok(None);
@@ -226,69 +221,86 @@ impl<'r> BlockReader<'r> {
         page.request.shared.metrics.column_rows_patched.inc_by(changed.len() as u64);
         let rows: Vec<ChangedRow<'_>> =
             changed.iter().zip(&values).map(|(key, it)| (&key[..], it.as_deref())).collect();
-        let patch = Patch::new(&block.keys, kept, &rows);
+        let keys = keys_of(block);
+        let kept =
+            if *span == block.span { 0..block.rows } else { keys.search(&span.start).0..keys.search(&span.end).0 };
+        let patch = Patch::new(keys, kept, &rows);
         // A column that cannot be decoded is dropped. The error is left to a scan that wants it.
         let patched = |old: &CachedColumn| Some(old.with_values(patch.column(&old.source, &old.values).ok()?));
         let columns = block.columns.iter().filter_map(patched).collect();
-        Ok(Some(SpanBlock::new(span, page.read.at, patch.keys(), columns, block.is_small)))
+        Ok(Some(SpanBlock::new(span, Version { at: page.read.at, writes }, patch.keys(), columns, block.is_small)))
     }
 
-    /// Decodes further columns of a block that has the reader's rows. Returns false if that has become too large.
+    /// Decodes further columns of a block that has the reader's rows. Returns false if it has to be decoded as a whole.
     fn add_columns(&mut self, block: &mut SpanBlock, missing: Vec<ColumnSource>) -> KvResult<bool> {
         if missing.iter().all(ColumnSource::is_in_key) {
-            block.columns.extend(decode_keys(&block.keys, missing).map_err(malformed)?);
+            block.columns.extend(decode_keys(keys_of(block), missing).map_err(malformed)?);
             return Ok(true);
         }
-        let rows_max = block.keys.rows() + 1;
-        let options = ReadOptions { fill_cache: false, rows_max, bytes_max: GROWN_BYTES_MAX, ..ReadOptions::new(0) };
-        let (new, bytes) = self.page.decode_block(&block.span, &missing, &[], options)?;
-        self.bytes_read += bytes;
-        // The rows differ if inherited ones were copied in, or if the read will fail, because it is below the GC threshold
-        // or its leader is deposed.
-        let has_same_rows = new.span == block.span && new.keys.rows() == block.keys.rows();
+        let Some(new) = self.decode_again(block, &missing)?.filter(|new| new.keys == block.keys) else {
+            return Ok(false);
+        };
+        // The new columns have the versions up to the reader's timestamp, as the block does where it has not changed.
         block.columns.extend(new.columns);
-        Ok(has_same_rows)
+        Ok(true)
+    }
+
+    /// Reads the rows of a block from the engine. `None` if they are no longer the same: a write has been applied meanwhile, or
+    /// the read will fail, because it is below the GC threshold or its replica has lost the span.
+    fn decode_again(&mut self, block: &SpanBlock, columns: &[ColumnSource]) -> KvResult<Option<SpanBlock>> {
+        let rows_max = block.rows + 1;
+        let options = ReadOptions { fill_cache: false, rows_max, bytes_max: GROWN_BYTES_MAX, ..ReadOptions::new(0) };
+        let Decoded { block: new, bytes, .. } = self.page.decode_block(&block.span, columns, &[], options, 0)?;
+        self.bytes_read += bytes;
+        Ok((new.span == block.span && new.rows == block.rows).then_some(new))
     }
 
     /// Reads a new block. Its rows enter the span cache only if its columns may not serve the next scan: this scan may be a
-    /// short one, or the rows change too often.
+    /// short one, or the rows change too often. For the same reasons it gets no file.
     fn decode(&mut self, lookup: Lookup, was_cached: bool) -> KvResult<SpanBlock> {
         let (page, is_reverse) = (self.page, self.is_reverse);
-        let is_first_scan =
-            lookup.follows_block && !was_cached && self.is_worth_keeping(&Span::point(self.unread.start.clone()));
+        let watch = (self.uses_cache && !self.is_one_off).then(|| self.cache.watch(&self.unread));
+        let is_first_scan = lookup.follows_block && !was_cached && watch.is_some();
         let (fill_cache, next_start) = (!is_first_scan && !self.is_one_off, lookup.next_start);
         let limits = ReadOptions::new(page.request.shared.env.knobs().scan_page_rows);
         let options = ReadOptions { is_reverse, fill_cache, next_start, ..limits };
-        let reads_ahead =
-            is_first_scan && !self.is_one_off && lookup.has_free_space && self.has(Caching::NeighbourColumns);
+        let has_space = lookup.has_free_memory || lookup.has_free_disk && self.may_write_files();
+        let reads_ahead = is_first_scan && has_space && self.has(Caching::NeighbourColumns);
         let extra_columns = if reads_ahead { page.extra_columns_of(&self.unread, self.wanted)? } else { Vec::new() };
-        let (block, bytes) = match page.decode_block(&self.unread, self.wanted, &extra_columns, options.clone()) {
+        let writes = watch.as_ref().map_or(0, |watch| watch.writes);
+        let decoded = match page.decode_block(&self.unread, self.wanted, &extra_columns, options.clone(), writes) {
             Err(KvError::Evaluation { .. }) if !extra_columns.is_empty() => {
-                page.decode_block(&self.unread, self.wanted, &[], options)?
+                page.decode_block(&self.unread, self.wanted, &[], options, writes)?
             }
             decoded => decoded?,
         };
+        let Decoded { block, bytes, newer } = decoded;
         self.bytes_read += bytes;
-        // A small block is worth keeping only as the end of a long scan.
-        if (!block.is_small || lookup.follows_block)
-            && !self.has_intents(&block.span)
-            && self.is_worth_keeping(&block.span)
+        // A small block is worth keeping only as the end of a long scan. One with intents is about to change.
+        let is_worth_keeping = (!block.is_small || lookup.follows_block) && !self.has_intents(&block.span);
+        if let Some(watch) = watch.filter(|_| is_worth_keeping && self.may_keep())
+            && let Some(entry) = self.cache.insert(self.partition, &watch, &block, &newer).map_err(engine_error)?
+            && !was_cached
+            && self.may_write_files()
         {
-            self.keep(&block);
+            self.cache.write_file(entry, &block).map_err(engine_error)?;
         }
         Ok(block)
     }
 
-    /// True if a later reader could tell what has changed in `span` since this one's timestamp.
-    fn is_worth_keeping(&self, span: &Span) -> bool {
-        self.uses_cache && self.changed_keys(span, self.page.read.at, BLOCK_ROWS_MAX).is_some()
+    /// True if the rows that the scan has read are fit for the cache.
+    fn may_keep(&self) -> bool {
+        let replica = &self.page.request.replica;
+        match self.partition {
+            // The spans that a deposed leader knows as empty may not be.
+            Partition::Stored => self.page.ticket.is_none_or(|ticket| replica.leadership.holds(&ticket)),
+            Partition::Base { .. } => replica.check_gc_threshold(self.page.read.oldest()).is_ok(),
+        }
     }
 
-    fn keep(&self, block: &SpanBlock) {
-        let request = self.page.request;
-        if request.replica.check_gc_threshold(self.page.read.oldest()).is_ok() {
-            request.shared.reader.columns.insert(self.partition, block.clone());
-        }
+    /// The previous release would write versions without marks.
+    fn may_write_files(&self) -> bool {
+        self.partition == Partition::Stored && !self.is_one_off && self.page.request.shared.cluster_version() >= V9
     }
 
     fn has_intents(&self, span: &Span) -> bool {
@@ -298,4 +310,8 @@ impl<'r> BlockReader<'r> {
     fn has(&self, caching: Caching) -> bool {
         self.page.request.shared.env.knobs().caches.has(caching)
     }
+}
+
+fn keys_of(block: &SpanBlock) -> &Arc<BlockKeys> {
+    block.keys.as_ref().expect("the keys have been loaded")
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use columnar::{BLOCK_ROWS_MAX, BlockBuilder, BlockKeys, ColumnSource};
-use keyspace::{Key, Span};
+use keyspace::{Key, Span, Timestamp};
 use mvcc::{Direction, Limits, Row, Visit};
 use rpc::{KvError, KvResult};
 use storage::{NoFill, Snapshot};
@@ -11,7 +11,8 @@ use types::stored::Malformed;
 
 use super::{Failure, Page, ROW_OVERHEAD, VISITED_BYTES_MAX, evaluation_error, scan_occupied, split_before};
 use crate::evaluate::layer;
-use crate::reader::column_cache::{CachedColumn, SpanBlock};
+use crate::reader::column_cache::{CachedColumn, SpanBlock, Version};
+use crate::replica::empty_spans::View;
 
 /// A block is small if it has reached no more than this fraction of both limits of a block.
 const SMALL_DIVISOR: usize = 8;
@@ -55,23 +56,36 @@ impl ReadOptions {
     }
 }
 
+pub(super) struct Decoded {
+    pub block: SpanBlock,
+    /// The size of its rows.
+    pub bytes: usize,
+    /// See [`mvcc::Skipped::newer`].
+    pub newer: Vec<(Key, Timestamp)>,
+}
+
 pub(super) fn malformed(error: Malformed) -> KvError {
     evaluation_error(error.into())
 }
 
 impl Page<'_> {
-    /// Decodes the first block of `span`, and returns it with the size of its rows. It keeps those of the `extra_columns`
-    /// columns that compress.
+    /// Decodes the first block of `span`. It keeps those of the `extra_columns` that compress. The engine has had `writes`, as
+    /// the column cache counts them.
     pub(super) fn decode_block(
         &self,
         span: &Span,
         wanted: &[ColumnSource],
         extra_columns: &[ColumnSource],
         mut options: ReadOptions,
-    ) -> KvResult<(SpanBlock, usize)> {
+        writes: u64,
+    ) -> KvResult<Decoded> {
         let (sources, is_reverse) = ([wanted, extra_columns].concat(), options.is_reverse);
         let layout = ColumnSource::layout_of(&sources);
-        let snapshot: &dyn Snapshot = if options.fill_cache { self.snapshot } else { &NoFill(self.snapshot) };
+        // The page's own views may be older than those writes.
+        let empty = self.current_empty_spans();
+        let latest = self.request.latest();
+        let current: &dyn Snapshot = if layer::reads_base(self.read) { self.snapshot } else { &latest };
+        let snapshot: &dyn Snapshot = if options.fill_cache { current } else { &NoFill(current) };
         let (mut builder, mut keys) = (BlockBuilder::new(&layout), BlockKeys::new(is_reverse));
         let (mut boundary, mut bytes) = (None, 0);
         let visit = |row: Row<'_>| {
@@ -86,7 +100,11 @@ impl Page<'_> {
             Ok(Visit::Drop)
         };
         let direction = if is_reverse { Direction::Reverse } else { Direction::Forward };
-        scan_occupied(&self.empty, snapshot, span, self.read.at, direction, Limits::default(), visit)?;
+        let (at, limits) = (self.read.at, Limits::default());
+        let parts = empty.occupied_parts(span, at, direction);
+        let (_, skipped) =
+            mvcc::scan_parts(snapshot, span, parts, at, direction, limits, visit).map_err(|Failure(error)| error)?;
+        empty.record(skipped.deleted);
         self.request.shared.metrics.column_rows_decoded.inc_by(keys.rows() as u64);
         let span = boundary.map_or_else(|| span.clone(), |key| split_before(span, &key, is_reverse).0);
         let mut columns = Vec::with_capacity(sources.len());
@@ -97,7 +115,8 @@ impl Page<'_> {
             }
         }
         let (is_small, keys) = (options.is_small(keys.rows(), bytes), Arc::new(keys.compressed(&span)));
-        Ok((SpanBlock::new(&span, self.read.at, keys, columns, is_small), bytes))
+        let block = SpanBlock::new(&span, Version { at, writes }, keys, columns, is_small);
+        Ok(Decoded { block, bytes, newer: skipped.newer })
     }
 
     /// The other columns that are worth decoding with `wanted`, judged by the first row of `span`. Reading a row from
@@ -108,9 +127,14 @@ impl Page<'_> {
             extra_columns.extend(ColumnSource::short_ones_in(row.value, wanted).take(EXTRA_COLUMNS_MAX));
             Ok(Visit::StopBefore)
         };
-        let snapshot = NoFill(self.snapshot);
-        scan_occupied(&self.empty, &snapshot, span, self.read.at, Direction::Forward, Limits::default(), visit)?;
+        let empty = self.current_empty_spans();
+        let snapshot = NoFill(&self.request.latest());
+        scan_occupied(&empty, &snapshot, span, self.read.at, Direction::Forward, Limits::default(), visit)?;
         Ok(extra_columns)
+    }
+
+    fn current_empty_spans(&self) -> View<'_> {
+        self.ticket.as_ref().map(|ticket| self.request.replica.empty_spans.view(ticket)).unwrap_or_default()
     }
 }
 

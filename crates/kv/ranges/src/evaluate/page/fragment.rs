@@ -65,7 +65,7 @@ impl Page<'_> {
         let env = &self.request.shared.env;
         let (began, mut blocks) =
             (env.now(), BlockReader::new(self, span, scan.reverse, &page.wanted, page.is_one_off));
-        while let Some(stored) = blocks.next_block()? {
+        while let Some(stored) = blocks.next_block(None)? {
             page.blocks.push(blocks.wanted_columns(&stored, &[])?);
             if page.blocks.len() >= BLOCKS_MAX
                 || blocks.bytes_read() >= VISITED_BYTES_MAX
@@ -131,13 +131,13 @@ impl Page<'_> {
         let factor = if layer::reads_base(self.read) && !overlay.is_empty() { BASE_PAGE_FACTOR } else { 1 };
         let (bytes_max, time_max) = (VISITED_BYTES_MAX * factor, PAGE_TIME * factor as u32);
         for _ in 0..BLOCKS_MAX * factor {
-            let Some(stored) = blocks.next_block()? else { break };
+            let Some(stored) = blocks.next_block(overlay.first().map(|(key, _)| *key))? else { break };
             let (own, later) = overlay.split_at(overlay.partition_point(|(key, _)| stored.span.contains(key)));
             let block = blocks.wanted_columns(&stored, own)?;
             let (len, added) = (block.len, reducer.add_until_full(block).map_err(evaluation_error)?);
             (rows, overlay) = (rows + added, later);
             if added < len {
-                blocks.rewind(&stored, own, added);
+                blocks.rewind(&stored, own, added)?;
                 break;
             }
             if reducer.is_full() || blocks.bytes_read() >= bytes_max || env.now().since(began) >= time_max {

@@ -35,14 +35,14 @@ impl Page<'_> {
         let layout = ColumnSource::layout_of(wanted);
         let mut builder = BlockBuilder::new(&layout);
         let has_keys = self.scan_engine(span, |row| {
-            if cached.keys.search(row.key) != (builder.rows(), true) {
+            if cached.keys.as_ref().is_some_and(|keys| keys.search(row.key) != (builder.rows(), true)) {
                 return Ok(Visit::StopBefore);
             }
             builder.push(row.key, row.value).map_err(|error| Failure(evaluation_error(error.into())))?;
             Ok(Visit::Drop)
         })?;
         let expected = Block {
-            len: cached.keys.rows(),
+            len: cached.rows,
             columns: wanted.iter().filter_map(|source| cached.column(source).cloned()).collect(),
         };
         let is_equal = has_keys && builder.finish().is_ok_and(|stored| stored.has_rows_of(&expected));

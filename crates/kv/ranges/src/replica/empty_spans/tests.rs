@@ -69,7 +69,7 @@ fn scan_through(view: &View<'_>, snapshot: &dyn Snapshot, at: Timestamp, directi
         found.push(Key::from(row.key));
         Ok(Visit::Take { bytes: 0 })
     });
-    view.record(scanned.unwrap().1);
+    view.record(scanned.unwrap().1.deleted);
     found
 }
 
@@ -107,7 +107,7 @@ fn long_keys_do_not_become_bounds_of_segments() {
         mvcc::scan_parts::<mvcc::Error>(&*snapshot, &span, [span.clone()], at, Direction::Forward, limits, |_| {
             Ok(Visit::Drop)
         });
-    assert!(scanned.unwrap().1.is_empty());
+    assert!(scanned.unwrap().1.deleted.is_empty());
     table.scan(at, Direction::Forward, 0);
     assert_eq!(table.keys_to_visit(0..100, at), 0);
     drop(table.cache.begin_write([long(50)].into()));
