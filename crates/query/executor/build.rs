@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-const FILES: [&str; 2] = ["changes.proto", "shuffle.proto"];
+const FILES: [&str; 3] = ["changes.proto", "pieces.proto", "shuffle.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Read at run time, because clones that share a target folder also share this program.

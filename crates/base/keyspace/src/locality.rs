@@ -6,6 +6,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+/// The name of the tier that separates far nodes.
+const REGION: &str = "region";
+
 /// The locality of a node. It has no tiers if it is unspecified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Locality {
@@ -42,12 +45,16 @@ pub struct PlacementRules {
 impl Locality {
     /// The most tiers in a locality.
     pub const TIERS_MAX: usize = 8;
+
+    pub fn region(&self) -> Option<&str> {
+        self.tiers.iter().find(|(key, _)| key == REGION).map(|(_, value)| &value[..])
+    }
 }
 
 impl Constraint {
     /// The nodes that have the tier `region=name`.
     pub fn region(name: &str) -> Constraint {
-        Constraint { key: "region".to_owned(), value: name.to_owned(), prohibited: false }
+        Constraint { key: REGION.to_owned(), value: name.to_owned(), prohibited: false }
     }
 
     pub fn is_met(&self, locality: &Locality) -> bool {

@@ -12,7 +12,7 @@ use planner::plan::view_request::ViewRequest;
 use sqlstate::SqlResult;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
-use crate::shuffle::Shuffling;
+use crate::peers::Distribution;
 use crate::write::TriggerCall;
 use crate::{Context, RoutineResult, SpillSpace};
 
@@ -55,8 +55,8 @@ pub trait Host: Any + Send + Sync {
 pub trait Session:
     Calls + Authority + SessionSettings + StatementState + TableLocking + SystemViews + Statistics + Send + Sync
 {
-    /// `None` if the statement must not shuffle.
-    fn shuffling(&self) -> Option<Shuffling>;
+    /// `None` if the statement must not divide its work among the nodes.
+    fn distribution(&self) -> Option<Distribution>;
 }
 
 /// Calls the functions that need a session.

@@ -1,7 +1,7 @@
 //! Comparing and sorting rows by their sort keys.
 
-mod merge_sort;
-mod radix_sort;
+mod prefix_sort;
+mod sample_sort;
 mod sort_keys;
 mod sorter;
 
@@ -15,9 +15,6 @@ use types::{Datum, SqlType, compare, without_padding};
 pub use self::sort_keys::SortKeys;
 pub use self::sorter::{Sorted, Sorter};
 use crate::{Batch, Context};
-
-/// So many rows fit into the processor's cache, and are sorted without a check for cancellation.
-const CACHED_ROWS: usize = 1024;
 
 /// The abbreviated key of a row, and the index of the row or of its cursor.
 pub type Entry = (u64, usize);
@@ -91,61 +88,17 @@ impl RowOrder {
 
     /// A number that orders rows as [`RowOrder::compare`] does wherever it differs. It spares most visits to the rows.
     fn abbreviation(&self, row: &[Datum]) -> u64 {
-        self.0.first().map_or(0, |column| column.abbreviation(&row[column.position]))
+        self.0.first().map_or(0, |column| column.abbreviation(&row[column.position], 0))
     }
 
-    /// An entry for each row, in order. The sort is stable and can be cancelled.
-    pub async fn sort(&self, ctx: &Context, rows: &Batch) -> SqlResult<Vec<Entry>> {
-        let mut entries: Vec<Entry> =
-            (0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)).collect();
-        if rows.len() > CACHED_ROWS {
-            return Box::pin(self.sort_in_stages(ctx, rows, entries)).await;
+    /// An entry for each row, in order. The sort is stable and can be cancelled. If it fails, the rows are lost.
+    pub async fn sort(&self, ctx: &Context, rows: &mut Batch) -> SqlResult<Vec<Entry>> {
+        if sample_sort::is_needed(ctx, rows.len()) {
+            return Box::pin(sample_sort::sorted(ctx, self, rows)).await;
         }
-        entries.sort_unstable();
-        for ties in entries.chunk_by_mut(|a, b| a.0 == b.0).filter(|ties| ties.len() > 1) {
-            ties.sort_by(|a, b| self.compare(rows.row(a.1), rows.row(b.1)));
-        }
+        let mut entries = Vec::from_iter((0..rows.len()).map(|index| (self.abbreviation(rows.row(index)), index)));
+        prefix_sort::sort(self, rows, &mut entries);
         Ok(entries)
-    }
-
-    /// Sorts by the abbreviations alone, and then each group of ties. The rows of a group thus enter the processor's cache once,
-    /// and not in each pass of the merge.
-    async fn sort_in_stages(&self, ctx: &Context, rows: &Batch, entries: Vec<Entry>) -> SqlResult<Vec<Entry>> {
-        let mut entries = radix_sort::sorted(ctx, entries).await?;
-        let mut start = 0;
-        while let Some(&(abbreviation, _)) = entries.get(start) {
-            let count = entries[start..].iter().take_while(|entry| entry.0 == abbreviation).count();
-            let ties = &mut entries[start..start + count];
-            start += count;
-            if count == 1 {
-                continue;
-            }
-            ctx.step().await?;
-            let Some(differing) = self.abbreviate_ties(rows, ties) else { continue };
-            let of_rows = |a: &Entry, b: &Entry| self.compare_from(differing, rows.row(a.1), rows.row(b.1));
-            let compare = |a: &Entry, b: &Entry| a.0.cmp(&b.0).then_with(|| of_rows(a, b));
-            if count <= CACHED_ROWS {
-                ties.sort_by(compare);
-            } else {
-                let sorted = merge_sort::sorted(ctx, ties.to_vec(), compare).await?;
-                ties.copy_from_slice(&sorted);
-            }
-        }
-        Ok(entries)
-    }
-
-    /// Computes abbreviated keys for the first column in which the rows differ, and returns its index.
-    fn abbreviate_ties(&self, rows: &Batch, ties: &mut [Entry]) -> Option<usize> {
-        for (number, column) in self.0.iter().enumerate() {
-            let value = |entry: &Entry| &rows.row(entry.1)[column.position];
-            if ties[1..].iter().any(|entry| column.compare(value(entry), value(&ties[0])).is_ne()) {
-                if number > 0 {
-                    ties.iter_mut().for_each(|entry| entry.0 = column.abbreviation(value(entry)));
-                }
-                return Some(number);
-            }
-        }
-        None
     }
 }
 
@@ -156,12 +109,26 @@ impl ColumnOrder {
         if is_reversed { compare(b, a, self.ty) } else { compare(a, b, self.ty) }
     }
 
-    fn abbreviation(&self, value: &Datum) -> u64 {
+    /// The bytes of a value that sorts as they do.
+    fn bytes<'v>(&self, value: &'v Datum) -> Option<&'v [u8]> {
+        match value {
+            Datum::Bytea(bytes) => Some(bytes),
+            _ => self.text(value).filter(|_| !self.ty.collation.is_linguistic()).map(str::as_bytes),
+        }
+    }
+
+    /// The text of a value that sorts by the collation.
+    fn text<'v>(&self, value: &'v Datum) -> Option<&'v str> {
+        match (value, self.ty.base()) {
+            (Datum::Text(text), SqlType::TEXT | SqlType::VARCHAR) => Some(text),
+            (Datum::Text(text), SqlType::BPCHAR) => Some(without_padding(text)),
+            _ => None,
+        }
+    }
+
+    /// For values whose [bytes](ColumnOrder::bytes) agree before `offset`, which is 0 for all others.
+    fn abbreviation(&self, value: &Datum, offset: usize) -> u64 {
         let of_integer = |number: i64| number.cast_unsigned() ^ 1 << 63;
-        let of_text = |text: &str| match self.ty.collation {
-            collation if collation.is_linguistic() => collation.abbreviation(text),
-            _ => of_bytes(text.as_bytes()),
-        };
         let ascending = match value {
             Datum::Null => return if self.nulls_first { 0 } else { u64::MAX },
             Datum::Int2(number) => of_integer((*number).into()),
@@ -171,10 +138,10 @@ impl ColumnOrder {
             Datum::Numeric(number) => of_float(number.to_f64_lossy()),
             Datum::Float4(number) => of_float((*number).into()),
             Datum::Float8(number) => of_float(*number),
-            Datum::Text(text) if matches!(self.ty.base(), SqlType::TEXT | SqlType::VARCHAR) => of_text(text),
-            Datum::Text(text) if self.ty.base() == SqlType::BPCHAR => of_text(without_padding(text)),
-            Datum::Bytea(bytes) => of_bytes(bytes),
-            _ => 1,
+            _ => match self.bytes(value) {
+                Some(bytes) => of_bytes(bytes.get(offset..).unwrap_or_default()),
+                None => self.text(value).map_or(1, |text| self.ty.collation.abbreviation(text)),
+            },
         };
         if self.descending { !ascending } else { ascending }
     }

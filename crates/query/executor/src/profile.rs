@@ -114,9 +114,10 @@ impl Recorder {
         self.profile.update(self.plan, |actual, _| actual.loops += 1);
     }
 
-    pub fn record_tasks(&self, tasks: u64, time: Duration) {
+    pub fn record_tasks(&self, tasks: u64, remote_tasks: u64, time: Duration) {
         self.profile.update(self.plan, |actual, _| {
             actual.tasks += tasks;
+            actual.remote_tasks += remote_tasks;
             actual.task_time += time;
         });
     }

@@ -52,7 +52,7 @@ use crate::stepping::Step;
 use crate::{Batch, Context, Demand, NextBatch, Operator, PlanRef};
 
 pub use self::fragment::{
-    ChunkReader, FragmentScan, Part, ReadChunk, Wanted, open_chunks, plan_fragment, wanted_columns,
+    ChunkReader, Chunks, FragmentScan, Part, ReadChunk, Wanted, open_chunks, plan_fragment, wanted_columns,
 };
 pub use self::pending::Consumer;
 pub use self::push_down::{fragment_over, needs_catalog, program_over, self_contained};

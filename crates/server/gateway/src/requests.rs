@@ -17,7 +17,7 @@ use types::Oid;
 use crate::idle_views::IdleViews;
 use crate::providers::{SessionView, Views};
 use crate::waits::WaitGraph;
-use crate::{Server, monitoring, shuffle, waits};
+use crate::{Server, distribution, monitoring, waits};
 
 /// The most bytes of a response with the keys of locked rows. It must fit into a message between nodes.
 const LOCK_LIST_BYTES_MAX: usize = 63 << 20;
@@ -39,8 +39,11 @@ impl Server {
             if let [peers::RUNNING_FORMAT, message @ ..] = &request[..] {
                 return self.running.answer(&*self.sessions, message);
             }
-            if let [shuffle::FORMAT, message @ ..] = &request[..] {
+            if let [distribution::SHUFFLE_FORMAT, message @ ..] = &request[..] {
                 return self.shuffle_workers.serve(message).await;
+            }
+            if let [distribution::PIECES_FORMAT, message @ ..] = &request[..] {
+                return self.piece_worker.serve(message).await;
             }
             let response = match PeerRequest::decode(&request) {
                 None => PeerResponse::Failed,

@@ -10,7 +10,9 @@ use catalog_store::CatalogCache;
 use ddl::IdPool;
 use env::sync::Mutex;
 use env::{BoxFuture, Budget, Env, Mono};
+use executor::PieceWorker;
 use executor::SpillSpace;
+use executor::peers::Resources;
 use executor::shuffle::Workers;
 use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, Timestamp};
@@ -80,6 +82,8 @@ pub struct Server {
     /// The disk space for the temporary files of all queries.
     pub spill_quota: Budget,
     pub(crate) shuffle_workers: Arc<Workers>,
+    pub(crate) piece_worker: Arc<PieceWorker>,
+    pub(crate) unresponsive: crate::distribution::Unresponsive,
     pub vector_backlogs: VectorBacklogs,
     /// Microseconds since 2000.
     pub started_at: i64,
@@ -105,7 +109,7 @@ impl Server {
         let spill_space = config.txn.scratch().map(|scratch| SpillSpace { scratch, quota: spill_quota.clone() });
         let resource_groups = Arc::new(ResourceGroups::default());
         let (groups, memory) = (resource_groups.clone(), config.memory.clone());
-        let resources = Box::new(move |group: &str, bytes: usize| groups.resources(Some(group), &memory, bytes));
+        let resources: Resources = Arc::new(move |group, bytes| groups.resources(Some(group), &memory, bytes));
         Arc::new(Server {
             resource_groups,
             statements: StatementCache::new(config.memory.limit_bytes()),
@@ -118,6 +122,8 @@ impl Server {
             settings: ClusterSettings::default(),
             spill_quota,
             vector_backlogs: VectorBacklogs::default(),
+            piece_worker: PieceWorker::new(config.env.clone(), config.txn.clone(), resources.clone()),
+            unresponsive: Default::default(),
             shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),
             started_at,
             catalog_changes: CatalogChanges::register(locks.clone()),

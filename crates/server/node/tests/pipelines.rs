@@ -4,6 +4,7 @@ use env::Knobs;
 use node::Cluster;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use rpc::Fate;
 use tokio_postgres::Client;
 
 use crate::piped_client::{connect, run};
@@ -99,6 +100,7 @@ const JOIN_FILTERS: &[&str] = &["true", "true", "a.day < b.day", "a.k <> b.k OR 
 
 async fn database(nodes: usize) -> (Cluster, Client) {
     let cluster = start_cluster(nodes, Knobs { scan_page_rows: 256, ..Knobs::default() }).await;
+    cluster.until_replicated().await;
     let client = sql_client::connect(cluster.node(nodes - 1)).await;
     let schema = format!(
         "CREATE TABLE fact {COLUMNS}; INSERT INTO fact {ROWS} FROM generate_series(1, 3000) i;
@@ -199,7 +201,123 @@ async fn generated_queries_agree_on_one_node() {
 
 #[tokio::test(start_paused = true)]
 async fn generated_queries_agree_on_three_nodes() {
-    compare_generated_queries(3, 60).await;
+    compare_generated_queries(3, 150).await;
+}
+
+const REPORT: &str = "SELECT b.code, count(*), sum(a.amount) FROM fact a JOIN small b ON b.k = a.k GROUP BY 1";
+
+/// The numbers of all tasks and of the remote ones.
+async fn tasks_of(client: &Client, query: &str) -> [u64; 2] {
+    let plan = run(client, &format!("SET cairn.fast_paths = eager; EXPLAIN ANALYZE {query}")).await.join(" ");
+    ["tasks=", "remote="]
+        .map(|name| plan.split(' ').filter_map(|word| word.strip_prefix(name)?.parse::<u64>().ok()).sum())
+}
+
+fn decoded_rows(cluster: &Cluster) -> Vec<u64> {
+    cluster.running().map(|node| node.env().metrics().counted("column_rows_decoded")).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_replicas_of_one_range_run_pieces_and_keep_their_columns() {
+    let cluster = start_cluster(3, Knobs { scan_page_rows: 64, ..Knobs::default() }).await;
+    cluster.until_replicated().await;
+    let client = sql_client::connect(cluster.node(1)).await;
+    let parts =
+        (0..8).map(|part| format!("CREATE TABLE p{part} PARTITION OF t FOR VALUES WITH (MODULUS 8, REMAINDER {part})"));
+    run(&client, "CREATE TABLE t (id int PRIMARY KEY, k int) PARTITION BY HASH (id)").await;
+    run(&client, &Vec::from_iter(parts).join(";")).await;
+    run(&client, "INSERT INTO t SELECT i, i % 5 FROM generate_series(1, 8000) i; ANALYZE").await;
+    let query = "SELECT k, sum(id) FROM t GROUP BY k";
+    let [tasks, remote] = tasks_of(&client, query).await;
+    let first = decoded_rows(&cluster);
+    assert!(remote > tasks / 2 && first.iter().all(|rows| (1..6000).contains(rows)), "{remote} of {tasks}, {first:?}");
+    assert_eq!(first.iter().sum::<u64>(), 8000);
+    run(&client, "UPDATE t SET k = 7 WHERE id IN (1, 4000, 8000)").await;
+    assert_eq!(outcome(&client, "eager", query).await, outcome(&client, "off", query).await);
+    assert_eq!(decoded_rows(&cluster), first, "followers patch their blocks");
+
+    run(&client, "SET cairn.shuffle_rows = -1").await;
+    assert_eq!(tasks_of(&client, query).await[1], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_piece_that_a_node_cannot_run_is_repeated_at_the_gateway() {
+    let (mut cluster, client) = database(3).await;
+    let expected = outcome(&client, "off", REPORT).await;
+    assert!(tasks_of(&client, REPORT).await[1] > 0);
+    cluster.network().isolate(&[cluster.address(1)]);
+    assert_eq!(outcome(&client, "eager", REPORT).await, expected);
+    cluster.network().heal();
+    cluster.stop(0).await;
+    assert_eq!(outcome(&client, "eager", REPORT).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pieces_of_other_nodes_belong_to_the_transaction() {
+    let (cluster, client) = database(3).await;
+    let other = sql_client::connect(cluster.node(0)).await;
+    run(&client, "CREATE TABLE log (note text)").await;
+    run(&client, "BEGIN; SET LOCAL cairn.fast_paths = eager").await;
+    assert!(tasks_of(&client, REPORT).await[1] > 0);
+    let before = run(&client, REPORT).await;
+    // Each transaction misses the write of the other.
+    run(&other, "BEGIN; TABLE log; UPDATE fact SET amount = 5 WHERE id % 100 = 1; COMMIT").await;
+    assert_eq!(run(&client, REPORT).await, before);
+    assert_eq!(sql_client::run(&client, "INSERT INTO log VALUES ('late'); COMMIT").await, "40001");
+
+    run(&client, "ROLLBACK; BEGIN; UPDATE fact SET amount = 6 WHERE id % 100 = 1").await;
+    assert_eq!(outcome(&client, "eager", REPORT).await, outcome(&client, "off", REPORT).await, "own writes count");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_reads_a_fenced_span_only_when_it_has_caught_up() {
+    let (cluster, client) = database(3).await;
+    let leader = sql_client::run(&client, "SELECT min(leader) FROM cairn.ranges").await.parse::<usize>().unwrap();
+    let (slow, client) = (cluster.address(leader % 3).to_owned(), sql_client::connect(cluster.node(leader - 1)).await);
+    cluster.network().set_message_filter(move |passage| match passage.to == slow && passage.is_raft {
+        true => Fate::Drop,
+        false => Fate::Deliver,
+    });
+    run(&client, "UPDATE fact SET amount = 9").await;
+    assert_eq!(outcome(&client, "eager", REPORT).await, outcome(&client, "off", REPORT).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn columns_of_over_a_kibibyte_stay_with_the_row_operators() {
+    let (_cluster, client) = database(1).await;
+    run(&client, "CREATE TABLE wide AS SELECT id, k, repeat(md5(id::text), 40) AS body FROM fact; ANALYZE wide").await;
+    for (column, is_pipelined) in [("k", true), ("body", false)] {
+        let query = format!("SELECT max(a.{column}) FROM wide a JOIN small b ON b.k = a.k");
+        assert_eq!(tasks_of(&client, &query).await[0] > 0, is_pipelined, "{column}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn sorts_in_buckets_are_stable_and_agree_with_the_operators() {
+    let (_cluster, client) = database(1).await;
+    let keys = [
+        "flag",
+        "k",
+        "amount",
+        "tag",
+        "code",
+        "repeat('x', run % 90) || code",
+        "tag::bytea",
+        "tag COLLATE \"en-x-icu\"",
+    ];
+    for (first, second) in keys.iter().flat_map(|first| keys.map(|second| (first, second))) {
+        let sorted =
+            format!("SELECT id, {first} AS a, {second} AS b FROM fact ORDER BY a DESC NULLS LAST, b NULLS FIRST");
+        let misplaced = format!(
+            "SELECT count(*) FILTER (WHERE a > last_a OR a IS NOT NULL AND last_a IS NULL OR a IS NOT DISTINCT FROM last_a AND
+                (b < last_b OR b IS NULL AND last_b IS NOT NULL OR b IS NOT DISTINCT FROM last_b AND id < last_id)), count(*)
+            FROM (SELECT *, lag(id) OVER () AS last_id, lag(a) OVER () AS last_a, lag(b) OVER () AS last_b FROM ({sorted}) s) p
+            WHERE last_id IS NOT NULL"
+        );
+        for mode in ["on", "eager"] {
+            assert_eq!(outcome(&client, mode, &misplaced).await, Ok(vec!["0|2999".to_owned()]), "{mode}: {sorted}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,6 +21,9 @@ async fn each_node_takes_a_partition_and_a_lost_one_is_repeated() {
     assert!(!lines(&client, &explain).await.to_lowercase().contains("shuffle"), "the join is too small");
 
     client.batch_execute("SET cairn.shuffle_rows = 1000").await.unwrap();
+    assert!(!lines(&client, &explain).await.to_lowercase().contains("shuffle"), "the table fits into memory");
+
+    client.batch_execute("SET statement_memory = '64kB'").await.unwrap();
     let plan = lines(&client, &explain).await;
     assert!(plan.contains("Shuffle Partitions: 3") && plan.contains("scan, shuffle for join"), "{plan}");
     let limited =

@@ -39,6 +39,11 @@ pub trait ClusterView: Send + Sync {
         Vec::new()
     }
 
+    /// Those of them that are in this node's region.
+    fn peers_in_region(&self) -> Vec<NodeId> {
+        self.peers()
+    }
+
     /// Completes with the reason when this node is known to have no quorum.
     fn until_quorum_is_lost(&self) -> BoxFuture<'_, String> {
         Box::pin(std::future::pending())

@@ -41,6 +41,7 @@ use sqlstate::SqlResult;
 
 use self::approximate_limit::ApproximateLimit;
 pub use self::fragments::{ScanFragment, fragments};
+pub use self::pipeline::PieceWorker;
 use self::pipeline::Pipelined;
 use self::shuffle::{Adaptive, Stage};
 use crate::plan_ref::node_part;

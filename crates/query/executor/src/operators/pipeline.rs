@@ -7,16 +7,24 @@
 //! [`builder`] turns a plan into a pipeline. On the way it runs the pipelines that this one depends on: those that fill the table
 //! of a [`join`], and those below a [`grouping`].
 //!
+//! The pieces of a large scan are spread over the replicas of its ranges ([`remote`], [`worker`]).
+//!
 //! A node that has no vectorised form keeps its row operator, which is then a source. So does a node whose table does not fit into
 //! memory: it starts again as a row operator, which spills. That is possible because only plans without effects run here.
 
 mod builder;
 mod grouping;
 mod join;
+mod remote;
 mod run;
 mod sink;
 mod source;
 mod task;
+mod worker;
+
+mod proto {
+    include!(concat!(env!("OUT_DIR"), "/cairn.pieces.v1.rs"));
+}
 
 use std::sync::Arc;
 
@@ -27,8 +35,10 @@ use planner::plan::{Node, Plan, Scan};
 use sqlstate::SqlResult;
 
 use self::builder::Builder;
+pub(super) use self::remote::is_spread;
 use self::run::Run;
 use self::sink::{FirstRows, Sink, ToRows};
+pub use self::worker::PieceWorker;
 use super::limit::limit_count;
 use super::reduction::{self, FEW_TUPLES};
 use super::sort::Sort;
@@ -168,7 +178,7 @@ impl Target {
             |(key, index): (&SortKey, usize)| SortKey { expr: Expr::Column { index, ty: key.expr.ty() }, ..*key };
         let keys: Arc<[SortKey]> = keys.iter().zip(width..).map(of_column).collect();
         let run = Run::new(ctx, pipeline, move || FirstRows { top: TopN::new(keys.clone(), limit), width });
-        Ok(Some(Box::new(Sort::new(Box::new(Output(run)), &self.plan, builder.scope))))
+        Ok(Some(Box::new(Sort::of_first_rows(Box::new(Output(run)), &self.plan, builder.scope))))
     }
 
     fn open_rows(&self, scope: &Scope) -> SqlResult<BoxOperator> {

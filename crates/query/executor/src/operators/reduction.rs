@@ -8,6 +8,7 @@ use planner::plan::failure::can_fail;
 use sqlstate::SqlResult;
 use types::SqlType;
 
+use super::pipeline;
 use super::project::{Project, input_column};
 use super::shuffle::Stage;
 use crate::operator::KeyFilters;
@@ -54,9 +55,9 @@ fn source_of_groups(ctx: &Context, plan: &PlanRef) -> Option<Source> {
 }
 
 /// Whether the first step of an aggregate is better done here than by a pipeline: it saves sending rows between nodes, or its
-/// result is too small for the merge to matter.
+/// result is too small for the merge to matter. But only a pipeline uses the followers of a range.
 pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
-    source_of_groups(ctx, plan).is_some_and(|source| match source.stage {
+    source_of_groups(ctx, plan).filter(|source| !source.is_spread(ctx)).is_some_and(|source| match source.stage {
         Some(stage) => stage.is_shuffled(ctx),
         None => plan.rows <= FEW_TUPLES as f64 || !ctx.txn().is_on_single_node(),
     })
@@ -64,7 +65,8 @@ pub fn is_best_for_groups(ctx: &Context, plan: &PlanRef) -> bool {
 
 /// The same for a top-n of `input`.
 pub fn is_best_for_first_rows(ctx: &Context, input: &PlanRef) -> bool {
-    Source::of(ctx, input.clone()).is_some_and(|source| source.stage.is_none_or(|stage| stage.is_shuffled(ctx)))
+    let source = Source::of(ctx, input.clone()).filter(|source| !source.is_spread(ctx));
+    source.is_some_and(|source| source.stage.is_none_or(|stage| stage.is_shuffled(ctx)))
 }
 
 /// The number of groups of such a key is unknown, but even a group for each row is smaller than the documents.
@@ -116,6 +118,10 @@ impl Source {
         let is_harmless = |expr: &Expr| !is_volatile(expr) && !expr.calls_routine();
         let may_skip = projection.as_ref().is_none_or(|exprs| exprs.iter().all(is_harmless));
         may_skip.then_some(Source { plan: source, stage, projection })
+    }
+
+    fn is_spread(&self, ctx: &Context) -> bool {
+        matches!(&self.plan.node, Node::Scan(scan) if pipeline::is_spread(ctx, scan))
     }
 
     async fn open(

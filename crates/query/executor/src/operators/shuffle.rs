@@ -1,4 +1,5 @@
-//! Joins and aggregations of large scans that several nodes compute together.
+//! Joins and aggregations whose tables are divided among several nodes, because they would not fit into the memory of
+//! a [pipeline](super::pipeline).
 //!
 //! ```text
 //!   map       the ranges filter their rows, and keep those of one hash partition      columnar::fragment::Partition
@@ -26,9 +27,7 @@ mod proto {
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use env::{BoxFuture, Budget};
-use keyspace::NodeId;
+use env::Budget;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::mpsc;
 use types::stored::Malformed;
@@ -37,29 +36,11 @@ pub(super) use self::adaptive::Adaptive;
 pub(super) use self::stage::Stage;
 pub use self::workers::Workers;
 
-/// What a statement needs to shuffle.
-pub struct Shuffling {
-    /// The fewest rows that a join must hash, or the fewest groups. With 0, a node without peers shuffles too.
-    pub rows_min: u64,
-    /// The group whose priority and memory the tasks have on other nodes.
-    pub resource_group: Option<Arc<str>>,
-    pub workers: Arc<dyn LocalTasks>,
-    pub peers: Arc<dyn Peers>,
-}
-
 /// The node of the statement, which runs one partition and repeats those that fail elsewhere.
 pub trait LocalTasks: Send + Sync {
     /// Starts a task. It ends when the receiver is dropped.
     fn start(self: Arc<Self>, task: proto::Task, memory: Budget)
     -> mpsc::Receiver<SqlResult<proto::response::Message>>;
-}
-
-/// The other nodes of the cluster.
-pub trait Peers: Send + Sync {
-    fn live(&self) -> Vec<NodeId>;
-
-    /// Delivers a request to [`Workers::serve`] on that node.
-    fn request(&self, node: NodeId, request: Vec<u8>) -> BoxFuture<'_, SqlResult<Bytes>>;
 }
 
 fn malformed(_: Malformed) -> SqlError {

@@ -15,6 +15,8 @@ pub struct Sort {
     input: Option<BoxOperator>,
     /// See [`may_reset`].
     may_reset: bool,
+    /// The input may be replaced by one that has only the first rows.
+    may_reduce: bool,
     keys: SortKeys,
     scope: Scope,
     sorted: Option<Sorted>,
@@ -27,10 +29,16 @@ impl Sort {
             plan: plan.clone(),
             input: Some(input),
             may_reset: may_reset(plan),
+            may_reduce: true,
             keys,
             scope: scope.clone(),
             sorted: None,
         }
+    }
+
+    /// For an input that has left out most rows beyond the limit already.
+    pub fn of_first_rows(input: BoxOperator, plan: &PlanRef, scope: &Scope) -> Sort {
+        Sort { may_reduce: false, ..Sort::new(input, plan, scope) }
     }
 
     async fn sort(&mut self, ctx: &Context) -> SqlResult<Sorted> {
@@ -38,7 +46,10 @@ impl Sort {
         let (limit, width) = (limit_count(ctx, limit).await?, self.plan.width());
         let mut sorter = Sorter::new(ctx, self.keys.order(), &self.scope.meter(&self.plan)).with_limit(limit);
         if let Some(whole) = self.input.as_mut().filter(|_| limit > 0) {
-            let mut reduced = reduction::first_rows(ctx, &self.plan.input(0), keys, limit, &self.scope).await?;
+            let mut reduced = match self.may_reduce {
+                true => reduction::first_rows(ctx, &self.plan.input(0), keys, limit, &self.scope).await?,
+                false => None,
+            };
             let input = reduced.as_mut().unwrap_or(whole);
             while let Some(batch) = input.next(ctx).await? {
                 sorter.push(ctx, self.keys.extend(ctx, batch).await?).await?;

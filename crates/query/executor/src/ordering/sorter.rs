@@ -100,8 +100,8 @@ impl Sorter {
     }
 
     /// The first `limit` of the rows in memory.
-    async fn sort(&self, ctx: &Context) -> SqlResult<Vec<Entry>> {
-        let mut entries = self.order.sort(ctx, &self.rows).await?;
+    async fn sort(&mut self, ctx: &Context) -> SqlResult<Vec<Entry>> {
+        let mut entries = self.order.sort(ctx, &mut self.rows).await?;
         entries.truncate(self.limit);
         Ok(entries)
     }

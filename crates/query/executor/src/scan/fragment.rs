@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use columnar::ColumnSource;
 use columnar::fragment::{Fragment, Reduction};
+use columnar::program::Program;
 use env::FastPath;
 use functions::Expr;
 use keyspace::Span;
@@ -140,23 +141,30 @@ fn open_parts(
     Ok(Some(opened))
 }
 
-/// The filter of a scan without its parameters, and a reader for each part. `None` where [`FragmentScan::open`] has no scan, or
-/// the index is not covering.
-pub async fn open_chunks(
-    ctx: &Context,
-    node: &Scan,
-    key_filters: &KeyFilters,
-) -> SqlResult<Option<(Option<Expr>, Vec<ChunkReader>)>> {
+/// A scan that is read in columns.
+pub struct Chunks {
+    /// It has the filter of the scan, without its parameters.
+    pub program: Program,
+    /// One for each part.
+    pub readers: Vec<ChunkReader>,
+    /// The scan needs nothing but stored rows, so any replica can read it.
+    pub is_portable: bool,
+}
+
+/// `None` where [`FragmentScan::open`] has no scan, or the index is not covering.
+pub async fn open_chunks(ctx: &Context, node: &Scan, key_filters: &KeyFilters) -> SqlResult<Option<Chunks>> {
     let (filter, reduction) = (node.filter.as_ref(), wanted_columns(node));
     let wanted = Wanted { targets: None, filter, key_filters, reduction, is_small: false };
     let Some((fragment, parts)) = plan_fragment(ctx, node, &Reader::new(ctx, node)?, wanted).await? else {
         return Ok(None);
     };
-    let (filter, is_one_off) = (fragment.program.filter.clone(), fragment.is_one_off);
+    let (program, is_one_off) = (fragment.program.clone(), fragment.is_one_off);
+    let has_own_writes = parts.iter().flatten().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span));
     let columns: Arc<[ColumnSource]> = ColumnSource::all_of(&fragment.program.layout).into();
     let Some(parts) = open_parts(ctx, node, fragment, parts)? else { return Ok(None) };
     ctx.fast_paths().count(FastPath::Fragment);
-    Ok(Some((filter, parts.into_iter().map(|part| ChunkReader::new(part, columns.clone(), is_one_off)).collect())))
+    let readers = parts.into_iter().map(|part| ChunkReader::new(part, columns.clone(), is_one_off)).collect();
+    Ok(Some(Chunks { program, readers, is_portable: !node.reverse && !is_one_off && !has_own_writes }))
 }
 
 impl FragmentScan {

@@ -180,6 +180,12 @@ impl ClusterView for ClusterSight {
         self.others().collect()
     }
 
+    fn peers_in_region(&self) -> Vec<NodeId> {
+        let localities = self.contact.localities();
+        let region = |node| localities.iter().find(|(own, _)| *own == node).and_then(|(_, it)| it.region());
+        self.others().filter(|node| region(*node) == region(self.node)).collect()
+    }
+
     fn waits(&self) -> BoxFuture<'_, SqlResult<Vec<WaitRow>>> {
         Box::pin(async move {
             let told = join_all(self.others().map(|node| self.waits_at(node))).await;

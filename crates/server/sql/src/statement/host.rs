@@ -13,7 +13,7 @@ use env::{BoxFuture, Budget};
 use executor::host::{
     Authority, Calls, Session, SessionSettings, StatementState, Statistics, SystemViews, TableLocking,
 };
-use executor::shuffle::Shuffling;
+use executor::peers::Distribution;
 use executor::write::TriggerCall;
 use executor::{
     CallMemo, Context, Host, Pace, RoutineResult, SettingsMark, Shared, SpillSpace, StoredRows, TransactionView,
@@ -260,9 +260,9 @@ impl Host for SessionHost {
 }
 
 impl Session for SessionHost {
-    fn shuffling(&self) -> Option<Shuffling> {
+    fn distribution(&self) -> Option<Distribution> {
         let active = self.functions.settings.at_start();
-        Some(self.functions.server.shuffling(active.shuffle_rows?, active.resource_group.clone()))
+        Some(self.functions.server.distribution(active.shuffle_rows?, active.resource_group.clone()))
     }
 }
 

@@ -73,6 +73,9 @@ fn next_statement(random: &mut Random) -> String {
         4..6 => AUDIT.to_owned(),
         6..8 => format!("{transfer}; {AUDIT}"),
         8..12 => format!("SET cairn.shuffle_rows = 0; {AUDIT}"),
+        15..17 => {
+            format!("SET LOCAL cairn.fast_paths = eager; SET LOCAL cairn.shuffle_rows = 1000000; {AUDIT}; {transfer}")
+        }
         12..15 => {
             format!("SET LOCAL cairn.fast_paths = eager; SET LOCAL cairn.shuffle_rows = 1000000; {transfer}; {AUDIT}")
         }

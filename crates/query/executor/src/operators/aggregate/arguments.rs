@@ -67,7 +67,7 @@ impl Arguments {
     }
 
     /// Accumulates the kept arguments in their order.
-    pub async fn finish(self, ctx: &Context, call: &Aggregate, transition: &mut Transition) -> SqlResult<()> {
+    pub async fn finish(mut self, ctx: &Context, call: &Aggregate, transition: &mut Transition) -> SqlResult<()> {
         drop(self.seen);
         if let Transition::Builtin(accumulator) = transition {
             accumulator.expect_values(self.values);
@@ -76,7 +76,7 @@ impl Arguments {
             return Box::pin(accumulate_spilled(ctx, call, sorter, self.kept, transition)).await;
         }
         if !self.kept.is_empty() {
-            for (_, row) in order_of(call).sort(ctx, &self.kept).await? {
+            for (_, row) in order_of(call).sort(ctx, &mut self.kept).await? {
                 ctx.step().await?;
                 transition.update(ctx, &self.kept.row(row)[..call.args.len()]).await?;
             }

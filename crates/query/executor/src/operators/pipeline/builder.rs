@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use columnar::Stage;
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use functions::Expr;
 use planner::plan::expression::{columns, constant, is_row_free};
 use planner::plan::failure::can_fail;
@@ -16,6 +16,7 @@ use sqlstate::SqlResult;
 use types::Datum;
 use types::rows::Layout;
 
+use super::remote::{SharedScan, is_spread};
 use super::run::Pipeline;
 use super::source::{Piece, RowSource};
 use crate::operator::KeyFilters;
@@ -24,7 +25,7 @@ use crate::operators::shuffle;
 use crate::plan_ref::node_part;
 use crate::profile::Measurement;
 use crate::pruning::wanted_inputs;
-use crate::scan::{open_chunks, self_contained};
+use crate::scan::{ChunkReader, Chunks, open_chunks, self_contained};
 use crate::scope::Opener;
 use crate::{Context, Demand, PlanRef, Scope};
 
@@ -119,14 +120,24 @@ impl<'b> Builder<'b> {
             return Ok(None);
         }
         filters.sort_by(|(_, a), (_, b)| a.density().total_cmp(&b.density()));
-        let Some((filter, readers)) = open_chunks(ctx, &scan, &filters).await? else { return Ok(None) };
+        let Some(Chunks { mut program, mut readers, is_portable }) = open_chunks(ctx, &scan, &filters).await? else {
+            return Ok(None);
+        };
         let selective = filters.partition_point(|(_, filter)| filter.density() < SELECTIVE_DENSITY);
         let mut stages = Vec::from_iter(filters.into_iter().map(|(column, filter)| Stage::KeyFilter(column, filter)));
-        stages.splice(selective..selective, filter.map(Stage::Filter));
+        stages.splice(selective..selective, program.filter.take().map(Stage::Filter));
         let has_unread = Arc::<AtomicBool>::default();
-        let piece =
-            |reader| Piece::Scan { reader: Box::new(reader), filters: stages.len(), has_unread: has_unread.clone() };
+        let is_shared = is_portable && is_spread(ctx, &scan);
+        let spans = Vec::from_iter(readers.iter().filter(|_| is_shared).flat_map(ChunkReader::spans));
+        if spans.first().is_some_and(|span| !ctx.txn().replicas_of(&span.start).is_empty()) {
+            ctx.fast_paths().count(FastPath::ReplicaScan);
+            readers.iter_mut().for_each(ChunkReader::use_followers);
+        }
+        let piece = |reader| Piece::of_scan(reader, stages.len(), has_unread.clone());
         let mut pipeline = Pipeline::of_pieces(readers.into_iter().map(piece));
+        if is_shared {
+            pipeline.share(SharedScan { program, rows: scan.bulk_rows() }, spans);
+        }
         stages.into_iter().for_each(|stage| pipeline.push(stage));
         ctx.count_reads(&scan, 1, 0);
         pipeline.count_reads(scan, has_unread);

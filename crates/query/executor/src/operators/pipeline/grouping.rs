@@ -12,6 +12,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use columnar::groups::{Divided, Grouping, Groups, Partial};
+use columnar::piece::Reduction;
 use columnar::{BLOCK_ROWS_MAX, Chunk, RowIndex, Stage};
 use env::BoxFuture;
 use functions::Expr;
@@ -24,10 +25,11 @@ use super::join::TABLE_BYTES_MAX;
 use super::run::{Pipeline, Run};
 use super::sink::{Outputs, Sink};
 use super::source::{Piece, Source};
-use super::task::{TaskContext, run_jobs};
+use super::task::TaskContext;
 use crate::batch::COMPUTED_BYTES;
 use crate::operator::KeyFilters;
 use crate::operators::reduction;
+use crate::parallel::run_jobs;
 use crate::scan::needs_catalog;
 use crate::spill::WorkMemory;
 use crate::{Context, PlanRef};
@@ -48,41 +50,50 @@ const ROUND_MEMORY_DIVISOR: usize = 8;
 /// The finished groups are divided into pieces of this many chunks.
 const PIECE_CHUNKS: usize = 8;
 
-/// Groups the rows of a piece, and passes the groups on when they have become many.
-struct PieceGroups {
+/// Groups the rows of a piece, and passes the groups on when they have become many, with the number of their rows.
+pub(super) struct PieceGroups {
     groups: Groups,
     /// The number of rows in `groups`.
     rows: usize,
 }
 
+type Grouped = (Partial, usize);
+
 impl PieceGroups {
-    fn new(grouping: &Arc<Grouping>) -> PieceGroups {
+    pub fn new(grouping: &Arc<Grouping>) -> PieceGroups {
         PieceGroups { groups: Groups::new(grouping.clone()), rows: 0 }
     }
 }
 
 impl Sink for PieceGroups {
-    type Output = Partial;
+    type Output = Grouped;
 
-    fn push(&mut self, chunk: Chunk, ctx: &EvalContext<'_>, outputs: &mut Outputs<Partial>) -> SqlResult<()> {
+    fn push(&mut self, chunk: Chunk, ctx: &EvalContext<'_>, outputs: &mut Outputs<Grouped>) -> SqlResult<()> {
         self.groups.add(&chunk, ctx)?;
         self.rows += chunk.len;
         let is_full = self.groups.count() >= PIECE_GROUPS_MAX || self.groups.bytes() >= COMPUTED_BYTES;
         if is_full { self.finish(outputs) } else { Ok(()) }
     }
 
-    fn finish(&mut self, outputs: &mut Outputs<Partial>) -> SqlResult<()> {
-        if std::mem::take(&mut self.rows) > 0 {
+    fn finish(&mut self, outputs: &mut Outputs<Grouped>) -> SqlResult<()> {
+        if let rows @ 1.. = std::mem::take(&mut self.rows) {
             let groups = self.groups.take()?;
-            outputs.push(groups.bytes(), groups);
+            self.push_groups(groups, rows, outputs);
         }
         Ok(())
+    }
+
+    fn reduction(&self) -> Option<Reduction> {
+        Some(Reduction::Groups(self.groups.grouping().clone()))
+    }
+
+    fn push_groups(&mut self, groups: Partial, rows: usize, outputs: &mut Outputs<Grouped>) {
+        outputs.push(groups.bytes(), (groups, rows));
     }
 }
 
 /// Divides the groups of a piece among the partitions, or else its rows.
 struct Divide {
-    grouping: Arc<Grouping>,
     partitions: usize,
     first: PieceGroups,
     /// Whether a piece should group its rows first. All pieces share it.
@@ -90,22 +101,15 @@ struct Divide {
 }
 
 impl Divide {
-    /// Runs a step of the piece's own grouping, which then has had so many `rows`.
+    /// Runs a step of the piece's own grouping.
     fn group(
         &mut self,
-        rows: usize,
         outputs: &mut Outputs<Divided>,
-        step: impl FnOnce(&mut PieceGroups, &mut Outputs<Partial>) -> SqlResult<()>,
+        step: impl FnOnce(&mut PieceGroups, &mut Outputs<Grouped>) -> SqlResult<()>,
     ) -> SqlResult<()> {
         let mut partial = Outputs::new();
         step(&mut self.first, &mut partial)?;
-        for groups in partial.items {
-            if rows >= SAMPLE_ROWS && groups.keys.len > rows / 2 {
-                self.is_worthwhile.store(false, Relaxed);
-            }
-            let divided = Divided::of_groups(groups, self.partitions);
-            outputs.push(divided.bytes(), divided);
-        }
+        partial.items.into_iter().for_each(|(groups, rows)| self.push_groups(groups, rows, outputs));
         Ok(())
     }
 }
@@ -115,15 +119,27 @@ impl Sink for Divide {
 
     fn push(&mut self, chunk: Chunk, ctx: &EvalContext<'_>, outputs: &mut Outputs<Divided>) -> SqlResult<()> {
         if self.first.rows > 0 || self.is_worthwhile.load(Relaxed) {
-            return self.group(self.first.rows + chunk.len, outputs, |first, partial| first.push(chunk, ctx, partial));
+            return self.group(outputs, |first, partial| first.push(chunk, ctx, partial));
         }
-        let divided = Divided::of_rows(&self.grouping, chunk.compact(), self.partitions)?;
+        let divided = Divided::of_rows(self.first.groups.grouping(), chunk.compact(), self.partitions)?;
         outputs.push(divided.bytes(), divided);
         Ok(())
     }
 
     fn finish(&mut self, outputs: &mut Outputs<Divided>) -> SqlResult<()> {
-        self.group(self.first.rows, outputs, PieceGroups::finish)
+        self.group(outputs, PieceGroups::finish)
+    }
+
+    fn reduction(&self) -> Option<Reduction> {
+        self.first.reduction().filter(|_| self.is_worthwhile.load(Relaxed))
+    }
+
+    fn push_groups(&mut self, groups: Partial, rows: usize, outputs: &mut Outputs<Divided>) {
+        if rows >= SAMPLE_ROWS && groups.keys.len > rows / 2 {
+            self.is_worthwhile.store(false, Relaxed);
+        }
+        let divided = Divided::of_groups(groups, self.partitions);
+        outputs.push(divided.bytes(), divided);
     }
 }
 
@@ -203,12 +219,8 @@ async fn fill_tables(
     memory: &mut WorkMemory,
 ) -> SqlResult<Option<Vec<Table>>> {
     let (shared, is_worthwhile) = (grouping.clone(), Arc::new(AtomicBool::new(grouping.merges_exactly())));
-    let new_sink = move || Divide {
-        first: PieceGroups::new(&shared),
-        grouping: shared.clone(),
-        partitions,
-        is_worthwhile: is_worthwhile.clone(),
-    };
+    let new_sink =
+        move || Divide { first: PieceGroups::new(&shared), partitions, is_worthwhile: is_worthwhile.clone() };
     let (task, mut run) = (TaskContext::of(ctx), Run::new(ctx, pipeline, new_sink));
     let new_table = |_| Table { groups: Groups::new(grouping.clone()), firsts: Vec::new() };
     let (mut tables, mut numbered) = (Vec::from_iter((0..partitions).map(new_table)), 0);
@@ -307,7 +319,7 @@ impl Source for AdjacentGroups {
     fn next<'a>(&'a mut self, ctx: &'a Context) -> BoxFuture<'a, SqlResult<Option<Piece>>> {
         Box::pin(async move {
             while let Some(run) = &mut self.run {
-                let Some(groups) = run.next(ctx).await? else {
+                let Some((groups, _)) = run.next(ctx).await? else {
                     self.run = None;
                     return Ok(Some(Piece::computed(self.close()?)));
                 };

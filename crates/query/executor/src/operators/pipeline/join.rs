@@ -17,10 +17,10 @@ use super::builder::{Builder, want};
 use super::run::{Pipeline, Run};
 use super::sink::{Compact, Outputs, Sink};
 use super::source::Piece;
-use super::task::run_jobs;
 use crate::deferred_error::is_caused_by_row;
 use crate::operator::KeyFilters;
 use crate::operators::join::{ExistenceJoin, KEYS_MAX, KeyCollector};
+use crate::parallel::run_jobs;
 use crate::spill::WorkMemory;
 use crate::{Context, PlanRef};
 

@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use columnar::{Driver, Stage};
+use keyspace::Span;
 use planner::plan::Scan;
 use sqlstate::{SqlError, SqlResult};
 
+use super::remote::{Remote, SharedScan};
 use super::sink::Sink;
 use super::source::{Piece, Source};
 use super::task::{Progress, Task, TaskContext};
@@ -39,6 +41,41 @@ struct Segment {
     stages: Vec<Arc<Stage>>,
     /// It starts only when all earlier pieces have ended.
     waits: bool,
+    sharing: Sharing,
+}
+
+/// The part of other nodes in the pieces of a segment.
+#[derive(Default)]
+enum Sharing {
+    #[default]
+    None,
+    /// The scan and all its spans, until the stages are complete.
+    Possible(Box<SharedScan>, Vec<Span>),
+    Started(Arc<Remote>),
+}
+
+impl Segment {
+    fn new(source: impl Source + 'static) -> Segment {
+        Segment { source: Box::new(source), stages: Vec::new(), waits: false, sharing: Sharing::None }
+    }
+
+    /// Gives the piece to another node, if it has one's keys.
+    fn share(&mut self, ctx: &Context, piece: &mut Piece, sink: &impl Sink) {
+        self.sharing = match std::mem::take(&mut self.sharing) {
+            Sharing::Possible(scan, spans) => {
+                let remote = Remote::new(ctx, *scan, spans.iter(), &self.stages, sink.reduction());
+                remote.map_or(Sharing::None, Sharing::Started)
+            }
+            sharing => sharing,
+        };
+        if let (Sharing::Started(shared), Piece::Scan { reader, remote, .. }) = (&self.sharing, piece) {
+            *remote = shared.assign(ctx, &reader.spans(), sink.reduction().is_some());
+        }
+    }
+
+    fn node_count(&self) -> usize {
+        if let Sharing::Started(remote) = &self.sharing { remote.node_count() } else { 1 }
+    }
 }
 
 /// What the tasks of a scan have yet to report to the statement.
@@ -50,12 +87,17 @@ struct ScanCounts {
 
 impl Pipeline {
     pub fn of(source: impl Source + 'static) -> Pipeline {
-        let segment = Segment { source: Box::new(source), stages: Vec::new(), waits: false };
-        Pipeline { segments: [segment].into(), ..Pipeline::default() }
+        Pipeline { segments: [Segment::new(source)].into(), ..Pipeline::default() }
     }
 
     pub fn of_pieces(pieces: impl IntoIterator<Item = Piece>) -> Pipeline {
         Pipeline::of(VecDeque::from_iter(pieces))
+    }
+
+    /// Lets other nodes run the pieces of its only scan, which reads these spans.
+    pub fn share(&mut self, scan: SharedScan, spans: Vec<Span>) {
+        assert_eq!(self.segments.len(), 1, "the pipeline has one source");
+        self.segments[0].sharing = Sharing::Possible(Box::new(scan), spans);
     }
 
     pub fn push(&mut self, stage: Stage) {
@@ -73,7 +115,7 @@ impl Pipeline {
 
     /// Adds rows that can be computed only after all rows so far have passed.
     pub fn append_last(&mut self, piece: Piece) {
-        self.segments.push_back(Segment { source: Box::new(VecDeque::from([piece])), stages: Vec::new(), waits: true });
+        self.segments.push_back(Segment { waits: true, ..Segment::new(VecDeque::from([piece])) });
     }
 
     /// Counts the rows so far as read by a scan.
@@ -143,8 +185,8 @@ impl<S: Sink> Run<S> {
             Some(Started::Inline(task)) => task.produce().await?,
             Some(Started::Failed(error)) => return Err(error.clone()),
         };
-        let Progress { outputs, time, is_last } = progress.expect("a task marks its last progress");
-        self.pipeline.last_node.iter().for_each(|recorder| recorder.record_tasks(u64::from(is_last), time));
+        let Progress { outputs, time, is_remote, is_last } = progress.expect("a task marks its last progress");
+        self.pipeline.last_node.iter().for_each(|it| it.record_tasks(is_last.into(), is_remote.into(), time));
         self.ready = outputs.items.into_iter();
         if is_last {
             self.started.pop_front();
@@ -155,15 +197,16 @@ impl<S: Sink> Run<S> {
     async fn start_pieces(&mut self, ctx: &Context) -> SqlResult<()> {
         let segments = &mut self.pipeline.segments;
         while let Some(segment) = segments.front_mut() {
-            let may_spawn = prefetch::may_start(ctx, self.started.len() / PIECES_PER_TASK);
+            let may_spawn = prefetch::may_start(ctx, self.started.len() / (PIECES_PER_TASK * segment.node_count()));
             if !self.started.is_empty() && (segment.waits || !may_spawn) {
                 break;
             }
             match segment.source.next(ctx).await {
                 Ok(None) => drop(segments.pop_front()),
-                Ok(Some(piece)) => {
-                    let task =
-                        Task::new(self.ctx.clone(), piece, Driver::new(segment.stages.clone()), (self.new_sink)());
+                Ok(Some(mut piece)) => {
+                    let sink = (self.new_sink)();
+                    segment.share(ctx, &mut piece, &sink);
+                    let task = Task::new(self.ctx.clone(), piece, Driver::new(segment.stages.clone()), sink);
                     let is_alone = segment.source.has_ended() && segments.len() == 1 && self.started.is_empty();
                     self.started.push_back(match may_spawn && !is_alone {
                         true => Started::Spawned(Prefetch::start(ctx, task)),

@@ -1,5 +1,7 @@
 //! What the task of a piece does with the chunks that have passed all stages.
 
+use columnar::groups::Partial;
+use columnar::piece::Reduction;
 use columnar::{Chunk, TopN};
 use sqlstate::SqlResult;
 use types::EvalContext;
@@ -16,6 +18,16 @@ pub(super) trait Sink: Send + 'static {
     /// Ends the piece.
     fn finish(&mut self, _outputs: &mut Outputs<Self::Output>) -> SqlResult<()> {
         Ok(())
+    }
+
+    /// The first step of its work, if another node should do that for a piece.
+    fn reduction(&self) -> Option<Reduction> {
+        None
+    }
+
+    /// Takes the groups that such a step has made of so many rows.
+    fn push_groups(&mut self, _groups: Partial, _rows: usize, _outputs: &mut Outputs<Self::Output>) {
+        unreachable!("only the reduction of a grouping makes groups")
     }
 }
 
@@ -85,5 +97,9 @@ impl Sink for FirstRows {
         self.top.take().into_iter().for_each(|row| batch.push(row.into_iter().take(self.width)));
         batch.non_empty().into_iter().for_each(|batch| outputs.push(batch.bytes(), batch));
         Ok(())
+    }
+
+    fn reduction(&self) -> Option<Reduction> {
+        Some(self.top.reduction())
     }
 }

@@ -4,11 +4,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
+use columnar::piece::Output;
 use columnar::{BLOCK_ROWS_MAX, Chunk};
 use env::BoxFuture;
 use sqlstate::SqlResult;
 
+use super::remote::{Fetched, RemotePiece};
 use crate::batch::BATCH_BYTES;
 use crate::deferred_error::DeferredError;
 use crate::scan::{ChunkReader, ReadChunk};
@@ -31,31 +34,49 @@ pub(super) enum Piece {
         filters: usize,
         /// Set when a row may have an unread large value.
         has_unread: Arc<AtomicBool>,
+        /// Another node is tried first.
+        remote: Option<RemotePiece>,
     },
     /// The task computes each chunk when it needs it.
     Computed(Box<dyn Iterator<Item = SqlResult<Chunk>> + Send>),
+    /// The result of another node, and the number of stages that it has passed.
+    Fetched(std::vec::IntoIter<Output>, usize),
 }
 
 impl Piece {
+    pub fn of_scan(reader: ChunkReader, filters: usize, has_unread: Arc<AtomicBool>) -> Piece {
+        Piece::Scan { reader: Box::new(reader), filters, has_unread, remote: None }
+    }
+
     pub fn computed(chunks: impl Iterator<Item = SqlResult<Chunk>> + Send + 'static) -> Piece {
         Piece::Computed(Box::new(chunks))
     }
 
-    /// The next chunk, and the number of stages that it has passed already. `None` at the end.
-    pub async fn next(&mut self) -> SqlResult<Option<(Chunk, usize)>> {
-        match self {
+    /// Has another node run the piece, if it is meant for one. Returns the time of that node's task if it has succeeded.
+    pub async fn fetch(&mut self) -> Option<Duration> {
+        let Piece::Scan { remote, .. } = self else { return None };
+        let Fetched { outputs, passed, time } = Box::pin(remote.take()?.fetch()).await?;
+        *self = Piece::Fetched(outputs.into_iter(), passed);
+        Some(time)
+    }
+
+    /// The next input, and the number of stages that it has passed already. `None` at the end.
+    pub async fn next(&mut self) -> SqlResult<Option<(Output, usize)>> {
+        let rows = match self {
+            Piece::Fetched(outputs, passed) => return Ok(outputs.next().map(|output| (output, *passed))),
             Piece::Computed(chunks) => {
-                Ok(interrupt::scope(&interrupt::never_cancelled, || chunks.next().transpose())?.map(|chunk| (chunk, 0)))
+                interrupt::scope(&interrupt::never_cancelled, || chunks.next().transpose())?.map(|chunk| (chunk, 0))
             }
-            Piece::Scan { reader, filters, has_unread } => Ok(reader.next().await?.map(|read| match read {
+            Piece::Scan { reader, filters, has_unread, .. } => reader.next().await?.map(|read| match read {
                 ReadChunk::Stored(chunk) => (chunk, 0),
                 ReadChunk::Filtered(chunk) => (chunk, *filters),
                 ReadChunk::WithUnread(chunk) => {
                     has_unread.store(true, Relaxed);
                     (chunk, *filters)
                 }
-            })),
-        }
+            }),
+        };
+        Ok(rows.map(|(chunk, passed)| (Output::Rows(chunk), passed)))
     }
 }
 

@@ -1,10 +1,12 @@
-//! The work of one piece, and the steps of a sink that run in parallel after it.
+//! The work of one piece.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use columnar::Driver;
-use env::{Env, TaskPriority};
+use columnar::piece::Output;
+use columnar::program::Program;
+use env::Env;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Semaphore;
 use types::{EvalContext, PushedDown, Settings};
@@ -12,7 +14,7 @@ use types::{EvalContext, PushedDown, Settings};
 use super::sink::{Outputs, Sink};
 use super::source::Piece;
 use crate::deferred_error::is_caused_by_row;
-use crate::prefetch::{self, Producer};
+use crate::prefetch::Producer;
 use crate::{CancelToken, Context};
 
 /// A task yields after this long, so that short statements hardly wait for its thread. Where the clock stands still while it runs,
@@ -22,9 +24,6 @@ const STEPS_PER_SLICE: u32 = 256;
 
 /// A task sends its outputs when they have this size.
 const OUTPUT_BYTES: usize = 256 << 10;
-
-/// The steps over fewer rows take less time than waking a thread.
-const PARALLEL_ROWS_MIN: usize = 16_000;
 
 /// The part of a statement's context that its tasks may hold.
 pub(super) struct TaskContext {
@@ -49,6 +48,18 @@ impl TaskContext {
         })
     }
 
+    /// For the pieces of another node's statement.
+    pub fn of_program(env: &Env, program: &Program, cancel: &Arc<CancelToken>) -> Arc<TaskContext> {
+        Arc::new(TaskContext {
+            env: env.clone(),
+            cancel: cancel.clone(),
+            settings: program.settings.clone(),
+            statement_time: program.statement_time,
+            transaction_time: program.transaction_time,
+            turns: Semaphore::new(env.knobs().scan_tasks.max(1)),
+        })
+    }
+
     /// Runs `work`, which the statement's cancellation can interrupt.
     pub fn evaluate<T>(&self, work: impl FnOnce(&EvalContext<'_>) -> SqlResult<T>) -> SqlResult<T> {
         let ctx = EvalContext::new(&self.settings, &PushedDown).with_times(self.statement_time, self.transaction_time);
@@ -69,6 +80,8 @@ pub(super) struct Task<S> {
 pub(super) struct Progress<T> {
     pub outputs: Outputs<T>,
     pub time: Duration,
+    /// Another node has run the piece. It is set once.
+    pub is_remote: bool,
     pub is_last: bool,
 }
 
@@ -79,14 +92,22 @@ impl<S: Sink> Task<S> {
 
     async fn work(&mut self, progress: &mut Progress<S::Output>) -> SqlResult<()> {
         let Task { ctx, piece, driver, sink, .. } = self;
+        if let Some(input) = piece
+            && let Some(time) = input.fetch().await
+        {
+            (progress.time, progress.is_remote) = (time, true);
+        }
         let _turn = ctx.turns.acquire().await.expect("it is never closed");
         let (mut began, mut steps) = (ctx.env.now(), 0);
         while let Some(input) = piece.as_mut().filter(|_| progress.outputs.bytes < OUTPUT_BYTES) {
             if !driver.is_idle() {
                 let outputs = &mut progress.outputs;
                 ctx.evaluate(|eval| driver.step(eval)?.map_or(Ok(()), |chunk| sink.push(chunk, eval, outputs)))?;
-            } else if let Some((chunk, passed)) = input.next().await? {
-                driver.feed(chunk, passed);
+            } else if let Some((next, passed)) = input.next().await? {
+                match next {
+                    Output::Rows(chunk) => driver.feed(chunk, passed),
+                    Output::Groups { groups, rows } => sink.push_groups(groups, rows, &mut progress.outputs),
+                }
             } else {
                 *piece = None;
                 ctx.evaluate(|_| sink.finish(&mut progress.outputs))?;
@@ -112,7 +133,7 @@ impl<S: Sink> Producer for Task<S> {
         if self.piece.is_none() {
             return self.failure.clone().map_or(Ok(None), Err);
         }
-        let mut progress = Progress { outputs: Outputs::new(), time: Duration::ZERO, is_last: false };
+        let mut progress = Progress { outputs: Outputs::new(), time: Duration::ZERO, is_remote: false, is_last: false };
         match self.work(&mut progress).await {
             Ok(()) => progress.is_last = self.piece.is_none(),
             Err(error) if is_caused_by_row(&error) => {
@@ -133,34 +154,4 @@ impl<S: Sink> Producer for Task<S> {
             reader.track_rest();
         }
     }
-}
-
-/// Runs jobs that each work on about so many `rows`, in parallel if that pays. A job cannot yield, so it runs on a
-/// thread of its own.
-pub(super) async fn run_jobs<T: Send + 'static>(
-    ctx: &Context,
-    rows: usize,
-    jobs: Vec<impl FnOnce() -> SqlResult<T> + Send + 'static>,
-) -> SqlResult<Vec<T>> {
-    let is_large = rows >= PARALLEL_ROWS_MIN || ctx.fast_paths().are_eager();
-    let interruptible = |job| {
-        let cancel = ctx.shared.cancel.clone();
-        move || interrupt::scope(&|| cancel.check(), job)
-    };
-    let jobs: Vec<_> = jobs.into_iter().map(interruptible).collect();
-    // Those threads have the normal priority.
-    if !is_large || TaskPriority::current() == TaskPriority::Low || !prefetch::may_start(ctx, 0) {
-        return jobs.into_iter().map(|job| job()).collect();
-    }
-    let (mut running, mut results) = (env::Pipeline::new(&ctx.shared.env, None), Vec::new());
-    for job in jobs {
-        if running.is_full() {
-            results.extend(running.next().await.transpose()?);
-        }
-        running.start(0, job);
-    }
-    while let Some(result) = running.next().await {
-        results.push(result?);
-    }
-    Ok(results)
 }

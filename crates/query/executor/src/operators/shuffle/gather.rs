@@ -19,7 +19,7 @@ use super::malformed;
 use super::partitions::Tasks;
 use super::proto::response::Message;
 use super::proto::{Request, Response, Task};
-use super::{Peers, Shuffling};
+use crate::peers::{Distribution, Peers, Service};
 use crate::spill::{Meter, Spool};
 use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator, PlanRef, Scope};
 
@@ -27,10 +27,10 @@ use crate::{BATCH_ROWS, Batch, Context, NextBatch, Operator, PlanRef, Scope};
 const PARTITIONS_MAX: usize = 8;
 
 /// The node of each partition, where `None` is this one. Empty if the statement is not to shuffle.
-pub(super) fn choose_nodes(env: &Env, shuffling: &Shuffling) -> Vec<Option<NodeId>> {
-    let mut peers = shuffling.peers.live();
+pub(super) fn choose_nodes(env: &Env, distribution: &Distribution) -> Vec<Option<NodeId>> {
+    let mut peers = distribution.peers.available();
     if peers.is_empty() {
-        return vec![None; if shuffling.rows_min == 0 { 2 } else { 0 }];
+        return vec![None; if distribution.shuffle_rows == 0 { 2 } else { 0 }];
     }
     let first = env.random_below(peers.len() as u64) as usize;
     peers.rotate_left(first);
@@ -41,7 +41,7 @@ pub(super) struct Gather {
     tasks: Tasks,
     /// Emptied when the tasks start.
     nodes: Vec<Option<NodeId>>,
-    shuffling: Shuffling,
+    distribution: Distribution,
     /// The inputs, the step and the top of the stage.
     plans: Vec<PlanRef>,
     scope: Scope,
@@ -63,11 +63,11 @@ impl Gather {
     pub fn new(
         tasks: Tasks,
         nodes: Vec<Option<NodeId>>,
-        shuffling: Shuffling,
+        distribution: Distribution,
         plans: Vec<PlanRef>,
         scope: &Scope,
     ) -> Gather {
-        Gather { tasks, nodes, shuffling, plans, scope: scope.clone(), results: VecDeque::new(), position: 0 }
+        Gather { tasks, nodes, distribution, plans, scope: scope.clone(), results: VecDeque::new(), position: 0 }
     }
 
     async fn run(&mut self, ctx: &Context) -> SqlResult<()> {
@@ -96,13 +96,13 @@ impl Gather {
     async fn run_partition(&self, ctx: &Context, node: Option<NodeId>, task: Task) -> SqlResult<Collected> {
         if let Some(node) = node {
             let mut collected = Collected::new(self.tasks.width);
-            if Remote::new(ctx, &self.shuffling, node).run(ctx, task.clone(), &mut collected).await? {
+            if Remote::new(ctx, &self.distribution, node).run(ctx, task.clone(), &mut collected).await? {
                 return Ok(collected);
             }
             probe!("shuffle_task_repeated");
         }
         let mut collected = Collected::new(self.tasks.width);
-        let mut messages = self.shuffling.workers.clone().start(task, ctx.shared.memory.clone());
+        let mut messages = self.distribution.workers.clone().start(task, ctx.shared.memory.clone());
         loop {
             let lost = || SqlError::new(sqlstate::INTERNAL_ERROR, "the task of a shuffle ended without a result");
             if collected.add(ctx, messages.recv().await.ok_or_else(lost)??).await? {
@@ -164,9 +164,9 @@ struct Remote {
 }
 
 impl Remote {
-    fn new(ctx: &Context, shuffling: &Shuffling, node: NodeId) -> Remote {
+    fn new(ctx: &Context, distribution: &Distribution, node: NodeId) -> Remote {
         let env = ctx.shared.env.clone();
-        Remote { id: env.random_u64(), env, peers: shuffling.peers.clone(), node, has_ended: false }
+        Remote { id: env.random_u64(), env, peers: distribution.peers.clone(), node, has_ended: false }
     }
 
     /// Returns false if the task has failed, or a message of it was lost.
@@ -187,9 +187,8 @@ impl Remote {
 
     async fn fetch(&self, start: Option<Task>) -> Option<Response> {
         let request = Request { id: self.id, start, cancel: false }.encode_to_vec();
-        let response =
-            self.env.timeout(POLL_TIME + self.env.knobs().rpc_timeout, self.peers.request(self.node, request));
-        Response::decode(response.await?.ok()?).ok()
+        let timeout = POLL_TIME + self.env.knobs().rpc_timeout;
+        Response::decode(self.peers.request(self.node, Service::Shuffle, &request, timeout).await?).ok()
     }
 }
 
@@ -199,7 +198,9 @@ impl Drop for Remote {
             let (peers, node, request) =
                 (self.peers.clone(), self.node, Request { id: self.id, start: None, cancel: true });
             // If this is lost, the task ends when it has been idle for some seconds.
-            self.env.spawn("cancel a shuffle", async move { drop(peers.request(node, request.encode_to_vec()).await) });
+            let (request, timeout) = (request.encode_to_vec(), self.env.knobs().rpc_timeout);
+            let cancel = async move { drop(peers.request(node, Service::Shuffle, &request, timeout).await) };
+            self.env.spawn("cancel a shuffle", cancel);
         }
     }
 }

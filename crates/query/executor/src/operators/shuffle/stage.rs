@@ -7,15 +7,21 @@ use planner::plan::{Join, JoinKind, Node, Plan, Scan};
 use sqlstate::SqlResult;
 use types::rows::Layout;
 
-use super::Shuffling;
 use super::gather::{self, Gather};
 use super::partitions::Tasks;
 use super::proto;
 use super::proto::task::Step;
 use crate::operator::KeyFilters;
+use crate::operators::join::KeyCollector;
+use crate::peers::Distribution;
 use crate::plan_ref::node_part;
 use crate::scan::{self, Wanted};
+use crate::spill::{Meter, WorkMemory};
 use crate::{BoxOperator, Context, PlanRef, Scope};
+
+/// The memory that a pipeline's table needs for each row, and for each of its values.
+const ROW_BYTES: usize = 40;
+const VALUE_BYTES: usize = 16;
 
 /// A join of two large scans or a grouping of one, and the filter above it if there is one.
 pub struct Stage {
@@ -48,11 +54,23 @@ impl Stage {
 
     /// Whether the stage is large enough for a shuffle, and there are nodes for one.
     pub fn is_shuffled(&self, ctx: &Context) -> bool {
-        self.shuffling(ctx).is_some_and(|it| it.rows_min == 0 || !it.peers.live().is_empty())
+        self.distribution(ctx).is_some_and(|it| it.shuffle_rows == 0 || !it.peers.available().is_empty())
     }
 
-    fn shuffling(&self, ctx: &Context) -> Option<Shuffling> {
-        ctx.shared.host.session()?.shuffling().filter(|it| self.rows_held() >= it.rows_min as f64)
+    fn distribution(&self, ctx: &Context) -> Option<Distribution> {
+        let distribution = ctx.shared.host.session()?.distribution()?;
+        let is_large = self.rows_held() >= distribution.shuffle_rows as f64 && !self.fits_on_gateway(ctx);
+        (is_large || distribution.shuffle_rows == 0).then_some(distribution)
+    }
+
+    /// Whether the table is expected to fit into the memory of a pipeline, which is then several times as fast as a shuffle.
+    fn fits_on_gateway(&self, ctx: &Context) -> bool {
+        let (width, is_filtered) = match &self.step.node {
+            Node::Join(join) => (join.right.width(), !KeyCollector::for_right(ctx, join).columns().is_empty()),
+            _ => (self.step.width(), false),
+        };
+        let bytes = self.rows_held() * (ROW_BYTES + width * VALUE_BYTES) as f64;
+        is_filtered || bytes <= WorkMemory::new(ctx, &Meter::default()).share() as f64
     }
 
     /// Whether the optimiser may rely on the order of the rows, which a shuffle does not keep.
@@ -73,16 +91,16 @@ impl Stage {
     /// An operator that returns the tuples of `reduction` over the stage's rows. `None` if the stage is too small, or if
     /// other nodes cannot run it.
     pub async fn open(&self, ctx: &Context, reduction: Reduction, scope: &Scope) -> SqlResult<Option<BoxOperator>> {
-        let Some(shuffling) = self.shuffling(ctx) else { return Ok(None) };
-        let nodes = gather::choose_nodes(&ctx.shared.env, &shuffling);
+        let Some(distribution) = self.distribution(ctx) else { return Ok(None) };
+        let nodes = gather::choose_nodes(&ctx.shared.env, &distribution);
         if nodes.is_empty() {
             return Ok(None);
         }
         let Some(mut tasks) = self.tasks(ctx, reduction).await? else { return Ok(None) };
-        tasks.common.resource_group = shuffling.resource_group.as_deref().unwrap_or_default().to_owned();
+        tasks.common.resource_group = distribution.resource_group.as_deref().unwrap_or_default().to_owned();
         let inputs = (0..tasks.inputs.len()).map(|input| self.step.input(input));
         let plans = inputs.chain([self.step.clone(), self.top.clone()]).collect();
-        Ok(Some(Box::new(Gather::new(tasks, nodes, shuffling, plans, scope))))
+        Ok(Some(Box::new(Gather::new(tasks, nodes, distribution, plans, scope))))
     }
 
     fn scans(&self) -> impl Iterator<Item = PlanRef<Scan>> {

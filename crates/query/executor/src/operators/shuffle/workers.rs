@@ -18,12 +18,10 @@ use super::proto::response::Message;
 use super::proto::{Pending, Request, Response, Task};
 use super::{LocalTasks, POLL_TIME, task};
 use crate::SpillSpace;
+use crate::peers::Resources;
 
 /// A task that has had no request for this long assumes that its gateway has died.
 const IDLE_TIME: Duration = Duration::from_secs(5);
-
-/// Gives a task of another node its priority and its budget, by its resource group and the bytes that it requests.
-type Resources = Box<dyn Fn(&str, usize) -> (TaskPriority, Budget) + Send + Sync>;
 
 pub struct Workers {
     env: Env,

@@ -1,14 +1,15 @@
 //! Reads a part of a scan in columns, for a pipeline.
 //!
-//! A leader on this node hands over the blocks of its column cache as they are. Any other runs the fragment, and sends the rows
-//! that pass.
+//! A replica on this node hands over the blocks of its column cache as they are. A follower needs a fence from its leader for
+//! that. Otherwise the leader runs the fragment, and sends the rows that pass.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use columnar::fragment::Tuples;
 use columnar::{BLOCK_ROWS_MAX, BlockPage, Chunk, ColumnSource};
-use sqlstate::SqlResult;
+use keyspace::Span;
+use sqlstate::{SqlError, SqlResult};
 use types::stored::Malformed;
 
 use super::part::{Part, Response};
@@ -20,6 +21,16 @@ pub struct ChunkReader {
     page: BlockPage,
     /// The rest of the last page.
     chunks: VecDeque<ReadChunk>,
+    access: Access,
+}
+
+/// Where the pages may come from, besides a leader on this node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Requests,
+    FollowersOrRequests,
+    /// The scans have no fragment.
+    Followers,
 }
 
 pub enum ReadChunk {
@@ -32,7 +43,22 @@ pub enum ReadChunk {
 
 impl ChunkReader {
     pub(super) fn new(part: Part, wanted: Arc<[ColumnSource]>, is_one_off: bool) -> ChunkReader {
-        ChunkReader { part, page: BlockPage { wanted, is_one_off, blocks: Vec::new() }, chunks: VecDeque::new() }
+        let page = BlockPage { wanted, is_one_off, blocks: Vec::new() };
+        ChunkReader { part, page, chunks: VecDeque::new(), access: Access::Requests }
+    }
+
+    /// A reader that fails where this node's replicas cannot serve it.
+    pub fn of_replicas(scans: VecDeque<txn::Scan>, wanted: Arc<[ColumnSource]>) -> ChunkReader {
+        ChunkReader { access: Access::Followers, ..ChunkReader::new(Part::new(scans, wanted.len()), wanted, false) }
+    }
+
+    pub fn use_followers(&mut self) {
+        self.access = Access::FollowersOrRequests;
+    }
+
+    /// The spans that are still to be read.
+    pub fn spans(&self) -> Vec<Span> {
+        self.part.spans()
     }
 
     /// See [`Producer::track_rest`].
@@ -50,11 +76,19 @@ impl ChunkReader {
 
     /// Returns false at the end.
     async fn read_page(&mut self) -> SqlResult<bool> {
-        if self.part.take_blocks(&mut self.page)? {
-            self.chunks.extend(self.page.blocks.drain(..).map(|block| ReadChunk::Stored(block.into())));
+        if self.take_blocks()? {
             return Ok(true);
         }
-        self.page.blocks.clear();
+        if self.part.has_ended() {
+            return Ok(false);
+        }
+        if self.access != Access::Requests && Box::pin(self.part.fence()).await && self.take_blocks()? {
+            return Ok(true);
+        }
+        if self.access == Access::Followers {
+            return Err(SqlError::new(sqlstate::INTERNAL_ERROR, "no replica on this node can serve the scan"));
+        }
+        self.access = Access::Requests;
         match Box::pin(self.part.request()).await? {
             None => return Ok(false),
             Some(Response::Rows(rows)) if rows.is_empty() => {}
@@ -68,6 +102,13 @@ impl ChunkReader {
             }
         }
         Ok(true)
+    }
+
+    fn take_blocks(&mut self) -> SqlResult<bool> {
+        let is_taken = self.part.take_blocks(&mut self.page)?;
+        let blocks = self.page.blocks.drain(..).filter(|_| is_taken);
+        self.chunks.extend(blocks.map(|block| ReadChunk::Stored(block.into())));
+        Ok(is_taken)
     }
 
     fn decode(&mut self, result: &[u8]) -> Result<(), Malformed> {

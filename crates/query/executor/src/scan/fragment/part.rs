@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use columnar::BlockPage;
 use columnar::fragment::Tuples;
+use keyspace::Span;
 use sqlstate::{SqlError, SqlResult};
 use txn::KeyValue;
 use types::stored::Malformed;
@@ -66,10 +67,24 @@ impl Part {
         })
     }
 
-    /// Takes the next page from a leader on this node, before the fragment has run. Returns false if it needs a request.
+    /// Takes the next page from a replica on this node, before the fragment has run. Returns false if it needs a request.
     pub(super) fn take_blocks(&mut self, page: &mut BlockPage) -> SqlResult<bool> {
         while self.scans.pop_front_if(|scan| scan.has_ended()).is_some() {}
         self.scans.front_mut().map_or(Ok(false), |scan| Ok(scan.take_blocks(page)?))
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.scans.iter().all(txn::Scan::has_ended)
+    }
+
+    pub(super) fn spans(&self) -> Vec<Span> {
+        self.scans.iter().filter_map(|scan| Some(scan.rest()?.span)).collect()
+    }
+
+    /// See [`txn::Scan::fence`].
+    pub(super) async fn fence(&mut self) -> bool {
+        let Some(scan) = self.scans.front_mut() else { return false };
+        scan.fence().await
     }
 
     /// `None` at the end.

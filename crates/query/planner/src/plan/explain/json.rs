@@ -79,6 +79,7 @@ pub(super) fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, relationship: Op
         object.extend((actual.is_reduced && style.timing).then_some(("Reduced at Ranges", Value::Flag(true))));
         if actual.tasks > 0 && style.timing {
             object.push(("Pipeline Tasks", Value::Count(actual.tasks)));
+            object.extend((actual.remote_tasks > 0).then_some(("Remote Tasks", Value::Count(actual.remote_tasks))));
             object.push(("Pipeline Time", Value::Real(actual.task_ms(), 3)));
         }
         object.extend((actual.partitions > 0).then_some(("Shuffle Partitions", Value::Count(actual.partitions))));

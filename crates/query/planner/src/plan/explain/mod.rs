@@ -46,8 +46,9 @@ pub struct Actual {
     pub is_reduced: bool,
     /// The number of tasks among which a shuffle has divided the node, or 0.
     pub partitions: u64,
-    /// If a pipeline ends with the node: the number of its tasks, and the sum of their times.
+    /// If a pipeline ends with the node: the number of its tasks, how many of them other nodes have run, and the sum of their times.
     pub tasks: u64,
+    pub remote_tasks: u64,
     pub task_time: Duration,
     /// The read requests of all loops and the entries that ranges read for them, with those of the inputs.
     pub requests: u64,

@@ -32,7 +32,9 @@ fn node(shown: &Shown<'_>, style: &ExplainStyle<'_>, depth: usize, lines: &mut V
         lines.extend(actual.sizes(style).map(|(name, size)| format!("{inner}{name}: {size} kB")));
         lines.extend((actual.is_reduced && style.timing).then(|| format!("{inner}Reduced at Ranges: true")));
         if actual.tasks > 0 && style.timing {
-            lines.push(format!("{inner}Pipeline: tasks={} time={:.3}", actual.tasks, actual.task_ms()));
+            let remote =
+                if actual.remote_tasks > 0 { format!(" remote={}", actual.remote_tasks) } else { String::new() };
+            lines.push(format!("{inner}Pipeline: tasks={}{remote} time={:.3}", actual.tasks, actual.task_ms()));
         }
         lines.extend((actual.partitions > 0).then(|| format!("{inner}Shuffle Partitions: {}", actual.partitions)));
     }

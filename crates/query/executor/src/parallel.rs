@@ -1,0 +1,40 @@
+//! Runs the steps of a sort, or of building a table, on several threads.
+
+use env::TaskPriority;
+use sqlstate::SqlResult;
+
+use crate::{Context, prefetch};
+
+/// The steps over fewer rows take less time than waking a thread.
+const PARALLEL_ROWS_MIN: usize = 16_000;
+
+/// Runs jobs that work on so many `rows` together, in parallel if that pays, and returns their results in order. A job cannot
+/// yield, so it runs on a thread of its own.
+pub async fn run_jobs<T: Send + 'static>(
+    ctx: &Context,
+    rows: usize,
+    jobs: Vec<impl FnOnce() -> SqlResult<T> + Send + 'static>,
+) -> SqlResult<Vec<T>> {
+    let is_large = rows >= PARALLEL_ROWS_MIN && ctx.fast_paths().are_enabled() || ctx.fast_paths().are_eager();
+    // Those threads have the normal priority.
+    let is_parallel = is_large && TaskPriority::current() != TaskPriority::Low && prefetch::may_start(ctx, 0);
+    let (mut running, mut results) = (env::Pipeline::new(&ctx.shared.env, None), Vec::with_capacity(jobs.len()));
+    for job in jobs {
+        let cancel = ctx.shared.cancel.clone();
+        let job = move || interrupt::scope(&|| cancel.check(), job);
+        if !is_parallel {
+            ctx.yield_if_due().await?;
+            results.push(job()?);
+            continue;
+        }
+        if running.is_full() {
+            results.extend(running.next().await.transpose()?);
+        }
+        ctx.shared.cancel.check()?;
+        running.start(0, job);
+    }
+    while let Some(result) = running.next().await {
+        results.push(result?);
+    }
+    Ok(results)
+}
