@@ -43,6 +43,11 @@ pub struct DiskSpace {
     silent: RwLock<BTreeSet<NodeId>>,
 }
 
+/// The reserve of this disk, if that of the knob is `configured`.
+pub fn reserve_on(disk: storage::FreeSpace, configured: u64) -> u64 {
+    configured.min(disk.total_bytes / 16)
+}
+
 impl DiskSpace {
     pub fn new(node: NodeId) -> DiskSpace {
         DiskSpace {
@@ -57,7 +62,7 @@ impl DiskSpace {
 
     /// Records a measurement. Returns whether this node is low, if that has changed.
     pub fn note(&self, disk_space: storage::FreeSpace, reserve: u64, working_bytes: u64) -> Option<bool> {
-        let reserve = reserve.min(disk_space.total_bytes / 16);
+        let reserve = reserve_on(disk_space, reserve);
         let was_low = self.low().is_some();
         let enough = if was_low { reserve + reserve / 2 } else { reserve };
         let spare = disk_space.free_bytes.saturating_sub(working_bytes);

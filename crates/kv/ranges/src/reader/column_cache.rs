@@ -38,6 +38,7 @@ pub use self::directory::{Found, Lookup};
 use self::entries::Entries;
 pub use self::entries::Partition;
 pub use self::file::{BlockFile, Parts};
+use crate::disk_space::reserve_on;
 
 /// By default the files may take this fraction of the disk.
 const DISK_DIVISOR: u64 = 10;
@@ -103,10 +104,11 @@ impl ColumnCache {
     pub fn fit_disk(&self, disk: Option<FreeSpace>) -> storage::Result<()> {
         let knobs = self.env.knobs();
         let limit = knobs.column_file_bytes.unwrap_or(disk.map_or(u64::MAX, |disk| disk.total_bytes / DISK_DIVISOR));
-        let spared = knobs.disk_reserve.get().saturating_mul(RESERVES_SPARED);
+        let spared = |disk: FreeSpace| RESERVES_SPARED * reserve_on(disk, knobs.disk_reserve.get());
         self.change(|directory| {
             let used = directory.entries.file_bytes();
-            let share = disk.map_or(u64::MAX, |disk| disk.free_bytes.saturating_add(used).saturating_sub(spared) / 2);
+            let share =
+                disk.map_or(u64::MAX, |disk| disk.free_bytes.saturating_add(used).saturating_sub(spared(disk)) / 2);
             directory.set_quota(if self.files.is_some() { limit.min(share) } else { 0 });
         })?;
         self.delete_obsolete_files();

@@ -3,8 +3,8 @@
 //! The cache names the keys at which the reader's rows may differ from a block's. The reader looks these up, and patches a copy. If
 //! its timestamp is the later one, the copy replaces the block.
 //!
-//! The base of a branch has blocks of its own, which are never patched. A deposed leader may cache one
-//! that lacks versions, so they are kept apart by term and epoch.
+//! The base of a branch has blocks of its own, which are never patched. A deposed leader may cache one that lacks versions, so they
+//! are kept apart by term and epoch.
 
 use std::sync::Arc;
 

@@ -189,6 +189,8 @@ async fn files_keep_to_their_quota_and_give_way_on_a_full_disk() {
     let first = BTreeSet::from_iter(disk.cache_files.list());
     store.read(3, 1, true);
     assert_eq!((first.len(), &BTreeSet::from_iter(disk.cache_files.list())), (2, &first), "files in use stay");
+    store.cache.fit_disk(Some(FreeSpace { free_bytes: 1 << 30, total_bytes: 1 << 30 })).unwrap();
+    assert_eq!(disk.cache_files.list().len(), 2, "a small disk has a small reserve");
     store.cache.fit_disk(Some(FreeSpace { free_bytes: 1 << 20, total_bytes: 1 << 40 })).unwrap();
     assert_eq!((store.records(), disk.cache_files.list().len()), (0, 0));
 }
