@@ -34,7 +34,10 @@ impl Transaction {
         if core.modes.isolation() == Isolation::Serializable && !core.modes.is_read_only() {
             for span in spans {
                 state.dependencies.copies.note_read(&span.start);
-                state.reads.add_span(span.clone());
+                // The rows that the transaction writes ahead into a span that it owns would fail its refresh.
+                if !state.owned.contains_span(span) {
+                    state.reads.add_span(span.clone());
+                }
             }
         }
         DelegatedRead { at: core.read_timestamp(state, snapshot), reader: core.reader() }

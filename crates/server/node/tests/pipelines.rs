@@ -265,7 +265,12 @@ async fn the_pieces_of_other_nodes_belong_to_the_transaction() {
     assert_eq!(run(&client, REPORT).await, before);
     assert_eq!(sql_client::run(&client, "INSERT INTO log VALUES ('late'); COMMIT").await, "40001");
 
-    run(&client, "ROLLBACK; BEGIN; UPDATE fact SET amount = 6 WHERE id % 100 = 1").await;
+    // The rows of a truncated table are written ahead of the commit, and are no conflict with its own read.
+    run(&client, "ROLLBACK; SET cairn.fast_paths = eager; CREATE TABLE tally (k int PRIMARY KEY, v int)").await;
+    let refill = "TRUNCATE tally; SELECT count(*) FROM tally; INSERT INTO tally SELECT generate_series(1, 3), 0";
+    run(&client, &format!("{refill}; INSERT INTO log VALUES ('filled'); UPDATE tally SET v = 1")).await;
+
+    run(&client, "BEGIN; UPDATE fact SET amount = 6 WHERE id % 100 = 1").await;
     assert_eq!(outcome(&client, "eager", REPORT).await, outcome(&client, "off", REPORT).await, "own writes count");
 }
 
