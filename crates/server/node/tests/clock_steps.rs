@@ -1,12 +1,14 @@
 //! All wall clocks step at once, while the cluster runs or while it is off. All tests run in virtual time.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use env::Knobs;
-use external::ExternalDir;
+use external::{ExternalDir, Store};
 use node::{Cluster, ClusterOptions};
+use rpc::range::RangeBody;
+use rpc::{Fate, Request};
 use tokio::time::sleep;
 
 use crate::cluster::{limited, options};
@@ -61,6 +63,30 @@ async fn health_reports_timestamps_that_are_ahead_of_the_clocks() {
     step(&host, -HOUR_MS / 2);
     seconds(15).await;
     assert!(summary().await.contains("Timestamps are 29 min ahead of the clocks."), "{}", summary().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_feed_crosses_a_step_of_a_year_in_one_round() {
+    let ((mut cluster, host), files) = (start(1).await, ExternalDir::in_memory());
+    cluster.set_external_dir(files.clone());
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    let client = connect(cluster.node(0)).await;
+    execute(&client, &["CREATE TABLE t (n int PRIMARY KEY)", "CREATE CHANGEFEED FOR TABLE t INTO 'file:f'"]).await;
+    seconds(10).await;
+    let requests = Arc::new(AtomicU64::new(0));
+    let counted = requests.clone();
+    cluster.network().set_message_filter(move |passage| {
+        let is_round = matches!(passage.request, Some(Request::Range(it)) if matches!(it.body, RangeBody::Changes(_)));
+        counted.fetch_add(u64::from(is_round && !passage.is_answer), Ordering::SeqCst);
+        Fate::Deliver
+    });
+    step(&host, 365 * 24 * HOUR_MS);
+    seconds(5).await;
+    execute(&client, &["INSERT INTO t VALUES (1)"]).await;
+    seconds(10).await;
+    assert_eq!(Store::of_url("file:", Some(&files), false).unwrap().files("f").await.unwrap().len(), 1);
+    assert!((1..100).contains(&requests.load(Ordering::SeqCst)), "{requests:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -114,7 +114,12 @@ impl ChangeStream {
             Some(schema) => schema.clone(),
             None => Arc::new(Schema::new(service.catalog_at(after).await?, &self.selection)?),
         };
-        let mut at = until.at.min(Timestamp::new(after.unix_ms() + ROUND_MS_MAX, 0)).max(after);
+        let mut end = Timestamp::new(after.unix_ms() + ROUND_MS_MAX, 0);
+        if end < until.at {
+            // Nothing commits within a jump of the oracle, which may be months long.
+            end = service.txn.oracle().jumps().await?.skip(end);
+        }
+        let mut at = until.at.min(end).max(after);
         let mut schemas = vec![first];
         if until.unsettled || until.catalog > after {
             at = schema::read_versions(service, &self.selection, self.id, (after, at), &mut schemas).await?;
