@@ -20,6 +20,16 @@ static ALLOCATOR: MeteredAllocator<std::alloc::System> = MeteredAllocator(std::a
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 68] = b"dirty_decay_ms:1000,tcache_gc_incr_bytes:1048576,narenas_ratio:0.25\0";
 
+/// Makes glibc's allocator return freed memory too. By default it keeps up to 64 MiB for each thread that has run a large statement.
+pub fn limit_free_pages() {
+    // SAFETY: the calls take only numbers.
+    #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
+    unsafe {
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 4 << 20);
+    }
+}
+
 /// Returns the allocator's free pages to the system now.
 #[cfg(all(target_env = "gnu", feature = "jemalloc"))]
 pub fn release_free_pages() {

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use node::MemoryPlan;
 
-use crate::allocator::release_free_pages;
+use crate::allocator::{limit_free_pages, release_free_pages};
 
 /// The intervals at which the resident size is read, below and above half of the memory.
 const SLOW_POLL: Duration = Duration::from_millis(100);
 const FAST_POLL: Duration = Duration::from_millis(10);
 
 pub fn enforce(plan: MemoryPlan) -> std::io::Result<()> {
+    limit_free_pages();
     interrupt::set_heap_limit(plan.heap_bytes_max());
     let (budgeted_bytes, memory_bytes) = (plan.budgeted_bytes(), plan.total_bytes);
     if budgeted_bytes > memory_bytes {
