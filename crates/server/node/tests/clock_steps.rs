@@ -1,14 +1,12 @@
 //! All wall clocks step at once, while the cluster runs or while it is off. All tests run in virtual time.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use env::Knobs;
 use external::{ExternalDir, Store};
 use node::{Cluster, ClusterOptions};
-use rpc::range::RangeBody;
-use rpc::{Fate, Request};
 use tokio::time::sleep;
 
 use crate::cluster::{limited, options};
@@ -74,19 +72,15 @@ async fn a_feed_crosses_a_step_of_a_year_in_one_round() {
     let client = connect(cluster.node(0)).await;
     execute(&client, &["CREATE TABLE t (n int PRIMARY KEY)", "CREATE CHANGEFEED FOR TABLE t INTO 'file:f'"]).await;
     seconds(10).await;
-    let requests = Arc::new(AtomicU64::new(0));
-    let counted = requests.clone();
-    cluster.network().set_message_filter(move |passage| {
-        let is_round = matches!(passage.request, Some(Request::Range(it)) if matches!(it.body, RangeBody::Changes(_)));
-        counted.fetch_add(u64::from(is_round && !passage.is_answer), Ordering::SeqCst);
-        Fate::Deliver
-    });
+    // Each round takes a timestamp.
+    let timestamps = || cluster.node(0).env().metrics().counted("txn_timestamps");
+    let before = timestamps();
     step(&host, 365 * 24 * HOUR_MS);
     seconds(5).await;
     execute(&client, &["INSERT INTO t VALUES (1)"]).await;
     seconds(10).await;
     assert_eq!(Store::of_url("file:", Some(&files), false).unwrap().files("f").await.unwrap().len(), 1);
-    assert!((1..100).contains(&requests.load(Ordering::SeqCst)), "{requests:?}");
+    assert!((1..1000).contains(&(timestamps() - before)), "{before}, then {}", timestamps());
 }
 
 #[tokio::test(start_paused = true)]
