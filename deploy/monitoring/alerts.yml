@@ -135,6 +135,11 @@ groups:
         for: 15s
         labels: { severity: warning }
         annotations: { summary: "A node is much slower than its peers, and has lost its leaders." }
+      - alert: CairnReplicationLag
+        expr: max by (job) (cairn_health_problems{check="replication"}) > 0
+        for: 15s
+        labels: { severity: warning }
+        annotations: { summary: "A node outside the primary region has fallen behind." }
       - alert: CairnDiskFilling
         expr: max by (job) (cairn_health_problems{check="disk"}) > 0
         for: 15s

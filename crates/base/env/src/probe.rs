@@ -78,6 +78,7 @@ pub const PROBES: &[&str] = &[
     "locked_at_leaders_timestamp",
     "forwarded_write_found_committed",
     "forwarded_write_fenced",
+    "speculation_outdated",
     "forwarded_write_not_admitted",
     "stale_snapshot_reused",
     "reader_waited_for_in_flight_write",

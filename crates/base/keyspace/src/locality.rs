@@ -40,6 +40,8 @@ pub struct PlacementRules {
     pub constraints: Constraints,
     /// Nodes that should lead.
     pub leader_preference: Constraints,
+    /// Every node that may have a replica has one, voting or not.
+    pub is_global: bool,
 }
 
 impl Locality {

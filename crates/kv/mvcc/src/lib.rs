@@ -65,6 +65,7 @@ mod run;
 mod scan;
 mod size;
 mod transfer;
+mod undo;
 mod version;
 
 pub use changes::{ChangePage, Interval, read_changes};
@@ -85,4 +86,5 @@ pub use scan::{Direction, Limits, NEWER_KEYS_MAX, Row, Skipped, Visit, scan, sca
 pub use size::{Measured, approximate_bytes, highest_timestamp, last_commit, measure, measure_spans, row_at};
 pub use storage::{Error, Result};
 pub use transfer::{Cursor, clear_span, export_chunk, import_chunk};
+pub use undo::undo_commits_above;
 pub use version::{Version, VersionHead, put_version, split_data_key, written_rows, written_versions};

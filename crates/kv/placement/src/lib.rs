@@ -47,6 +47,6 @@ pub use loads::Load;
 pub use oracle::{ANNOUNCEMENT, Oracle, Taken};
 pub use placement::Placement;
 pub use registry::Registry;
-pub use replicas::{Action, Decision, Limits, Situation, can_colocate, colocating_move, plan, why_it_stays};
+pub use replicas::{Action, Decision, Limits, Regions, Situation, can_colocate, colocating_move, plan, why_it_stays};
 pub use system_range::{CatalogKey, SystemRange};
 pub use timestamps::{LocalOracle, TimestampClient};

@@ -23,6 +23,7 @@ use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
 
 use crate::registry::LastTimestamps;
+use crate::replicas::Regions;
 use crate::timestamps::LocalOracle;
 use crate::{LeaderClient, Peers, SystemRange, TimestampClient};
 use leading::Leading;
@@ -155,9 +156,14 @@ impl Placement {
         self.0.must_lead()?.govern(&self.0, rules).await
     }
 
-    /// Sets the region that holds the voters. Only the leader of the system range accepts it.
-    pub async fn set_primary_region(&self, region: Option<String>) -> KvResult<()> {
-        self.0.must_lead()?.set_primary_region(&self.0, region).await
+    /// Only the leader of the system range accepts them.
+    pub async fn set_regions(&self, regions: Regions) -> KvResult<()> {
+        self.0.must_lead()?.set_regions(&self.0, regions).await
+    }
+
+    /// What [`Placement::set_regions`] has last stored. Only the leader of the system range knows it.
+    pub fn regions(&self) -> KvResult<Regions> {
+        Ok(self.0.must_lead()?.regions())
     }
 
     /// The split keys that the rules require, each with the range that contains it.

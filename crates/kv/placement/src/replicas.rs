@@ -12,7 +12,8 @@
 //! * A manual move (`ManualMove`) takes precedence over balancing.
 //! * Replicas are placed where their table's rules allow, and as far apart as possible (`topology`), for example in
 //!   different zones.
-//! * A primary region holds the voters, and the nodes elsewhere have non-voting replicas (`primary`).
+//! * A primary region holds the leaders, and all voters unless the cluster must survive its loss (`regions`). The nodes
+//!   elsewhere have a replica of every range, and all nodes have one of a global table (`non_voters`).
 //! * Leaders and replicas move for load (`load_model`, `load_moves`), and are otherwise balanced by count and size
 //!   (`leaders`, `spread`), as long as no range's placement gets worse.
 //!
@@ -25,7 +26,8 @@ mod leaders;
 mod load_model;
 mod load_moves;
 mod node_model;
-mod primary;
+mod non_voters;
+mod regions;
 mod spread;
 mod topology;
 
@@ -44,8 +46,8 @@ use crate::loads::{Load, NodeLoads};
 pub(crate) use colocation::Alignments;
 pub use colocation::{can_colocate, colocating_move};
 use node_model::NodeModel;
-pub(crate) use primary::rules_in;
-use primary::without_non_voters;
+use non_voters::without_non_voters;
+pub use regions::Regions;
 use topology::{PlacementPenalty, after_move};
 pub(crate) use topology::{first_rules, rules_for};
 
@@ -72,11 +74,22 @@ pub enum Action {
     /// One joint change of the voters.
     Change {
         promote: Vec<ReplicaDescriptor>,
+        demote: Vec<ReplicaDescriptor>,
         remove: Vec<ReplicaDescriptor>,
     },
     TransferLeader {
         to: NodeId,
     },
+}
+
+impl Action {
+    fn replace(remove: Vec<ReplicaDescriptor>, promote: Vec<ReplicaDescriptor>) -> Action {
+        Action::Change { promote, demote: Vec::new(), remove }
+    }
+
+    fn remove(replicas: Vec<ReplicaDescriptor>) -> Action {
+        Action::replace(replicas, Vec::new())
+    }
 }
 
 impl fmt::Display for Decision {
@@ -92,11 +105,18 @@ impl fmt::Display for Action {
         };
         match self {
             Action::AddLearner { node } => write!(f, "add a learner on {node}"),
-            Action::Change { promote, remove } if remove.is_empty() => write!(f, "promote {}", nodes(promote)),
-            Action::Change { promote, remove } if promote.is_empty() => {
-                write!(f, "remove the replica on {}", nodes(remove))
+            Action::Change { promote, demote, remove }
+                if demote.is_empty() && !promote.is_empty() && !remove.is_empty() =>
+            {
+                write!(f, "replace {} with {}", nodes(remove), nodes(promote))
             }
-            Action::Change { promote, remove } => write!(f, "replace {} with {}", nodes(remove), nodes(promote)),
+            Action::Change { promote, demote, remove } => {
+                let steps = [("promote", promote), ("demote", demote), ("remove the replica on", remove)];
+                let steps = steps.iter().filter(|(_, replicas)| !replicas.is_empty());
+                f.write_str(
+                    &Vec::from_iter(steps.map(|(verb, replicas)| format!("{verb} {}", nodes(replicas)))).join(", and "),
+                )
+            }
             Action::TransferLeader { to } => write!(f, "move the leader to {to}"),
         }
     }
@@ -119,8 +139,8 @@ pub struct Situation<'a> {
     pub penalised: &'a BTreeSet<NodeId>,
     /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
-    /// `cairn.primary_region`.
-    pub primary_region: Option<&'a str>,
+    pub regions: &'a Regions,
+    pub cluster_version: u32,
     pub directory: &'a Directory,
     /// The recent loads of the ranges in use.
     pub loads: &'a BTreeMap<RangeId, Load>,
@@ -181,11 +201,7 @@ impl Limits {
 
 /// One decision at most for each range.
 pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
-    let mut decisions = without_non_voters(situation, plan_voters);
-    if situation.primary_region.is_some() {
-        primary::plan_non_voters(situation, &mut decisions);
-    }
-    decisions
+    non_voters::plan(situation, plan_voters)
 }
 
 fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
@@ -240,7 +256,7 @@ fn why_voters_stay(situation: &Situation<'_>, node: NodeId) -> Option<String> {
 
 /// The ranges that violate their table's rules, each with the reason.
 pub fn violations(situation: &Situation<'_>) -> Vec<(RangeId, String)> {
-    if situation.rules.is_empty() && situation.primary_region.is_none() {
+    if situation.rules.is_empty() && situation.regions.rules(None).is_none() {
         return Vec::new();
     }
     without_non_voters(situation, |situation| {
@@ -308,11 +324,11 @@ impl NodeModel<'_> {
         }
         if let Some(learner) = learners.iter().find(|learner| self.must_drain(learner.node)) {
             let why = self.drain_reason(learner.node);
-            return Some((Action::Change { promote: vec![], remove: vec![*learner] }, why));
+            return Some((Action::remove(vec![*learner]), why));
         }
         if let Some(learner) = learners.iter().find(|learner| self.is_stuck(entry, learner)) {
             let why = format!("the disk of {} is nearly full", learner.node);
-            return Some((Action::Change { promote: vec![], remove: vec![*learner] }, why));
+            return Some((Action::remove(vec![*learner]), why));
         }
         if voters.len() > wanted {
             return self.fewer_voters(entry, leader, &voters, wanted);
@@ -326,14 +342,14 @@ impl NodeModel<'_> {
         // The former sole voter, which is being replaced (see `replace`).
         if let (2, Some(lost)) = (voters.len(), next_lost.filter(|lost| lost.node != leader)) {
             let why = self.drain_reason(lost.node);
-            return Some((Action::Change { promote: vec![], remove: vec![*lost] }, why));
+            return Some((Action::remove(vec![*lost]), why));
         }
         let missing = wanted - voters.len();
         // An even count of voters is only transitional. Promote any learner that is ready.
         let joining = if voters.len() % 2 == 0 { missing.min(1) } else { missing / 2 * 2 };
         if joining > 0 && ready.len() >= joining {
             let why = format!("it has {} of {wanted} voters, and a learner has caught up", voters.len());
-            return Some((Action::Change { promote: ready[..joining].to_vec(), remove: vec![] }, why));
+            return Some((Action::replace(vec![], ready[..joining].to_vec()), why));
         }
         let kept = voters.len() + learners.len() - lost.len();
         if kept < wanted {
@@ -376,7 +392,7 @@ impl NodeModel<'_> {
             [node] => format!("its replica on {node} is damaged"),
             _ => format!("its replicas on {} are damaged", nodes.join(" and ")),
         };
-        Some((Action::Change { promote: vec![], remove }, why))
+        Some((Action::remove(remove), why))
     }
 
     /// The next step of a manual move.
@@ -425,10 +441,7 @@ impl NodeModel<'_> {
             let why = format!("{} is fuller", leaves.node);
             return self.replace(entry, leader, leaves, learner, why);
         }
-        Some((
-            Action::Change { promote: vec![], remove: vec![learner] },
-            format!("{} of {} vote without it", voters.len(), voters.len()),
-        ))
+        Some((Action::remove(vec![learner]), format!("{} of {} vote without it", voters.len(), voters.len())))
     }
 
     /// The voter that a learner should replace: the one whose removal gives the best placement, and among those the one
@@ -457,6 +470,12 @@ impl NodeModel<'_> {
             let constraints = rules.map(|rules| rules.constraints.to_string()).unwrap_or_default();
             return format!("{node} does not match {constraints}");
         }
+        if after.exposure.excess < before.exposure.excess {
+            return format!("the region of {node} has too many of its voters");
+        }
+        if after.exposure < before.exposure {
+            return "the primary region or the one nearest to it has too few of its voters".to_owned();
+        }
         let voters = entry.descriptor.replicas.iter().filter(|replica| replica.role == ReplicaRole::Voter);
         let others = voters.map(|replica| replica.node).filter(|other| *other != node);
         let shared = others.map(|other| (other, self.topology.common(node, other)));
@@ -475,7 +494,8 @@ impl NodeModel<'_> {
     /// How a range violates its table's rules, if it does.
     fn violation(&self, entry: &Entry) -> Option<String> {
         let eligible = self.topology.rules(entry.descriptor.id)?;
-        let wanted = if entry.descriptor.id == SYSTEM_RANGE { self.wanted(entry) } else { self.asked(entry) };
+        let is_up_to_cluster = entry.descriptor.id == SYSTEM_RANGE || eligible.surviving_voters.is_some();
+        let wanted = if is_up_to_cluster { self.wanted(entry) } else { self.asked(entry) };
         let constraints = &eligible.rules.constraints;
         let replicas = &entry.descriptor.replicas;
         let misplaced: Vec<String> = replicas
@@ -492,7 +512,7 @@ impl NodeModel<'_> {
         }
         let live = eligible.may_hold.iter().filter(|node| self.is_in_use(**node)).count();
         // Substitutes from outside the primary region do not match it.
-        let has_substitutes = eligible.is_primary && eligible.may_hold != eligible.may_lead;
+        let has_substitutes = eligible.follows_regions && eligible.may_hold != eligible.may_lead;
         let matching = match constraints.is_empty() || has_substitutes {
             true => String::new(),
             false => format!(" match{} {constraints}", if live == 1 { "es" } else { "" }),
@@ -522,11 +542,11 @@ impl NodeModel<'_> {
             return match self.successor(entry, leader) {
                 Some(to) => Some((Action::TransferLeader { to }, why)),
                 // There are two voters briefly, until the new one leads and the old one is removed.
-                None if is_alone => Some((Action::Change { promote: vec![new], remove: vec![] }, why)),
+                None if is_alone => Some((Action::replace(vec![], vec![new]), why)),
                 None => None,
             };
         }
-        Some((Action::Change { promote: vec![new], remove: vec![old] }, why))
+        Some((Action::replace(vec![old], vec![new]), why))
     }
 
     /// Removes two voters at a time, after nodes have left or a table's rules ask for fewer. It waits until a majority of
@@ -570,7 +590,7 @@ impl NodeModel<'_> {
         if 2 * healthy <= stay.len() {
             return None;
         }
-        Some((Action::Change { promote: vec![], remove }, why))
+        Some((Action::remove(remove), why))
     }
 
     fn members(&self, entry: &Entry) -> Members {
@@ -589,6 +609,9 @@ impl NodeModel<'_> {
     /// The count of voters that a range should have if there are enough nodes.
     fn asked(&self, entry: &Entry) -> usize {
         let rules = self.topology.rules(entry.descriptor.id);
+        if let Some(voters) = rules.and_then(|eligible| eligible.surviving_voters) {
+            return voters;
+        }
         match rules.and_then(|eligible| eligible.rules.replicas) {
             _ if entry.descriptor.id == SYSTEM_RANGE => SYSTEM_REPLICAS,
             Some(replicas) => replicas as usize,

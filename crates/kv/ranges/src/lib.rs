@@ -62,4 +62,4 @@ pub use replica::StatusMark;
 pub use replica::checksums::Comparison;
 pub use replica::leadership::LeaderView;
 pub use shared::{ClusterAccess, StoreConfig};
-pub use store::{KeyView, LeaseView, Store};
+pub use store::{KeyView, LeaseView, RecoveryRound, Store};

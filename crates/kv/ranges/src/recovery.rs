@@ -21,6 +21,9 @@
 //! * **The log is applied before the epoch changes**, because an entry takes effect only under the epoch of its
 //!   evaluation.
 
+mod point;
+
+pub use self::point::RecoveryPoint;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

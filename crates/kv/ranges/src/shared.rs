@@ -1,7 +1,7 @@
 //! The state of a store that the request path and the log loop share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use env::sync::{Mutex, ReadMostly, RwLock};
@@ -85,6 +85,8 @@ pub struct Shared {
     pub deferred: Arc<DeferredProposals>,
     pub deadlocks: Arc<Deadlocks>,
     pub committed: Committed,
+    /// See [`Store::set_has_far_readers`](crate::Store::set_has_far_readers).
+    pub has_far_readers: AtomicBool,
     pub(crate) reader: Arc<RangeReader>,
     /// The term in which this node leads the system range. The channel exists even without a local replica.
     pub system_term: Arc<watch::Sender<Option<u64>>>,
@@ -150,6 +152,7 @@ impl Shared {
             inbox,
             deadlocks: Arc::default(),
             committed: Committed::default(),
+            has_far_readers: AtomicBool::new(false),
             reader,
             system_term: Arc::new(watch::Sender::new(None)),
             moved_at: Mutex::new(Some(started_at)),
@@ -177,6 +180,13 @@ impl Shared {
         let replicas = self.replicas.read();
         let (_, range) = replicas.by_start.range::<Key, _>(..=key).next_back()?;
         replicas.by_id.get(range).filter(|replica| replica.contains(key)).cloned()
+    }
+
+    /// The local replica that holds the keys just below `end`.
+    pub fn replica_before(&self, end: &Key) -> Option<Arc<Replica>> {
+        let replicas = self.replicas.read();
+        let (_, range) = replicas.by_start.range::<Key, _>(..end).next_back()?;
+        replicas.by_id.get(range).filter(|replica| replica.descriptor().spans.span_before(end).is_some()).cloned()
     }
 
     /// The descriptors of up to `count_max` local ranges that hold some of `keys`, for a sender with a stale one.

@@ -87,13 +87,18 @@ async fn learners_have_the_log_and_no_vote() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_voter_is_not_demoted() {
+async fn only_a_follower_is_demoted() {
     let cluster = Cluster::new(1, 3, |_| {});
     cluster.bootstrap(3).await;
     let (client, leader) = (cluster.client(), cluster.leader("a").await);
-    let demotion = change(vec![replica(leader, 200 + leader, ReplicaRole::Learner)], vec![]);
-    let refusal = client.admin("a", demotion).await.unwrap_err();
-    assert!(refusal.to_string().contains("a voter does not become a learner"), "{refusal}");
+    let demote = |node| client.admin("a", change(vec![replica(node, 200 + node, ReplicaRole::Learner)], vec![]));
+    let refusal = demote(leader).await.unwrap_err();
+    assert!(refusal.to_string().contains("a leader does not demote itself"), "{refusal}");
+    demote(others(leader)[0]).await.unwrap();
+    client.put("a", "1").await.unwrap();
+    let (range, _) = cluster.store(leader).lookup(&"a".into()).unwrap();
+    let learners = range.replicas.iter().filter(|it| it.role == ReplicaRole::Learner);
+    assert_eq!((range.replicas.len(), learners.count()), (3, 1));
 }
 
 /// Two operators each remove one of three replicas. Together they would leave a single one, which neither intends.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use keyspace::{Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
+use keyspace::{Epoch, Key, Locality, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 
 use crate::KvResult;
 use crate::disks::{DiskReport, SlowNode};
@@ -106,6 +106,8 @@ pub enum ClusterRequest {
     RemovedReplicas { replicas: Vec<(ReplicaId, RangeDescriptor)> },
     /// To a node: reads its wall clock.
     WallClock,
+    /// To a node: closes `at` in those of these ranges that it leads under the same epoch (rule 69). Needs cluster version 9.
+    CloseRanges { at: Timestamp, ranges: Vec<(RangeId, Epoch)> },
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },
@@ -157,6 +159,12 @@ pub enum ClusterReply {
     },
     MayHoldLocks {
         may: bool,
+    },
+    RangesClosed {
+        /// For each range: the term that the node's replica knows, or `u64::MAX` without one, and a leader's applied index.
+        ranges: Vec<(u64, Option<u64>)>,
+        /// The lowest timestamp of the node's transactions that a push could abort, or [`Timestamp::MAX`].
+        oldest_writer: Timestamp,
     },
     /// `None` if the transaction has ended.
     ImplicitLocks {

@@ -5,7 +5,7 @@ use std::any::Any;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Span, Timestamp, TxnId};
 
-use crate::range::{Allocation, LockSpec, LockTableId, ScanOp, SequenceRequest, Writes};
+use crate::range::{Allocation, LockSpec, LockTableId, ReadOp, ReadResult, ScanOp, SequenceRequest, Writes};
 use crate::{BoxFuture, KvResult};
 
 /// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
@@ -92,6 +92,14 @@ pub trait LocalRanges: Send + Sync + 'static {
     /// Like [`LocalRanges::scan`] for the leading keys that are in the range. Returns their count, which is not 0.
     fn get_many(&self, _: RangeId, _: Epoch, _: LocalGets<'_>, _: ValueVisitor<'_>) -> Option<usize> {
         None
+    }
+
+    /// The newest rows that this node's replica has applied, which may be outdated (protocol.md, rule 71). There is a result for
+    /// the leading reads that are in one range, and a scan stops at that range's end. `None` if the node has no usable replica.
+    ///
+    /// The read first waits briefly for `own_commits`: keys that this node has just committed, each with its writer.
+    fn peek(&self, _reads: Vec<ReadOp>, _own_commits: Vec<(Key, TxnId)>) -> BoxFuture<'_, Option<Vec<ReadResult>>> {
+        Box::pin(std::future::ready(None))
     }
 
     /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).

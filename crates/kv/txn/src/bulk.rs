@@ -88,7 +88,8 @@ impl Transaction {
     /// lock and read them.
     pub async fn may_insert_unlocked(&self, keys: &[&[u8]]) -> TxnResult<bool> {
         let core = self.core();
-        let Some(threshold) = core.fast_paths.threshold(FastPath::UnlockedInsert) else { return Ok(false) };
+        let threshold = core.fast_paths.threshold(FastPath::UnlockedInsert).filter(|_| !core.is_speculative());
+        let Some(threshold) = threshold else { return Ok(false) };
         let (mut unknown, mut are_all_owned) = (Vec::new(), true);
         let at = {
             let state = core.state.lock();

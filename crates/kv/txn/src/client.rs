@@ -57,6 +57,8 @@ impl TxnClient {
             change_announcer: Mutex::default(),
             spare_ids: Default::default(),
             received_ids: Default::default(),
+            is_far: Default::default(),
+            own_commits: Mutex::default(),
             recent: Mutex::default(),
             inserters: Mutex::default(),
             slice_demand: Mutex::default(),

@@ -62,7 +62,7 @@ use crate::emptied_list::empty;
 use crate::route::{Route, Shardable};
 use crate::state::{Core, Phase};
 use crate::touched_ranges::TouchedRanges;
-use crate::{CatalogTimestamp, Isolation, TxnError, TxnResult, release};
+use crate::{CatalogTimestamp, Conflict, Isolation, TxnError, TxnResult, release};
 
 mod ahead;
 mod anchor;
@@ -91,6 +91,13 @@ const SMALL_BYTES_MAX: usize = 32 << 10;
 /// Commits a transaction that has neither writes nor locks, which takes no request. Returns `None` for any other.
 pub(crate) fn without_effects(core: &Core) -> Option<Timestamp> {
     let mut state = core.state.lock();
+    if state.observations.is_some() {
+        return None;
+    }
+    // A speculative transaction has ended with its validation.
+    if state.phase == Phase::Over {
+        return Some(state.timestamps.read().at);
+    }
     if !state.buffer.is_empty() || !state.locks.is_empty() || state.schema.is_changed() {
         return None;
     }
@@ -160,6 +167,9 @@ struct Commit<'a> {
 impl<'a> Commit<'a> {
     fn begin(core: &'a Arc<Core>, prepares: bool) -> TxnResult<Commit<'a>> {
         let mut state = core.state.lock();
+        if state.observations.is_some() {
+            return Err(TxnError::serialization(Conflict::Outdated, None, None));
+        }
         state.buffer.sort_backlog()?;
         core.check_invariants(&state);
         state.phase = Phase::Committing;
@@ -222,6 +232,7 @@ impl<'a> Commit<'a> {
         if may_skip_intents && let Some(at) = self.in_one_range(&mut mutations).await? {
             metrics.commits_one_range.inc();
             self.core.fast_paths.count(FastPath::OneRangeCommit);
+            self.note_own_commit(&mutations);
             empty(&mut mutations);
             self.core.state.lock().spare_mutations = mutations;
             return Ok(at);
@@ -235,6 +246,7 @@ impl<'a> Commit<'a> {
         {
             metrics.commits_colocated.inc();
             self.core.fast_paths.count(FastPath::ColocatedCommit);
+            self.note_own_commit(&mutations);
             return Ok(at);
         }
         self.is_small = rest.is_none() && self.may_defer(&mutations);
@@ -242,10 +254,15 @@ impl<'a> Commit<'a> {
             return self.over_several_ranges(anchor).await;
         }
         let at = self.over_several_ranges(self.best_anchor(&mutations).unwrap_or(anchor)).await?;
+        self.note_own_commit(&mutations);
         // The resolution releases these locks, and their waiters hurry it.
         let is_written = |key: &Key| mutations.binary_search_by(|mutation| mutation.key.cmp(key)).is_ok();
         self.core.state.lock().locks.forget_requests(is_written);
         Ok(at)
+    }
+
+    fn note_own_commit(&self, mutations: &[Mutation]) {
+        self.core.client.note_own_commit(self.core.id, mutations.iter().map(|mutation| mutation.key.clone()));
     }
 
     /// A schema change is resolved at once, because its intent on the version key concerns every statement (rule 32).

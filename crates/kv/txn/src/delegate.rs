@@ -2,7 +2,7 @@
 
 use keyspace::{Key, NodeId, Span, Timestamp, TxnId};
 
-use crate::{Isolation, Snapshot, Transaction, TxnOptions};
+use crate::{Isolation, Snapshot, Transaction, TxnClient, TxnOptions};
 
 /// The state that a delegate needs in order to read as the transaction would.
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +15,17 @@ impl DelegatedRead {
     /// The options of the delegate's own transaction.
     pub fn options(self) -> TxnOptions {
         TxnOptions { as_of: Some(self.at), reads_for: self.reader, ..TxnOptions::default() }
+    }
+}
+
+impl TxnClient {
+    /// Brings this node's replicas of `span` up to `at`, for good (rule 67). Returns false if it lacks one, or one lags.
+    pub async fn fence_here(&self, mut span: Span, at: Timestamp) -> bool {
+        while !span.is_empty() {
+            let Some(fenced) = self.shared.router.fence(&span, at, None).await else { return false };
+            span.start = fenced.span.end;
+        }
+        true
     }
 }
 

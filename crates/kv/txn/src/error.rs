@@ -22,7 +22,8 @@ pub enum TxnError {
     /// result, and otherwise reports 40001.
     #[error("the schema changed: {what}")]
     SchemaChanged { what: String },
-    /// 40001: an [undated](crate::TxnClient::begin_undated) transaction must be retried with a timestamp.
+    /// 40001: the statement of an [undated](crate::TxnClient::begin_undated) or [speculative](crate::TxnClient::begin_speculative)
+    /// transaction must be retried with a timestamp.
     #[error("the transaction needs a timestamp for this read")]
     NeedsTimestamp,
     /// 40P01: the transaction was chosen as a deadlock victim.
@@ -81,6 +82,8 @@ pub enum Conflict {
     Aborted,
     #[error("The transaction lost its locks when its node was declared dead.")]
     DeclaredDead,
+    #[error("The transaction ran on this node's replicas, and its reads could not be validated.")]
+    Outdated,
 }
 
 impl TxnError {

@@ -50,7 +50,7 @@ pub enum Forwarded {
     Unchanged,
     /// It has had no effect, so the gateway runs the statement.
     Declined,
-    /// Like `Declined`, and the proxy would decline this statement again.
+    /// Like `Declined`, and the proxy would decline this request again. It has not begun a speculative transaction.
     Unsupported,
 }
 
@@ -112,22 +112,28 @@ impl TxnClient {
     }
 
     /// Chooses the id and the deadline. `unused` is a timestamp that was just fetched, and is no transaction's id.
-    pub async fn prepare_forwarding(&self, unused: Option<Timestamp>) -> TxnResult<Forwarding<'_>> {
-        let (shared, now) = (&self.shared, self.shared.env.now());
-        let spare = shared.spare_ids.take(now);
-        let spare = unused.map(|at| SpareId { id: at.into(), requested: now }).or(spare);
-        let protected = spare.map(|spare| (spare, self.protect_reads(spare.id.start())));
-        let (spare, _protection) = match protected.filter(|(it, _)| shared.router.readers.has_covered(it.id.start())) {
-            Some(protected) => protected,
-            None => {
-                let at = shared.fresh().await?.at;
-                (SpareId { id: at.into(), requested: now }, self.protect_reads(at))
+    pub async fn prepare_forwarding(&self, unused: Option<CatalogTimestamp>) -> TxnResult<Forwarding<'_>> {
+        let (spare, protection) = self.take_id(unused, |_| true).await?;
+        Ok(Forwarding::new(self, spare, WINDOW, protection))
+    }
+
+    /// `unused` or a spare id, if it is usable, and otherwise a fresh timestamp.
+    pub(crate) async fn take_id(
+        &self,
+        unused: Option<CatalogTimestamp>,
+        is_usable: impl Fn(CatalogTimestamp) -> bool,
+    ) -> TxnResult<(SpareId, ReadProtection)> {
+        let (shared, requested) = (&self.shared, self.shared.env.now());
+        let spare = shared.spare_ids.take(requested);
+        let spare = unused.map(|timestamp| SpareId { timestamp, requested }).or(spare);
+        if let Some(spare) = spare.filter(|spare| is_usable(spare.timestamp)) {
+            let protection = self.protect_reads(spare.timestamp.at);
+            if shared.router.readers.has_covered(spare.timestamp.at) {
+                return Ok((spare, protection));
             }
-        };
-        let began = shared.env.now();
-        let ahead_ms = (began.since(spare.requested) + WINDOW).as_millis() as u64;
-        let deadline = Timestamp::new(spare.id.start().unix_ms() + ahead_ms, 0);
-        Ok(Forwarding { client: self, id: spare.id, began, deadline, _protection })
+        }
+        let timestamp = shared.fresh().await?;
+        Ok((SpareId { timestamp, requested }, self.protect_reads(timestamp.at)))
     }
 
     /// Lets this node act as a proxy. `incarnation` was fetched after its process had started.
@@ -168,6 +174,7 @@ impl TxnClient {
             status: status.into(),
             value,
             spare_id: timestamp.at.0,
+            spare_catalog: if timestamp.unsettled { 0 } else { timestamp.catalog.0 },
             leader,
             writes,
             generated,
@@ -200,7 +207,15 @@ impl Transaction {
     }
 }
 
-impl Forwarding<'_> {
+impl<'c> Forwarding<'c> {
+    /// The deadline is `window` ahead of the oracle's estimated time.
+    pub(crate) fn new(client: &'c TxnClient, spare: SpareId, window: Duration, _protection: ReadProtection) -> Self {
+        let began = client.shared.env.now();
+        let ahead_ms = (began.since(spare.requested) + window).as_millis() as u64;
+        let deadline = Timestamp::new(spare.timestamp.at.unix_ms() + ahead_ms, 0);
+        Forwarding { client, id: spare.id(), began, deadline, _protection }
+    }
+
     /// The timestamps at which the transaction can begin and commit.
     pub fn lifetime(&self) -> RangeInclusive<Timestamp> {
         self.id.start()..=self.deadline
@@ -228,7 +243,9 @@ impl Forwarding<'_> {
             shared.metrics.writes_forwarded.inc();
             let response = shared.router.forward(&route, leader, request).await;
             if response.spare_id != 0 {
-                shared.spare_ids.put(SpareId { id: TxnId(response.spare_id), requested: self.began });
+                let (at, catalog) = (Timestamp(response.spare_id), Timestamp(response.spare_catalog));
+                let timestamp = CatalogTimestamp { at, catalog, unsettled: catalog == Timestamp::ZERO };
+                shared.spare_ids.put(SpareId { timestamp, requested: self.began }, shared.env.now());
             }
             let row = |write: AnchorWrite| WrittenRow { key: Key::new(write.key), value: write.value };
             let outcome = match response.status() {
@@ -241,6 +258,9 @@ impl Forwarding<'_> {
                 Status::Unsupported => Some(Forwarded::Unsupported),
                 Status::Unknown => None,
             };
+            if let Some(Forwarded::Written(rows)) = &outcome {
+                shared.note_own_commit(self.id, rows.iter().map(|row| row.key.clone()));
+            }
             let footprint =
                 (response.ranges > 0).then_some(Footprint { ranges: response.ranges, nodes: response.nodes });
             ProxyReply { outcome, generated: response.generated, footprint }

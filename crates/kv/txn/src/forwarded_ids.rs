@@ -7,17 +7,26 @@ use env::Mono;
 use env::sync::Mutex;
 use keyspace::{Timestamp, TxnId};
 
+use crate::CatalogTimestamp;
+
 /// The age up to which an id is used. The estimate of the oracle's time gets worse with it.
 const AGE_MAX: Duration = Duration::from_secs(10);
 
 /// A timestamp that no transaction has as its id.
 #[derive(Clone, Copy)]
 pub(crate) struct SpareId {
-    pub id: TxnId,
+    pub timestamp: CatalogTimestamp,
     /// The oracle issued it after this moment.
     pub requested: Mono,
 }
 
+impl SpareId {
+    pub fn id(self) -> TxnId {
+        self.timestamp.at.into()
+    }
+}
+
+/// In ascending order.
 #[derive(Default)]
 pub(crate) struct SpareIds(Mutex<VecDeque<SpareId>>);
 
@@ -37,16 +46,14 @@ struct Received {
 impl SpareIds {
     /// The newest id, unless that is too old.
     pub fn take(&self, now: Mono) -> Option<SpareId> {
-        let mut ids = self.0.lock();
-        let is_recent = |spare: &SpareId| now.since(spare.requested) < AGE_MAX;
-        while ids.front().is_some_and(|oldest| !is_recent(oldest)) {
-            ids.pop_front();
-        }
-        ids.pop_back().filter(is_recent)
+        self.0.lock().pop_back().filter(|spare| now.since(spare.requested) < AGE_MAX)
     }
 
-    pub fn put(&self, spare: SpareId) {
-        self.0.lock().push_back(spare);
+    pub fn put(&self, spare: SpareId, now: Mono) {
+        let mut ids = self.0.lock();
+        while ids.pop_front_if(|oldest| now.since(oldest.requested) >= AGE_MAX).is_some() {}
+        let position = ids.partition_point(|other| other.id() < spare.id());
+        ids.insert(position, spare);
     }
 }
 

@@ -42,7 +42,10 @@ impl Transaction {
         wait: LockWait,
         keep: Keep,
     ) -> BoxFuture<'a, TxnResult<bool>> {
-        Box::pin(async move { Ok(self.core().hold(key, mode, wait, keep).await?.waited) })
+        Box::pin(async move {
+            self.core().require_timestamp()?;
+            Ok(self.core().hold(key, mode, wait, keep).await?.waited)
+        })
     }
 
     /// Locks rows for update ahead of the statement that reads and changes them. The commit validates only the locks that
@@ -62,6 +65,7 @@ impl Transaction {
     /// Makes later [validated](Keep::Validated) locks fail unless the lock table that has `key` now grants them. Call it before
     /// other transactions are enqueued: a new lock table would have forgotten them. `key` must never be locked strongly.
     pub async fn pin_lock_table(&self, key: &Key) -> TxnResult<()> {
+        self.core().require_timestamp()?;
         if self.core().state.lock().locker.pinned_table.is_none() {
             let held = self.core().hold(key, LockMode::AccessShare, LockWait::NoWait, Keep::ToTheEnd);
             let lock_table = Box::pin(held).await?.lock_table;
@@ -191,7 +195,6 @@ impl LockHandle {
 
 impl Core {
     async fn hold(&self, key: &Key, mode: LockMode, wait: LockWait, keep: Keep) -> TxnResult<ReadReply> {
-        self.require_timestamp()?;
         let may_wait = matches!(wait, LockWait::Block { .. });
         let (at, wait) = {
             let mut state = self.state.lock();

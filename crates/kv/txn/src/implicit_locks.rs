@@ -28,7 +28,7 @@ impl Transaction {
     /// The same for the entries of one index that are about to be deleted, in any order. Their rows must be locked, so that no
     /// other transaction can change them.
     pub async fn lock_freed_implicitly(&self, keys: &mut [&[u8]]) -> TxnResult<bool> {
-        if self.core().client.router.cluster_version() < V9 {
+        if self.core().client.router.cluster_version() < V9 || self.is_speculative() {
             return Ok(false);
         }
         let Some((first, last)) = keys.iter().min().zip(keys.iter().max()) else { return Ok(true) };
@@ -61,6 +61,7 @@ impl Transaction {
 
     async fn intend(&self, kind: WriteKind, keys: Vec<Key>) -> TxnResult<bool> {
         let (core, Some(span)) = (self.core(), hull(keys.iter())) else { return Ok(true) };
+        core.require_timestamp()?;
         {
             let state = &mut *core.state.lock();
             state.locks.ask(span);

@@ -36,6 +36,7 @@
 //! | `local_read.rs`, `undated.rs` | point reads without a request, and without a timestamp |
 //! | `together.rs`, `read_group.rs` | concurrent reads that share their requests |
 //! | `forward.rs`, `forwarded_ids.rs`, `begin_with_lock.rs` | transactions that run or begin at the leader of a row |
+//! | `speculation/`, `observations.rs`, `own_commits.rs` | transactions that read this node's replicas, and are validated later |
 //! | `slices.rs`, `slice_demand.rs` | where a row goes whose key is free to choose |
 //! | `staleness.rs`, `recent_snapshot.rs` | reads of bounded staleness |
 //! | `delegate.rs` | reads that other nodes make for a transaction |
@@ -67,9 +68,12 @@ mod vacancies;
 mod begin_with_lock;
 mod forward;
 mod forwarded_ids;
+mod observations;
+mod own_commits;
 mod recent_snapshot;
 mod slice_demand;
 mod slices;
+mod speculation;
 mod staleness;
 mod undated;
 

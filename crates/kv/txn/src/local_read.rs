@@ -33,6 +33,7 @@ impl Core {
     /// only the request can do.
     pub fn may_read_locally(&self, lock: Option<LockSpec>) -> bool {
         self.fast_paths.are_enabled()
+            && !self.is_speculative()
             && lock.is_none_or(|lock| matches!(lock.wait, LockWait::Block { .. }))
             && ReadGroup::of(self).is_none()
     }

@@ -400,6 +400,22 @@ impl LockSet {
         }
     }
 
+    /// Counts all grants as made before the first statement.
+    pub fn backdate(&mut self) {
+        let backdate = |grants: &mut Grants| {
+            grants.iter_mut().for_each(|grant| grant.since = CommandId::FIRST);
+            true
+        };
+        for (since, key) in &mut self.journal {
+            *since = CommandId::FIRST;
+            self.keys.get_mut(key).map(backdate);
+        }
+        if let Some(last) = &mut self.last_packing {
+            *last = CommandId::FIRST;
+            self.packed.retain_values(backdate);
+        }
+    }
+
     /// Removes the grants made at or after `from`.
     pub fn undo(&mut self, from: CommandId) -> Undone {
         let mut undone = Undone::default();

@@ -39,6 +39,7 @@ impl State {
 impl Core {
     /// Fetches a fresh timestamp and checks that the schema in use is unchanged there.
     pub async fn fresh_timestamp(&self) -> TxnResult<CatalogTimestamp> {
+        self.require_timestamp()?;
         self.check_schema(self.client.fresh().await?).await
     }
 
@@ -59,6 +60,7 @@ impl Core {
     /// Moves to a fresh timestamp without a refresh, as READ COMMITTED does. The schema may change as long as nothing
     /// is written, because each statement is bound again.
     pub async fn move_statement(&self) -> TxnResult<()> {
+        self.require_timestamp()?;
         let has_writes = !self.state.lock().buffer.is_empty();
         let timestamp = if has_writes { self.fresh_timestamp().await? } else { self.client.fresh().await? };
         self.state.lock().timestamps.move_to(timestamp);

@@ -63,6 +63,9 @@ impl Core {
         if self.is_undated {
             return Box::pin(self.get_undated(keys, lock));
         }
+        if self.is_speculative() {
+            return Box::pin(self.get_speculatively(snapshot, keys, lock, untracked));
+        }
         Box::pin(async move {
             let lock = self.with_lock_timeout(lock)?;
             let is_check = untracked && !self.modes.is_read_only();
@@ -164,6 +167,9 @@ impl Core {
         keys: &'a [Key],
         checked_at: Option<Timestamp>,
     ) -> BoxFuture<'a, TxnResult<Vec<Option<Bytes>>>> {
+        if self.is_speculative() {
+            return Box::pin(self.get_speculatively(snapshot, keys, None, false));
+        }
         Box::pin(async move {
             let (at, own, ask) = self.read_buffer(keys, false, snapshot)?;
             let at = checked_at.unwrap_or(at);
@@ -506,6 +512,7 @@ impl Core {
 
     /// Fetches a fresh timestamp for a constraint check. The transaction then commits above it.
     pub(crate) async fn fresh_timestamp_for_check(&self) -> TxnResult<Timestamp> {
+        self.require_timestamp()?;
         let shared = match ReadGroup::of(self).map(|group| group.enqueue_for_timestamp()) {
             Some(shared) => shared.await.ok(),
             None => None,

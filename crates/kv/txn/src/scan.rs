@@ -25,7 +25,7 @@ use crate::read_ahead::{ReadAhead, Reply};
 use crate::read_group::{ReadGroup, yield_now};
 use crate::route::{FencedSpan, Route, Sent};
 use crate::state::Core;
-use crate::{Conflict, Isolation, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
+use crate::{Conflict, RegisteredSnapshot, Snapshot, TxnError, TxnResult};
 
 #[derive(Clone, Debug)]
 pub struct ScanSpec {
@@ -120,7 +120,7 @@ impl Scan {
             rows_left: if spec.rows_max == 0 { u64::MAX } else { spec.rows_max },
             page_rows: if reads_candidates { FIRST_PAGE_CANDIDATES } else { FIRST_PAGE_ROWS },
             deletions: 0,
-            may_be_emptied: has_deleted && spec.returns_every_row(),
+            may_be_emptied: has_deleted && spec.returns_every_row() && !core.is_speculative(),
             fetched: VecDeque::new(),
             covered: None,
             check_timestamp: spec.checked_at,
@@ -215,10 +215,7 @@ impl Scan {
     }
 
     fn is_tracked(&self) -> bool {
-        self.core.modes.isolation() == Isolation::Serializable
-            && self.enters_read_set
-            && !self.spec.untracked
-            && !self.core.modes.is_read_only()
+        self.core.tracks_reads() && self.enters_read_set && !self.spec.untracked
     }
 
     // ---- requests to ranges ----
@@ -229,6 +226,13 @@ impl Scan {
                 // An owned span has only buffered rows.
                 (self.covered, self.left) = (Some(left), None);
                 return Ok(());
+            }
+            if self.core.is_speculative() {
+                let ScanSpec { reverse, lock, ref program, .. } = self.spec;
+                let rows_max = self.rows_wanted().min(self.page_rows);
+                let scan = ScanOp { span: left.clone(), reverse, rows_max, program: program.clone() };
+                let result = self.core.scan_speculatively(scan, lock).await?;
+                return self.take(result, left.clone(), left);
             }
             let lock = self.core.with_lock_timeout(self.spec.lock)?;
             let mut backoff = Backoff::new();

@@ -1,11 +1,12 @@
 //! The oracle, the router and the budgets that all transactions of a node use.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
-use keyspace::{Slices, Timestamp, TxnId};
+use keyspace::{Key, Slices, Timestamp, TxnId};
 
 use crate::announcer::ChangeAnnouncer;
 use crate::buffer::Buffer;
@@ -15,6 +16,7 @@ use crate::load_control::LoadControl;
 use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
+use crate::own_commits::OwnCommits;
 use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
@@ -33,6 +35,9 @@ pub(crate) struct Client {
     pub change_announcer: Mutex<Option<Weak<dyn ChangeAnnouncer>>>,
     pub spare_ids: SpareIds,
     pub received_ids: ReceivedIds,
+    /// See [`TxnClient::set_far`](crate::TxnClient::set_far).
+    pub is_far: AtomicBool,
+    pub own_commits: Mutex<OwnCommits>,
     pub recent: Mutex<RecentSnapshot>,
     /// The transactions that may hold implicit locks.
     pub inserters: Mutex<BTreeMap<TxnId, Weak<Core>>>,
@@ -77,6 +82,13 @@ impl Client {
     pub fn settled_before(&self, now: Timestamp) -> Timestamp {
         let age_ms = self.env.knobs().follower_read_age.as_millis() as u64;
         Timestamp::new(now.unix_ms().saturating_sub(age_ms), 0)
+    }
+
+    /// Lets the speculative reads of a far node wait for these keys.
+    pub fn note_own_commit(&self, txn: TxnId, keys: impl Iterator<Item = Key>) {
+        if self.is_far.load(Ordering::Relaxed) {
+            self.own_commits.lock().add(txn, keys, self.env.now());
+        }
     }
 
     pub fn buffer(&self) -> Buffer {

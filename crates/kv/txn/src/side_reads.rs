@@ -26,9 +26,9 @@ impl Transaction {
     }
 
     /// A fresh timestamp for a constraint check whose reads must agree. The transaction commits above it. It is `None` in a
-    /// read-only transaction, which checks at its snapshot.
+    /// read-only transaction, which checks at its snapshot, and in a speculative one, whose reads are validated together.
     pub async fn timestamp_for_check(&self) -> TxnResult<Option<Timestamp>> {
-        if self.core().modes.is_read_only() {
+        if self.core().modes.is_read_only() || self.is_speculative() {
             Ok(None)
         } else {
             self.core().fresh_timestamp_for_check().await.map(Some)

@@ -41,6 +41,7 @@ impl Transaction {
         mode: LockMode,
     ) -> BoxFuture<'a, TxnResult<ReadResult>> {
         Box::pin(async move {
+            self.forbid_speculation()?;
             let core = self.core();
             let at = core.read_timestamp(&core.state.lock(), snapshot);
             let mut backoff = Backoff::new();
@@ -76,6 +77,7 @@ impl Transaction {
         rows_max: usize,
     ) -> BoxFuture<'a, TxnResult<Vec<bool>>> {
         Box::pin(async move {
+            self.forbid_speculation()?;
             let core = self.core();
             let at = core.read_timestamp(&core.state.lock(), snapshot);
             let mut backoff = Backoff::new();

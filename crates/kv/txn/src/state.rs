@@ -10,6 +10,7 @@ mod locker;
 mod schema;
 mod timestamps;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -30,6 +31,7 @@ use crate::buffer::{Buffer, Write};
 use crate::inserts::Inserts;
 use crate::load_control::Slot;
 use crate::lock_set::LockSet;
+use crate::observations::Observations;
 use crate::options::{Modes, TxnOptions};
 use crate::owned::Owned;
 use crate::read_set::ReadSet;
@@ -47,6 +49,8 @@ pub(crate) struct Core {
     pub historic: bool,
     /// See [`TxnClient::begin_undated`](crate::TxnClient::begin_undated).
     pub is_undated: bool,
+    /// See [`Transaction::is_speculative`](crate::Transaction::is_speculative).
+    pub is_speculative: AtomicBool,
     /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
     pub settled: Option<Timestamp>,
     /// The transaction on whose behalf these reads are made, if it is another one.
@@ -70,6 +74,8 @@ pub(crate) struct State {
     /// Spans that no other transaction reads or writes; see [`Transaction::own`](crate::Transaction::own).
     pub owned: Owned,
     pub reads: ReadSet,
+    /// The reads of a speculative transaction until they are validated. It cannot commit from this node before that.
+    pub observations: Option<Box<Observations>>,
     pub dependencies: Dependencies,
     pub locks: LockSet,
     pub locker: Locker,
@@ -102,6 +108,7 @@ impl State {
             buffer,
             owned: Owned::default(),
             reads: ReadSet::default(),
+            observations: None,
             dependencies: Dependencies::default(),
             locks: LockSet::default(),
             locker: Locker::new(lock_memory),
@@ -123,6 +130,7 @@ impl State {
             buffer,
             owned,
             reads,
+            observations,
             dependencies,
             locks,
             locker,
@@ -138,6 +146,7 @@ impl State {
         buffer.clear();
         *owned = Owned::default();
         reads.clear();
+        *observations = None;
         dependencies.clear();
         locks.clear();
         locker.clear();
@@ -154,6 +163,9 @@ impl State {
     pub fn set_restart_point(&mut self) {
         self.commands.set_restart_point();
         self.reads.begin_statement();
+        if let Some(observations) = &mut self.observations {
+            observations.set_restart_point();
+        }
         // The first statement's lock may have come with the start timestamp.
         if self.timestamps.has_begun_statement() {
             self.locker.reread = None;
@@ -200,6 +212,7 @@ impl Core {
             modes: Modes::new(Isolation::Serializable, true),
             historic: false,
             is_undated: false,
+            is_speculative: AtomicBool::new(false),
             settled: None,
             reads_for: None,
             fast_paths: FastPaths::ALWAYS_ON,
@@ -220,7 +233,7 @@ impl Core {
         (self.id, self.began_at) = (id, id.start().max(timestamp.at));
         self.modes = Modes::new(isolation, read_only || as_of.is_some());
         (self.historic, self.is_undated, self.settled) = (as_of.is_some(), false, None);
-        (self.reads_for, self.fast_paths) = (reads_for, fast_paths);
+        (self.reads_for, self.fast_paths, *self.is_speculative.get_mut()) = (reads_for, fast_paths, false);
     }
 
     /// Does all that a drop would do, but leaves the core fit for [`Core::begin`].
@@ -243,11 +256,16 @@ impl Core {
     pub fn read_timestamp(&self, state: &State, snapshot: Snapshot) -> Timestamp {
         match self.modes.isolation() {
             // Every range rejects this timestamp, in case a read has not called `require_timestamp`.
-            _ if self.is_undated => Timestamp::ZERO,
+            _ if self.is_undated || self.is_speculative() => Timestamp::ZERO,
             // The whole read set is refreshed from one timestamp.
             Isolation::Serializable => state.timestamps.read().at,
             Isolation::ReadCommitted | Isolation::RepeatableRead => snapshot.timestamp,
         }
+    }
+
+    #[inline]
+    pub fn is_speculative(&self) -> bool {
+        self.is_speculative.load(Ordering::Relaxed)
     }
 
     /// True if the transaction's id may repeat, so that it must not own locks.
@@ -257,7 +275,7 @@ impl Core {
 
     /// True if ordinary reads enter the read set.
     pub fn tracks_reads(&self) -> bool {
-        self.modes.isolation() == Isolation::Serializable && !self.modes.is_read_only()
+        self.modes.isolation() == Isolation::Serializable && !self.modes.is_read_only() && !self.is_speculative()
     }
 
     pub fn keeps_snapshot(&self) -> bool {
@@ -268,7 +286,7 @@ impl Core {
             Isolation::Serializable => self.modes.is_read_only(),
         };
         let state = self.state.lock();
-        (is_fixed || state.timestamps.is_adopted()) && !state.timestamps.is_suspended()
+        (is_fixed || state.timestamps.is_adopted()) && !state.timestamps.is_suspended() && !self.is_speculative()
     }
 
     /// Records that a request for locks in `span` is about to be sent. Fails if the node has no memory for them.
@@ -312,6 +330,7 @@ impl Core {
         state.dependencies.check_invariants(isolation, timestamps.read().at, commands.current());
         let is_after_start = timestamps.earliest_commit() >= self.id.start();
         assert!(is_after_start || state.buffer.is_empty(), "no write commits below the start timestamp");
+        assert!(state.observations.is_some() || !self.is_speculative(), "speculative reads are noted");
         assert_eq!(state.locks.reads_latest, timestamps.is_suspended(), "locks know of a suspended snapshot");
     }
 }

@@ -139,17 +139,21 @@ impl Transaction {
             state.set_restart_point();
             let is_first = state.timestamps.begin_statement();
             self.core.check_invariants(&state);
-            self.core.modes.isolation() == Isolation::ReadCommitted && !is_first && !self.core.historic
+            self.core.modes.isolation() == Isolation::ReadCommitted
+                && !is_first
+                && !self.core.historic
+                && !self.is_speculative()
         };
         if moves { self.core.move_statement().await } else { Ok(()) }
     }
 
     /// Prepares to retry the top-level statement after `StatementRestart`. It discards the writes, reads and savepoints of
     /// the statement and of its nested statements, keeps their locks, and moves to a fresh timestamp. Fails with
-    /// `Serialization` if the isolation level forbids that, or if the reads of earlier statements cannot be refreshed.
+    /// `Serialization` if the isolation level forbids that, or if the reads of earlier statements cannot be refreshed. A speculative
+    /// transaction becomes an ordinary one.
     pub async fn restart_statement(&self) -> TxnResult<()> {
         self.undo_statement()?;
-        self.core.move_for_restart().await
+        if self.is_speculative() { self.stop_speculating().await } else { self.core.move_for_restart().await }
     }
 
     /// Makes the work so far permanent for restarts, before a nested statement whose enclosing statements cannot restart.
@@ -171,6 +175,7 @@ impl Transaction {
             state.counters.restarts += 1;
             state.buffer.undo(from, to);
             state.reads.restart_statement();
+            state.observations.iter_mut().for_each(|observations| observations.restart());
             state.dependencies.restart(from);
             state.locks.restart(from);
             self.core.check_invariants(&state);
@@ -207,7 +212,7 @@ impl Transaction {
 
     /// Moves to a fresh timestamp if the isolation level, the reads and the schema in use allow that. Returns true if it has.
     pub async fn try_advance(&self) -> TxnResult<bool> {
-        if self.core.keeps_snapshot() || self.core.historic {
+        if self.core.keeps_snapshot() || self.core.historic || self.is_speculative() {
             return Ok(false);
         }
         match self.core.move_within_statement().await {
@@ -232,7 +237,7 @@ impl Transaction {
     pub async fn nested_snapshot(&self) -> TxnResult<RegisteredSnapshot> {
         let core = &self.core;
         let fresh = match core.modes.isolation() {
-            Isolation::ReadCommitted if !core.historic => Some(core.client.fresh().await?),
+            Isolation::ReadCommitted if !core.historic && !core.is_speculative() => Some(core.client.fresh().await?),
             _ => None,
         };
         let snapshot = {
@@ -514,6 +519,7 @@ impl Transaction {
         if self.core.modes.isolation() != Isolation::Serializable {
             return Ok(());
         }
+        self.forbid_speculation()?;
         let now = self.core.client.fresh().await?;
         self.core.refresh(now.at).await
     }
@@ -594,6 +600,9 @@ impl Transaction {
     pub async fn commit(self) -> TxnResult<Timestamp> {
         if let Some(at) = commit::without_effects(&self.core) {
             return Ok(at);
+        }
+        if self.is_speculative() {
+            self.stop_speculating().await?;
         }
         if self.may_need_announcement() {
             self.announce_changes().await?;

@@ -31,7 +31,7 @@ impl Transaction {
 
 impl Core {
     pub fn require_timestamp(&self) -> TxnResult<()> {
-        if self.is_undated { Err(TxnError::NeedsTimestamp) } else { Ok(()) }
+        if self.is_undated || self.is_speculative() { Err(TxnError::NeedsTimestamp) } else { Ok(()) }
     }
 
     pub async fn get_undated(&self, keys: &[Key], lock: Option<LockSpec>) -> TxnResult<Vec<Option<Bytes>>> {

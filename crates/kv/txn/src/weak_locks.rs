@@ -61,6 +61,10 @@ impl Transaction {
     /// Fails with `Serialization` if another transaction has changed one of `keys`, which ascend, since `snapshot`.
     pub fn require_unchanged(&self, snapshot: Snapshot, keys: Vec<Key>) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
+            // The validation covers all that a speculative transaction reads.
+            if self.is_speculative() {
+                return self.get(snapshot.without_own_writes(), &keys, None).await.map(drop);
+            }
             let (core, spans) = (self.core(), keys.into_iter().map(Span::point).collect());
             let now = core.client.fresh().await?.at;
             core.refresh_spans(spans, snapshot.timestamp, now).await.map_err(|error| match error {

@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catalog::{Catalog, DescriptorKind, RelationKind, Table, TableUse, TableUses};
+use catalog::{Catalog, DescriptorKind, Mark, RelationKind, Table, TableUse, TableUses};
 use env::BoxFuture;
 use env::sync::Mutex;
 use imbl::OrdMap;
@@ -36,6 +36,7 @@ pub struct UsedTables {
     defined: Mutex<BTreeMap<Oid, (usize, Table)>>,
     locks: Mutex<TableModes>,
     has_temporary: AtomicBool,
+    may_write_global: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -98,13 +99,22 @@ pub struct TableModes {
 
 impl UsedTables {
     pub fn new(cache: Arc<CatalogCache>, isolation: Isolation) -> Arc<UsedTables> {
-        let (used, shared, defined, locks, has_temporary) = Default::default();
-        Arc::new(UsedTables { cache, isolation: Mutex::new(isolation), used, shared, defined, locks, has_temporary })
+        let (used, shared, defined, locks, has_temporary, may_write_global) = Default::default();
+        Arc::new(UsedTables {
+            cache,
+            isolation: Mutex::new(isolation),
+            used,
+            shared,
+            defined,
+            locks,
+            has_temporary,
+            may_write_global,
+        })
     }
 
     /// Forgets all uses, so that the next transaction of a session needs no allocation.
     pub fn clear(&mut self) {
-        let UsedTables { cache: _, isolation: _, used, shared, defined, locks, has_temporary } = self;
+        let UsedTables { cache: _, isolation: _, used, shared, defined, locks, has_temporary, may_write_global } = self;
         match &mut used.get_mut().0 {
             many if many.spilled() => *many = SmallVec::new(),
             few => few.clear(),
@@ -114,7 +124,7 @@ impl UsedTables {
         if !(defined.is_empty() && locks.stated.is_empty() && locks.held.is_empty()) {
             (*defined, *locks) = Default::default();
         }
-        *has_temporary.get_mut() = false;
+        (*has_temporary.get_mut(), *may_write_global.get_mut()) = (false, false);
     }
 
     pub fn set_isolation(&self, isolation: Isolation) {
@@ -137,6 +147,8 @@ impl UsedTables {
             }
             if is_committed && shared.len() < SHARED_MAX {
                 shared.push((list.clone(), catalog.clone()));
+                self.may_write_global
+                    .fetch_or(catalog.marked_relations(Mark::Global).next().is_some(), Ordering::Relaxed);
                 recorded.shared_lists += 1;
             } else {
                 drop(shared);
@@ -184,6 +196,9 @@ impl UsedTables {
         if table.is_temporary() {
             self.has_temporary.store(true, Ordering::Relaxed);
         }
+        if how >= TableUse::Write && table.is_global() {
+            self.may_write_global.store(true, Ordering::Relaxed);
+        }
         let defined = match &*self.defined.lock() {
             defined if !can_change(table) || defined.contains_key(&table.oid) => return false,
             defined => defined.len(),
@@ -218,6 +233,11 @@ impl UsedTables {
     /// True if a statement has used a temporary table. Those are not among the [uses](UsedTables::uses).
     pub fn has_temporary(&self) -> bool {
         self.has_temporary.load(Ordering::Relaxed)
+    }
+
+    /// False if none of the [uses](UsedTables::uses) is a write of a global table.
+    pub fn may_write_global_table(&self) -> bool {
+        self.may_write_global.load(Ordering::Relaxed)
     }
 
     fn all_used(&self) -> Vec<Used> {

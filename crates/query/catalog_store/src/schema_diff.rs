@@ -130,6 +130,10 @@ fn has_same_rules(then: &TableDescriptor, now: &TableDescriptor, how: TableUse) 
     if is_member && then.checks.iter().any(|check| check.validated && now.constraint_name(check.oid).is_none()) {
         return false;
     }
+    // The writer would not announce its commit (protocol.md, rule 73).
+    if how >= TableUse::Write && now.is_global() && !then.is_global() {
+        return false;
+    }
     let (mut old, mut new) = (erase_table(then, how), erase_table(now, how));
     // It did no harm to check a foreign key that has been dropped.
     old.foreign_keys.retain(|key| now.foreign_key(key.oid).is_some());

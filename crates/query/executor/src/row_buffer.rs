@@ -32,6 +32,10 @@ struct Block {
 }
 
 impl RowBuffer {
+    pub fn has_spilled(&self) -> bool {
+        !self.blocks.is_empty()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty() && self.blocks.is_empty()
     }

@@ -44,6 +44,9 @@ enum Step {
         /// Replace a range that has no surviving replica with an empty one
         #[arg(long)]
         empty_lost_ranges: bool,
+        /// After the loss of a primary region, keep the writes after the recovery point, although their transactions may be partial
+        #[arg(long)]
+        keep_latest_writes: bool,
     },
     /// Apply a plan to a stopped node. Run it on every surviving node
     Apply {
@@ -77,17 +80,20 @@ enum Step {
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.step {
         Step::Look { data, keys } => print(&with_store(&data, &keys, Stopped::look)?),
-        Step::Plan { reports, empty_lost_ranges } => plan(&reports, empty_lost_ranges),
+        Step::Plan { reports, empty_lost_ranges, keep_latest_writes } => plan(
+            &reports,
+            recovery::PlanOptions { empties_lost_ranges: empty_lost_ranges, keeps_latest_writes: keep_latest_writes },
+        ),
         Step::Apply { data, keys, plan, yes } => apply(&data, &keys, &plan, yes),
         Step::Log { data, keys, yes } => accept_loss(&data, &keys, yes),
     }
 }
 
-fn plan(files: &[PathBuf], empty_lost_ranges: bool) -> Result<(), Failure> {
+fn plan(files: &[PathBuf], options: recovery::PlanOptions) -> Result<(), Failure> {
     let reports = files.iter().map(|file| read(file)).collect::<Result<Vec<Report>, Failure>>()?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let wall_ms = u64::try_from(now.as_millis())?;
-    let plan = recovery::plan(&reports, wall_ms, empty_lost_ranges).map_err(Failure::new)?;
+    let plan = recovery::plan(&reports, wall_ms, options).map_err(Failure::new)?;
     plan.notes.iter().for_each(|note| eprintln!("{note}"));
     print(&plan)
 }

@@ -1,13 +1,17 @@
 //! Generated values that travel with a forwarded statement.
 //!
 //! The gateway lends the proxy the values of its session's sequence caches, and the random numbers of the keys that it has
-//! foreseen. A proxy that declines returns the sequence values, so the statement takes them only once wherever it ends.
+//! foreseen. A proxy that declines returns the sequence values, so the statement takes them only once wherever it ends. A
+//! speculative statement keeps its values in the same way, for its restart on the general path.
 
 use std::collections::VecDeque;
 
 use catalog::{Catalog, RelationKind, SequenceDescriptor};
 use peers::proto::{GeneratedValues, SequenceValues};
 use types::Oid;
+
+/// The most values of one sequence that a statement keeps. A restart leaves a gap for the others.
+const VALUES_MAX: usize = 10_000;
 
 /// The values that the running statement uses before it generates others.
 #[derive(Default)]
@@ -46,6 +50,18 @@ impl CarriedValues {
         self.sequences.iter().any(|it| it.oid == oid)
     }
 
+    /// Makes [`CarriedValues::record`] keep the values of the sequence.
+    pub fn expect(&mut self, oid: Oid, descriptor: &SequenceDescriptor) {
+        if !self.expects(oid) {
+            self.sequences.push(Sequence { oid, descriptor: descriptor.clone(), values: Vec::new(), used: 0 });
+        }
+    }
+
+    /// Offers the used values again, to a statement that has been rolled back.
+    pub fn rewind(&mut self) {
+        self.sequences.iter_mut().for_each(|sequence| sequence.used = 0);
+    }
+
     pub fn pop(&mut self, oid: Oid, descriptor: &SequenceDescriptor) -> Option<i64> {
         let sequence = self.find(oid).filter(|it| it.descriptor == *descriptor)?;
         let value = *sequence.values.get(sequence.used)?;
@@ -55,7 +71,7 @@ impl CarriedValues {
 
     /// Adds a value that the statement has allocated and used itself.
     pub fn record(&mut self, oid: Oid, value: i64) {
-        if let Some(sequence) = self.find(oid) {
+        if let Some(sequence) = self.find(oid).filter(|it| it.values.len() < VALUES_MAX) {
             sequence.values.push(value);
             sequence.used = sequence.values.len();
         }

@@ -15,11 +15,13 @@ use std::time::Duration;
 
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
-use keyspace::{Constraint, Locality, Span, Timestamp};
+use keyspace::cluster_version::V9;
+use keyspace::{Locality, Span, Timestamp};
 use peers::proto::SettingsChanged;
 use peers::proto::broadcast::Event;
 use settings::ClusterValues;
 use sqlstate::{SqlError, SqlResult};
+use std::collections::BTreeSet;
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions};
 
 use crate::Server;
@@ -38,6 +40,8 @@ const CLUSTER_VERSION_MAX: &str = "cairn.cluster_version_max";
 const COLOCATION: &str = "cairn.colocation";
 const HISTORY_RETENTION: &str = "cairn.history_retention";
 const PRIMARY_REGION: &str = "cairn.primary_region";
+const SURVIVE: &str = "cairn.survive";
+const REGION_HINT: &str = "Start nodes with --locality region=NAME. The view cairn.nodes shows their localities.";
 
 impl Server {
     /// The settings that a new session starts with. The first caller on a node waits until they have been read.
@@ -74,23 +78,43 @@ impl Server {
         self.settings.values().text(PRIMARY_REGION).filter(|region| !region.is_empty())
     }
 
+    /// True if `cairn.survive` is `region`, as this node has last read it.
+    pub fn survives_region(&self) -> bool {
+        self.settings.values().text(SURVIVE).is_some_and(|value| value == "region")
+    }
+
     /// `cairn.colocation`, as this node has last read it.
     pub fn colocates(&self) -> bool {
         self.settings.values().text(COLOCATION).is_none_or(|value| value == "on")
     }
 
     async fn check_region(&self, region: &str) -> SqlResult<()> {
+        if self.live_regions().await?.contains(region) {
+            return Ok(());
+        }
+        Err(SqlError::invalid_parameter(format!("no live node is in region \"{region}\"")).with_hint(REGION_HINT))
+    }
+
+    async fn check_survivable(&self) -> SqlResult<()> {
+        if self.config.txn.cluster_version() < V9 {
+            return Err(SqlError::needs_cluster_version("surviving a region", V9));
+        }
+        let count = self.live_regions().await?.len();
+        if count >= 3 {
+            return Ok(());
+        }
+        let message =
+            format!("surviving a region takes live nodes in three regions, and the cluster has them in {count}");
+        Err(SqlError::invalid_parameter(message).with_hint(REGION_HINT))
+    }
+
+    async fn live_regions(&self) -> SqlResult<BTreeSet<String>> {
         let nodes = match &self.views().cluster {
             Some(cluster) => cluster.nodes().await?,
             None => Vec::new(),
         };
-        let live = nodes.iter().filter(|node| node.live);
-        let mut localities = live.filter_map(|node| node.locality.as_ref()?.parse::<Locality>().ok());
-        if localities.any(|locality| Constraint::region(region).is_met(&locality)) {
-            return Ok(());
-        }
-        Err(SqlError::invalid_parameter(format!("no live node is in region \"{region}\""))
-            .with_hint("Start nodes with --locality region=NAME. The view cairn.nodes shows their localities."))
+        let localities = nodes.iter().filter(|node| node.live).filter_map(|node| node.locality.as_ref()?.parse().ok());
+        Ok(localities.filter_map(|locality: Locality| Some(locality.region()?.to_owned())).collect())
     }
 
     /// Rejects a limit below the active version, which would let the operator believe that a downgrade is still possible.
@@ -143,6 +167,9 @@ impl Server {
         Box::pin(async move {
             if let Some(region) = text.filter(|text| name == Some(PRIMARY_REGION) && !text.is_empty()) {
                 self.check_region(region).await?;
+            }
+            if name == Some(SURVIVE) && text.is_some_and(|text| text.eq_ignore_ascii_case("region")) {
+                self.check_survivable().await?;
             }
             if let Some(limit) =
                 text.filter(|_| name == Some(CLUSTER_VERSION_MAX)).and_then(|text| text.parse::<u32>().ok())

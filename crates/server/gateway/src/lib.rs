@@ -10,6 +10,7 @@ mod cluster_settings;
 pub mod ddl_scope;
 mod distribution;
 pub mod extensions;
+pub mod global_tables;
 pub mod idle_views;
 mod job;
 mod job_service;

@@ -124,6 +124,12 @@ impl Registry {
         open.min().unwrap_or(Timestamp::MAX)
     }
 
+    /// The lowest timestamp of a transaction on this node that a push could abort, or [`Timestamp::MAX`].
+    pub fn oldest_fragile_timestamp(&self) -> Timestamp {
+        let open = self.all().into_iter().filter_map(|session| session.open());
+        open.filter_map(|open| open.handle.fragile_timestamp(Timestamp::ZERO, &[])).min().unwrap_or(Timestamp::MAX)
+    }
+
     /// Protects `at` from garbage collection for `time`.
     pub fn keep(&self, at: Timestamp, now: Mono, time: Duration) {
         let mut kept = self.kept.lock();

@@ -1,6 +1,7 @@
 //! Allocates sequence values. This happens outside the calling transaction, so no session waits for another's commit.
 
 mod blocks;
+mod predictions;
 
 use catalog::SequenceDescriptor;
 use catalog_store::sequence::{request, value_key};

@@ -28,6 +28,7 @@ use txn::TxnClient;
 use types::datetime::from_unix_micros;
 
 use crate::cluster_settings::copy::ClusterSettings;
+use crate::global_tables::GlobalTables;
 use crate::providers::{SessionView, Views};
 use crate::registry::Registry;
 use crate::resource_groups::ResourceGroups;
@@ -69,6 +70,7 @@ pub struct Server {
     pub running: Arc<Running>,
     pub locks: Arc<Locks>,
     pub catalog_changes: Arc<CatalogChanges>,
+    pub global_tables: GlobalTables,
     pub statistics: Arc<StatisticsCache>,
     pub statement_statistics: Arc<StatementStatistics>,
     pub usage: Arc<TableUsage>,
@@ -122,6 +124,7 @@ impl Server {
             settings: ClusterSettings::default(),
             spill_quota,
             vector_backlogs: VectorBacklogs::default(),
+            global_tables: GlobalTables::default(),
             piece_worker: PieceWorker::new(config.env.clone(), config.txn.clone(), resources.clone()),
             unresponsive: Default::default(),
             shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),

@@ -3,6 +3,8 @@
 mod exposition;
 mod health;
 mod metrics;
+mod recovery_point;
+mod regions;
 mod report;
 mod settings;
 mod setup;

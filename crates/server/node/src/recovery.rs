@@ -15,6 +15,7 @@
 mod counters;
 mod file;
 mod plan;
+mod rollback;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,12 +24,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catalog::{FIRST_RESERVED_STORAGE, LAST_RESERVED_STORAGE};
+use catalog_store::sequence::value_key;
 use env::Env;
-use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE, Span, TableId, Timestamp, encoding, table_span};
+use file::{Point, Rollback};
+use keyspace::{Epoch, Key, NodeId, RangeId, SYSTEM_RANGE, Span, SpanSet, TableId, Timestamp, encoding, table_span};
 use placement::recovery::{Survived, catch_up, known};
 use placement::version::{self, VERSIONS};
 use ranges::format::merging::Merging;
 use ranges::format::state;
+use ranges::recovery::RecoveryPoint;
 use ranges::recovery::{self, Remains};
 use rpc::cluster::{IdKind, NodeInfo};
 use rpc::codec;
@@ -42,7 +46,7 @@ use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
 use crate::upgrade::converted_version;
 use file::{Action, Bounds, Hex, Known, Place, Replica, Spans, Step};
 pub use file::{Plan, Report};
-pub use plan::plan;
+pub use plan::{PlanOptions, plan};
 
 /// The key of the last plan that was applied here.
 const APPLIED: &[u8] = b"n/recovered";
@@ -124,6 +128,8 @@ impl Stopped {
         recovery::replay(&self.env, self.node, &self.engine)?;
         let snapshot = self.engine.snapshot();
         let (bound, directory) = known(&state::metadata_entries(&*snapshot, SYSTEM_RANGE)?).map_err(unreadable)?;
+        let (point, remains) = (RecoveryPoint::load(&*snapshot)?, recovery::remains(&self.engine)?);
+        let without = |spans: &SpanSet| Spans::of(&SpanSet::from(Span::all()).difference(spans));
         Ok(Report {
             cluster: Hex(self.cluster),
             node: self.node.0,
@@ -132,10 +138,14 @@ impl Stopped {
             highest_timestamp: mvcc::highest_timestamp(&*snapshot)?.max(bound).0,
             highest_table: highest_table(&*snapshot)?,
             nodes: load_peers(&*self.engine)?.into_iter().map(place).collect(),
-            replicas: recovery::remains(&self.engine)?
-                .iter()
-                .map(|remains| replica(&*snapshot, remains))
-                .collect::<storage::Result<_>>()?,
+            replicas: remains.iter().map(|remains| replica(&*snapshot, remains)).collect::<storage::Result<_>>()?,
+            gc_threshold: remains.iter().map(|remains| remains.identity.gc_threshold.0).max().unwrap_or(0),
+            sequences: point
+                .as_ref()
+                .map(|point| tables::sequences(&*snapshot, point.at))
+                .transpose()?
+                .unwrap_or_default(),
+            point: point.map(|point| Point { at: point.at.0, without: without(&point.spans) }),
             // The names only explain a plan, so a damaged catalog must not prevent one.
             tables: tables::read(&*snapshot).unwrap_or_default(),
             directory: directory.iter().map(known_range).collect(),
@@ -163,6 +173,10 @@ impl Stopped {
         let alone: BTreeSet<RangeId> = steps.iter().filter(is_alone).map(|step| RangeId(step.range)).collect();
         recovery::settle(&self.env, self.node, &self.engine, &alone)?;
 
+        if let Some(rollback) = &plan.rollback {
+            self.roll_back(rollback, &alone)?;
+        }
+
         let (mut batch, mut changed) = (Batch::new(), Changed::default());
         for step in steps {
             self.take_step(step, &mut batch, &mut changed)?;
@@ -181,6 +195,20 @@ impl Stopped {
         self.engine.sync()?;
         self.engine.flush()?;
         Ok(Some(changed))
+    }
+
+    /// It can be repeated. A sequence keeps its latest state, because a transaction may take values after its commit timestamp.
+    fn roll_back(&self, rollback: &Rollback, alone: &BTreeSet<RangeId>) -> Result<(), NodeError> {
+        let remains = recovery::remains(&self.engine)?;
+        let ranges = remains.iter().map(|it| &it.identity.descriptor).filter(|range| alone.contains(&range.id));
+        let point = RecoveryPoint {
+            at: Timestamp(rollback.at),
+            spans: ranges.flat_map(|range| range.spans.iter().cloned()).collect(),
+        };
+        let spared: BTreeSet<Key> = rollback.sequences.iter().map(|storage| value_key(TableId(*storage))).collect();
+        let mut batch = Batch::new();
+        point.roll_back(&*self.engine.snapshot(), |key| spared.contains(key), &mut batch)?;
+        Ok(self.engine.write(&batch, Durability::Logged)?)
     }
 
     /// The node must not have run since its report was made.

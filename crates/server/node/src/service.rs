@@ -138,6 +138,10 @@ impl Membership {
             ClusterRequest::ImplicitLocks { txn, keys } => {
                 Ok(ClusterReply::ImplicitLocks { keys: self.txn.implicit_locks(txn, keys) })
             }
+            ClusterRequest::CloseRanges { at, ranges } => {
+                let ranges = Box::pin(self.store.close_ranges(at, ranges)).await;
+                Ok(ClusterReply::RangesClosed { ranges, oldest_writer: self.sql.sessions.oldest_fragile_timestamp() })
+            }
             ClusterRequest::MayHoldLocks { txn } => {
                 Ok(ClusterReply::MayHoldLocks { may: self.txn.may_hold_locks(txn) })
             }

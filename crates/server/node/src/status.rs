@@ -5,7 +5,7 @@ pub mod loads;
 mod overview;
 pub mod view;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use background::health::Problem;
@@ -24,6 +24,8 @@ pub struct StatusInput<'a> {
     /// The nodes that are draining or decommissioning.
     pub modes: &'a [NodeModeStatus],
     pub localities: &'a [(NodeId, Locality)],
+    /// `cairn.survive = 'region'`.
+    pub must_survive_region: bool,
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
     pub slow_nodes: &'a [SlowNode],
@@ -129,7 +131,14 @@ impl StatusInput<'_> {
         if self.is_recovered && self.cluster_state.ranges.iter().any(has_no_redundancy) {
             modes.push_str(" Some ranges have had fewer than three voters since the recovery.");
         }
-        let health = match (dead.is_empty(), self.problems.is_empty() && modes.is_empty()) {
+        let (regions, is_exposed) = match self.vital_regions(is_live).as_deref() {
+            None => (String::new(), self.must_survive_region),
+            Some([]) => (" Would survive the loss of any one region.".to_owned(), false),
+            Some(vital) => {
+                (format!(" Would not survive the loss of region {}.", vital.join(" or ")), self.must_survive_region)
+            }
+        };
+        let health = match (dead.is_empty(), self.problems.is_empty() && modes.is_empty() && !is_exposed) {
             (true, true) => "Healthy".to_owned(),
             (true, false) => "Working".to_owned(),
             (false, _) => format!("Working without {dead}"),
@@ -146,7 +155,20 @@ impl StatusInput<'_> {
             1 => "Can lose 1 more node without losing data or availability.".to_owned(),
             more => format!("Can lose {more} more nodes without losing data or availability."),
         };
-        format!("{health}. {input}{}{modes}", self.problem_sentences())
+        format!("{health}. {input}{regions}{}{modes}", self.problem_sentences())
+    }
+
+    /// The regions without whose nodes a range would have no quorum. `None` unless the cluster has several.
+    fn vital_regions(&self, is_live: impl Fn(NodeId) -> bool) -> Option<Vec<&str>> {
+        let is_member = |node: NodeId| self.cluster_state.nodes.iter().any(|info| info.node == node);
+        let located = self.localities.iter().filter(|(node, _)| is_member(*node));
+        let region_of: BTreeMap<NodeId, &str> = located.filter_map(|(node, it)| Some((*node, it.region()?))).collect();
+        let regions: BTreeSet<&str> = region_of.values().copied().collect();
+        let is_vital = |region: &&str| {
+            let remains = |node: NodeId| is_live(node) && region_of.get(&node) != Some(region);
+            self.cluster_state.ranges.iter().any(|range| spare(range, remains) < 0)
+        };
+        (regions.len() > 1).then(|| regions.iter().copied().filter(is_vital).collect())
     }
 
     /// The first problem of each check, so that many of one kind do not hide the others.
@@ -272,6 +294,7 @@ mod tests {
             cluster_state: &cluster_state,
             modes: &[],
             localities: &[],
+            must_survive_region: false,
             low_disks: &low_disks,
             slow_nodes: &[],
             problems: crate::checks::machines::full_disks(&low_disks).as_slice(),
@@ -299,6 +322,7 @@ mod tests {
             cluster_state: &cluster_state,
             modes: &[],
             localities: &[],
+            must_survive_region: false,
             low_disks: &[(NodeId(2), 100 << 20)],
             slow_nodes: &[],
             problems: &[],

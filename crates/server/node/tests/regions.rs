@@ -4,18 +4,20 @@ use std::time::Duration;
 
 use env::Knobs;
 use node::{Cluster, ClusterOptions, Disk};
-use tokio::time::sleep;
+use rpc::Fate;
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 
 use crate::cluster::{key, limited, start_in_virtual_time};
 use crate::sql_client::{connect, requests, run};
 
 /// The founder, which is in no region.
-const REMOTE: usize = 0;
+pub const REMOTE: usize = 0;
+pub const ROUND_TRIP: Duration = Duration::from_millis(80);
 const STALE: &str = "SELECT n FROM t AS OF SYSTEM TIME with_max_staleness('4s') WHERE id = 1";
 
 /// Returns a client in the primary region, and one outside it.
-async fn start() -> (Cluster, Client, Client) {
+pub async fn start() -> (Cluster, Client, Client) {
     let mut cluster =
         start_in_virtual_time(ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() }).await;
     cluster.set_locality("region=eu".parse().unwrap());
@@ -28,10 +30,34 @@ async fn start() -> (Cluster, Client, Client) {
     assert_eq!(run(&near, "ALTER SYSTEM SET cairn.primary_region = 'mars'").await, "22023");
     near.batch_execute("ALTER SYSTEM SET cairn.primary_region = 'eu'").await.unwrap();
     until_placed(&near, "voters <@ '{2,3,4}' AND cardinality(voters) = 3 AND cardinality(replicas) = 4").await;
+    // The other nodes read the setting.
+    sleep(Duration::from_secs(10)).await;
     (cluster, near, far)
 }
 
-async fn until_placed(client: &Client, condition: &str) {
+/// Puts the remote node at a distance from the others.
+pub fn move_apart(cluster: &Cluster) {
+    lag_behind(cluster, Duration::ZERO);
+}
+
+/// Like [`move_apart`], and the log reaches the remote node `lag` later than other messages.
+pub fn lag_behind(cluster: &Cluster, lag: Duration) {
+    let remote = cluster.address(REMOTE).to_owned();
+    cluster.network().set_message_filter(move |passage| match (passage.from == remote, passage.to == remote) {
+        (false, true) if passage.is_raft => Fate::Delay(ROUND_TRIP / 2 + lag),
+        (true, false) | (false, true) => Fate::Delay(ROUND_TRIP / 2),
+        _ => Fate::Deliver,
+    });
+}
+
+/// The result of `work`, and the round trips between the regions that it has waited for.
+pub async fn round_trips<T>(work: impl Future<Output = T>) -> (T, u32) {
+    let began = Instant::now();
+    let output = work.await;
+    (output, began.elapsed().div_duration_f64(ROUND_TRIP).round() as u32)
+}
+
+pub async fn until_placed(client: &Client, condition: &str) {
     limited(condition, async {
         while run(client, &format!("SELECT bool_and({condition}) FROM cairn.ranges")).await != "t" {
             sleep(Duration::from_millis(500)).await;
@@ -91,4 +117,33 @@ async fn ranges_with_non_voters_merge_and_another_region_takes_over() {
     near.batch_execute("ALTER SYSTEM SET cairn.primary_region = 'us'").await.unwrap();
     until_placed(&near, "leader = 1 AND cardinality(voters) = 3 AND cardinality(replicas) = 4").await;
     assert_eq!(run(&near, "UPDATE t SET n = n + 1 WHERE id = 1 RETURNING n").await, "1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_node_keeps_its_replicas_and_shows_its_lag() {
+    let (cluster, near, _far) = start().await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(run(&near, "SELECT node_id FROM cairn.nodes WHERE lag_ms < 3000").await, "1");
+
+    let remote = cluster.address(REMOTE).to_owned();
+    let is_lost = move |passage: rpc::Passage<'_>| passage.is_raft && passage.to == remote;
+    cluster.network().set_message_filter(move |passage| if is_lost(passage) { Fate::Drop } else { Fate::Deliver });
+    near.batch_execute("UPDATE t SET n = 1").await.unwrap();
+    sleep(Duration::from_secs(90)).await;
+    assert_eq!(run(&near, "SELECT node_id FROM cairn.nodes WHERE lag_ms > 80000").await, "1");
+    let summary = cluster.node(1).status().await["summary"].as_str().unwrap().to_owned();
+    assert!(summary.contains("The replicas of node n1 are"), "{summary}");
+
+    cluster.network().isolate(&[cluster.address(REMOTE)]);
+    sleep(Knobs::default().repair_after + Duration::from_secs(20)).await;
+    assert_eq!(run(&near, "SELECT bool_and(1 = ANY (replicas)) FROM cairn.ranges").await, "t");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_recovery_point_does_not_push_an_open_transaction() {
+    let (cluster, near, _far) = start().await;
+    near.batch_execute("BEGIN; SELECT n FROM t WHERE id = 1").await.unwrap();
+    connect(cluster.node(2)).await.batch_execute("UPDATE t SET n = 1 WHERE id = 1").await.unwrap();
+    sleep(Duration::from_secs(8)).await;
+    assert_eq!(run(&near, "INSERT INTO t VALUES (2, 0); COMMIT").await, "0 rows");
 }

@@ -127,6 +127,7 @@ pub struct ProcessRow {
     pub build: String,
     /// Microseconds since 2000.
     pub started: i64,
+    pub lag_ms: Option<u64>,
 }
 
 /// An operator's request (`CALL cairn.…`).

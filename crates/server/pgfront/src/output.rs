@@ -30,6 +30,7 @@ pub(crate) struct SocketOutput<S> {
     pub is_function_call: bool,
     /// The running Execute has been told that Sync is the next message.
     pub expects_sync: bool,
+    is_withheld: bool,
     pub transcoder: Transcoder,
 }
 
@@ -42,6 +43,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
             formats: Formats::default(),
             is_function_call: false,
             expects_sync: false,
+            is_withheld: false,
             transcoder: Transcoder::default(),
         }
     }
@@ -73,7 +75,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> SocketOutput<S> {
     }
 
     pub fn is_large(&self) -> bool {
-        self.buffer.len() >= WRITE_BYTES
+        self.buffer.len() >= WRITE_BYTES && !self.is_withheld
     }
 
     async fn write_if_large(&mut self) -> SqlResult<()> {
@@ -103,7 +105,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
     /// The rows before one that fails are sent too.
     fn rows(&mut self, fields: &[Field], rows: &mut ResultRows<'_>, ctx: &EvalContext<'_>) -> SqlResult<()> {
         let encoder = RowEncoder::new(fields, &self.formats, ctx);
-        while self.buffer.len() < WRITE_BYTES
+        while !self.is_large()
             && let Some(row) = rows.next()
         {
             match self.is_function_call {
@@ -116,6 +118,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Output for SocketOutput<S> {
 
     fn is_full(&self) -> bool {
         self.is_large()
+    }
+
+    fn withhold(&mut self, is_withheld: bool) {
+        self.is_withheld = is_withheld;
     }
 
     fn complete(&mut self, tag: &str) -> SqlResult<()> {

@@ -55,6 +55,7 @@ async fn nodes(cx: &ViewContext<'_>, selection: &Selection<'_>) -> SqlResult<Vec
             started: process.map(|process| Datum::TimestampTz(process.started)),
             load: loads.nodes.get(&node.node).copied().map(Datum::Float8),
             load_share: loads.share_of(node.node).map(Datum::Float8),
+            lag_ms: process.and_then(|process| process.lag_ms).filter(|_| node.live).map(|ms| ms as i64),
         }
     });
     Ok(nodes.collect())

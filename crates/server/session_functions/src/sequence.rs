@@ -7,12 +7,13 @@ use std::sync::Arc;
 use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, StoredExpr};
 use catalog_store::UsedTables;
 use catalog_store::rows::table_lock_key;
+use catalog_store::sequence::request;
 use executor::Context;
 use gateway::Effect;
 use gateway::sequence::Blocks;
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
-use txn::{Keep, LockMode, LockWait, SequenceState};
+use txn::{Keep, LockMode, LockWait, SequenceRequest, SequenceState};
 use types::{Datum, FunctionId, Oid};
 
 use self::expected::ExpectedCalls;
@@ -114,6 +115,9 @@ impl Functions {
         let wanted = self.sequences.lock().expected.take(oid);
         let value = match self.state.carried(|carried| carried.pop(oid, known)) {
             Some(value) => value,
+            None if ctx.txn().is_speculative() => {
+                Box::pin(self.take_speculatively(ctx, oid, name, known, wanted)).await?
+            }
             None => {
                 // The values of a sequence with a cache must come from the client's own cache, or they would not ascend.
                 if self.state.is_proxy() && (known.cache > 1 || !self.state.carried(|carried| carried.expects(oid))) {
@@ -125,6 +129,39 @@ impl Functions {
             }
         };
         self.state.sequences(|sequences| sequences.note_nextval(oid, value));
+        Ok(value)
+    }
+
+    /// Predicts the value for a row if it can. The result of a mere query is never predicted, because a client may keep it after
+    /// a rollback.
+    async fn take_speculatively(
+        &self,
+        ctx: &Context,
+        oid: Oid,
+        name: &str,
+        known: &SequenceDescriptor,
+        wanted: u64,
+    ) -> SqlResult<i64> {
+        let (state, SequenceRequest { key, options, .. }) = (&self.state, request(known, 1));
+        let next =
+            state.sequences(|sequences| sequences.currval(oid)).and_then(|last| last.checked_add(known.increment));
+        let may_predict = known.cache <= 1
+            && self.planned.as_ref().is_some_and(|planned| planned.writes)
+            && !state.carried(|carried| carried.expects(oid))
+            && self.is_catalog_current(ctx, &self.sequences.lock());
+        if let Some(next) = next.filter(|next| may_predict && (known.min..=known.max).contains(next))
+            && state.sequences(|sequences| sequences.predictions.begin(oid))
+        {
+            return Ok(ctx.txn().predict_value(&key, options, next).map(|()| next)?);
+        }
+        let value = self.take_value(ctx, oid, name, known, wanted).await?;
+        if !state.carried(|carried| carried.expects(oid)) {
+            state.sequences(|sequences| sequences.predictions.learn(oid, next.is_none_or(|next| next == value)));
+        }
+        state.carried(|carried| {
+            carried.expect(oid, known);
+            carried.record(oid, value);
+        });
         Ok(value)
     }
 

@@ -10,13 +10,9 @@ use env::{BoxFuture, FastPath, FastPaths};
 use keyspace::TxnId;
 use keyspace::cluster_version::V9;
 use txn::{Announced, ChangeAnnouncer, LockMode, TxnError, TxnResult};
-use types::Oid;
 
 use crate::Locks;
-use crate::tables::Announcer;
-
-/// The table under which the changes are announced. No relation has this OID.
-const CATALOG_CHANGES: Oid = Oid(1);
+use crate::tables::{Announcer, CATALOG_CHANGES, NOTICE_MODE};
 
 /// One per node.
 pub struct CatalogChanges {
@@ -47,7 +43,7 @@ impl ChangeAnnouncer for CatalogChanges {
     fn announce(&self, txn: TxnId) -> BoxFuture<'_, TxnResult<Announced>> {
         Box::pin(async move {
             let announcer = Announcer::new(self.locks.clone(), txn);
-            let sent = announcer.announce(CATALOG_CHANGES, LockMode::AccessShare).await;
+            let sent = announcer.announce(CATALOG_CHANGES, NOTICE_MODE).await;
             sent.map_err(|error| TxnError::Unavailable { why: error.0.message, range: None })?;
             let announced: Announced = announcer;
             Ok(announced)

@@ -61,6 +61,7 @@ pub struct Prepared {
     /// Sessions share statements, and each role, database and search path needs its own plan.
     plans: SharedTable<Arc<PlanSettings>, Planned>,
     had_one_row_at_most: AtomicBool,
+    had_only_global_tables: AtomicBool,
 }
 
 impl Prepared {
@@ -96,6 +97,7 @@ impl Prepared {
             literals: None,
             plans: Arc::default(),
             had_one_row_at_most: AtomicBool::new(false),
+            had_only_global_tables: AtomicBool::new(false),
         }
     }
 
@@ -224,6 +226,9 @@ impl Prepared {
     fn keep(&self, planned: &Arc<Planned>, budget: &Arc<PlanBudget>) {
         planned.keep_in(&self.plans, planned.settings().clone(), budget);
         self.had_one_row_at_most.store(planned.has_one_row_at_most, Relaxed);
+        let mut tables = planned.tables.iter().filter(|(table, _)| table.stores_rows()).peekable();
+        let is_global = !planned.locks && tables.peek().is_some() && tables.all(|(table, _)| table.is_global());
+        self.had_only_global_tables.store(is_global, Relaxed);
     }
 
     pub fn forget_plans(&self) {
@@ -233,6 +238,11 @@ impl Prepared {
         if let Some(analysis) = &self.analysis {
             *analysis.write() = None;
         }
+    }
+
+    /// True if its newest plan reads global tables, and nothing else.
+    pub fn had_only_global_tables(&self) -> bool {
+        self.had_only_global_tables.load(Relaxed)
     }
 
     /// [`Planned::has_one_row_at_most`] of its newest plan, which the plan under the current catalog very likely shares.

@@ -76,20 +76,19 @@ impl Shared {
                 let learner = ReplicaDescriptor { node: *node, replica, role: ReplicaRole::Learner };
                 AdminRequest::ChangeReplicas { add: vec![learner], remove: vec![] }
             }
-            Action::Change { promote, remove } => {
-                let as_voter = |replica: &ReplicaDescriptor| ReplicaDescriptor { role: ReplicaRole::Voter, ..*replica };
+            Action::Change { promote, demote, remove } => {
+                let with_role = |role| move |replica: &ReplicaDescriptor| ReplicaDescriptor { role, ..*replica };
+                let voters = promote.iter().map(with_role(ReplicaRole::Voter));
                 AdminRequest::ChangeReplicas {
-                    add: promote.iter().map(as_voter).collect(),
+                    add: voters.chain(demote.iter().map(with_role(ReplicaRole::Learner))).collect(),
                     remove: remove.iter().map(|replica| replica.replica).collect(),
                 }
             }
             Action::TransferLeader { to } => AdminRequest::TransferLeader { to: *to },
         };
         let is_membership = matches!(admin, AdminRequest::ChangeReplicas { .. });
-        let new = match &admin {
-            AdminRequest::ChangeReplicas { add, .. } => {
-                add.iter().find(|new| new.role == ReplicaRole::Learner).copied()
-            }
+        let new = match (&decision.action, &admin) {
+            (Action::AddLearner { .. }, AdminRequest::ChangeReplicas { add, .. }) => add.first().copied(),
             _ => None,
         };
         let ask = |descriptor, admin| self.ask_range(leading, descriptor, decision.leader, admin);

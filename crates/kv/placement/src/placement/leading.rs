@@ -2,6 +2,7 @@
 
 mod disks;
 mod retention;
+mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +28,7 @@ use crate::loads::Loads;
 use crate::protections::Protections;
 use crate::registry::{DEATHS, LOCALITIES, LOST_NODES, LastTimestamps, NODE_MODES, NODES, NodeUpdate};
 use crate::replicas::{
-    Alignments, first_rules, lacking_voters, node_loads, rules_for, rules_in, violations, why_it_stays,
+    Alignments, Regions, first_rules, lacking_voters, node_loads, rules_for, violations, why_it_stays,
 };
 use crate::slow_nodes::SlowNodes;
 use crate::version::{self, VERSION};
@@ -40,11 +41,6 @@ pub const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a manual placement is exempt from balancing, and how long a manual move may take.
 const MANUAL_PLACEMENT_TIME: Duration = Duration::from_secs(600);
-
-/// The metadata key of the tables' placement rules, from which a new leader starts.
-const RULES: &str = "rules";
-/// The same for the primary region, as a list of at most one name.
-const PRIMARY_REGION: &str = "primary-region";
 
 /// `Knobs::range_load_max`, in keys per second, divided by this is [`Limits::load_floor`].
 const LOAD_FLOOR_DIVISOR: u64 = 5;
@@ -78,7 +74,7 @@ struct State {
     alignments: Alignments,
     /// In key order.
     rules: Vec<(Span, PlacementRules)>,
-    primary_region: Option<String>,
+    regions: Regions,
     /// The open sessions of the nodes that reject new ones.
     sessions: BTreeMap<NodeId, u64>,
     /// The cluster version, which may not be persisted yet. A build that does not support it cannot join.
@@ -113,7 +109,8 @@ impl State {
             penalised: &self.slow_nodes.penalised(shared.env.now()),
             unheard: &self.registry.unheard(),
             rules: &self.rules,
-            primary_region: self.primary_region.as_deref(),
+            regions: &self.regions,
+            cluster_version: self.version,
             directory: &self.directory,
             loads: &self.loads.current(&self.directory, shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
@@ -149,10 +146,12 @@ impl State {
     }
 }
 
+fn corrupt(error: codec::DecodeError) -> KvError {
+    KvError::Corrupt { what: format!("the system range's metadata: {error}") }
+}
+
 impl Leading {
     pub fn load(term: u64, range: &dyn SystemRange, env: &Env, build: Versions) -> KvResult<Leading> {
-        let corrupt =
-            |error: codec::DecodeError| KvError::Corrupt { what: format!("the system range's metadata: {error}") };
         let ids = Ids::load(|kind| range.number(Ids::metadata(kind)))?;
         let mut registry =
             Registry::load(range.metadata(NODES)?, env.knobs().node_expiry, env.now()).map_err(corrupt)?;
@@ -169,10 +168,6 @@ impl Leading {
             registry.note_persisted_deaths(codec::decode_record(deaths).map_err(corrupt)?);
         }
         registry.mark_lost(range.lost_nodes());
-        let rules: Option<Vec<(Span, PlacementRules)>> =
-            range.metadata(RULES)?.map(codec::decode_record).transpose().map_err(corrupt)?;
-        let primary_region: Option<Vec<String>> =
-            range.metadata(PRIMARY_REGION)?.map(codec::decode_record).transpose().map_err(corrupt)?;
         let mut directory = Directory::default();
         for (_, descriptor) in range.metadata_entries(RANGES)? {
             directory.load(descriptor).map_err(corrupt)?;
@@ -197,8 +192,8 @@ impl Leading {
             manual_moves: BTreeMap::new(),
             pinned: BTreeMap::new(),
             alignments: Alignments::default(),
-            rules: rules.unwrap_or_default(),
-            primary_region: primary_region.unwrap_or_default().pop(),
+            rules: rules::load_rules(range)?,
+            regions: rules::load_regions(range)?,
             sessions: BTreeMap::new(),
             version,
         };
@@ -367,26 +362,6 @@ impl Leading {
             shared.update.notify_one();
         }
         Ok(ClusterReply::Localities { nodes: self.state.lock().registry.localities().into_iter().collect() })
-    }
-
-    /// Replaces all placement rules.
-    pub async fn govern(&self, shared: &Shared, rules: Vec<(Span, PlacementRules)>) -> KvResult<()> {
-        let has_changed = {
-            let mut state = self.state.lock();
-            let has_changed = state.rules != rules;
-            state.rules = rules;
-            has_changed
-        };
-        if has_changed {
-            shared.update.notify_one();
-        }
-        self.keep(shared, RULES, |state| state.rules.clone()).await
-    }
-
-    pub async fn set_primary_region(&self, shared: &Shared, region: Option<String>) -> KvResult<()> {
-        self.state.lock().primary_region = region;
-        shared.update.notify_one();
-        self.keep(shared, PRIMARY_REGION, |state| Vec::from_iter(state.primary_region.clone())).await
     }
 
     /// The missing split keys that would give all keys of each range of one span the same rules.
@@ -576,8 +551,7 @@ impl Leading {
                 }
                 let locality = state.registry.localities().remove(&to).unwrap_or_default();
                 let own = rules_for(&state.rules, &entry.descriptor.spans);
-                let primary = state.primary_region.as_deref().and_then(|region| rules_in(region, own));
-                if primary.is_some_and(|rules| !rules.constraints.are_met(&locality)) {
+                if state.regions.rules(own).is_some_and(|rules| !rules.constraints.are_met(&locality)) {
                     return Err(refused(format!("{to} is outside the primary region")));
                 }
                 if let Some(rules) = own

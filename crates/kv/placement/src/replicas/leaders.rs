@@ -66,7 +66,7 @@ impl<'a> NodeModel<'a> {
         let to =
             self.successor(entry, from).filter(|to| self.attracts_leaders(*to) && self.topology.may_lead(id, *to))?;
         let eligible = self.topology.rules(id)?;
-        let owner = if eligible.is_primary { "the cluster" } else { "its table" };
+        let owner = if eligible.follows_regions { "the cluster" } else { "its table" };
         let why = format!("{owner} prefers {}", eligible.rules.leader_preference);
         Some(Move { entry, from, to, why })
     }

@@ -132,7 +132,7 @@ impl<'a> NodeModel<'a> {
                     state.arriving += self.situation.limits.weight(entry);
                 }
             }
-            Action::Change { promote, remove } => {
+            Action::Change { promote, remove, .. } => {
                 if let ([new], [old]) = (&promote[..], &remove[..]) {
                     self.assume_move(entry, old.node, new.node);
                 }

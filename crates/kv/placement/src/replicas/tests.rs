@@ -2,7 +2,7 @@
 
 mod disks;
 mod load;
-mod primary;
+mod regions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,9 @@ use rpc::cluster::{NodeInfo, NodeMode, ReplicaStatus};
 use rpc::disks::Slowness;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 
-use super::{Action, Decision, Limits, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays};
+use super::{
+    Action, Decision, Limits, Regions, Situation, colocating_move, lacking_voters, plan, violations, why_it_stays,
+};
 use crate::{Directory, Load};
 
 const REPAIR: Duration = Duration::from_secs(300);
@@ -28,7 +30,7 @@ struct Cluster {
     slow: BTreeMap<NodeId, Slowness>,
     penalised: BTreeSet<NodeId>,
     rules: Vec<(Span, PlacementRules)>,
-    primary_region: Option<&'static str>,
+    regions: Regions,
     manual_moves: BTreeMap<RangeId, (NodeId, NodeId)>,
     pinned: BTreeSet<RangeId>,
     limits: Limits,
@@ -66,7 +68,7 @@ impl Cluster {
             slow: BTreeMap::new(),
             penalised: BTreeSet::new(),
             rules: Vec::new(),
-            primary_region: None,
+            regions: Regions::default(),
             manual_moves: BTreeMap::new(),
             pinned: BTreeSet::new(),
             limits: Limits::default(),
@@ -126,7 +128,7 @@ impl Cluster {
         let span = self.range(RangeId(range)).descriptor.spans.hull();
         let (constraints, leader_preference) = (constraints.parse().unwrap(), leader_preference.parse().unwrap());
         self.rules.retain(|(other, _)| *other != span);
-        self.rules.push((span, PlacementRules { replicas, constraints, leader_preference }));
+        self.rules.push((span, PlacementRules { replicas, constraints, leader_preference, is_global: false }));
         self.rules.sort_by(|(one, _), (other, _)| one.start.cmp(&other.start));
     }
 
@@ -144,7 +146,7 @@ impl Cluster {
 
     fn silence(&mut self, node: u64, time: Duration) {
         let info = &mut self.nodes[node as usize - 1];
-        info.live = false;
+        info.live = time.is_zero();
         info.silent_ms = time.as_millis() as u64;
         let voter_elsewhere = |range: &Range| {
             range.descriptor.replicas.iter().find(|r| r.role == ReplicaRole::Voter && r.node.0 != node).map(|r| r.node)
@@ -196,7 +198,8 @@ impl Cluster {
             slow: &self.slow,
             penalised: &self.penalised,
             rules: &self.rules,
-            primary_region: self.primary_region,
+            regions: &self.regions,
+            cluster_version: keyspace::cluster_version::V9,
             directory: &self.directory,
             loads: &self.rates,
             repair_after: REPAIR,
@@ -223,8 +226,11 @@ impl Cluster {
                 assert!(!replicas.iter().any(|replica| replica.node == *node), "one replica on a node: {decision}");
                 replicas.push(ReplicaDescriptor { node: *node, replica: new, role: ReplicaRole::Learner });
             }
-            Action::Change { promote, remove } => {
-                assert!(!remove.iter().any(|replica| replica.node == decision.leader), "{decision}");
+            Action::Change { promote, demote, remove } => {
+                for replica in replicas.iter_mut().filter(|replica| demote.contains(replica)) {
+                    replica.role = ReplicaRole::Learner;
+                }
+                assert!(!remove.iter().chain(demote).any(|replica| replica.node == decision.leader), "{decision}");
                 replicas.retain(|replica| !remove.contains(replica));
                 for replica in replicas.iter_mut().filter(|replica| promote.contains(replica)) {
                     replica.role = ReplicaRole::Voter;

@@ -7,11 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::{Constraint, Locality, NodeId, PlacementRules, RangeId, Span, SpanSet};
+use keyspace::{Constraint, Constraints, Locality, NodeId, PlacementRules, RangeId, Span, SpanSet};
 use rpc::cluster::{NodeInfo, NodeMode};
 use rpc::range::ReplicaDescriptor;
 
-use super::{Situation, primary};
+use super::regions::{self, Exposure, Regions};
+use super::{REPLICAS, Situation};
 
 /// An upper bound of the pairs of replicas in a range.
 const PAIRS_MAX: u64 = 64;
@@ -21,6 +22,7 @@ const PAIRS_MAX: u64 = 64;
 pub(super) struct PlacementPenalty {
     /// The count of replicas that violate the rules.
     pub misplaced: usize,
+    pub exposure: Exposure,
     /// The weighted count of replica pairs that share a locality.
     pub crowding: u64,
     /// True if no replica is on a node that is preferred for the leader.
@@ -29,6 +31,7 @@ pub(super) struct PlacementPenalty {
 
 pub(super) struct Topology<'a> {
     localities: &'a BTreeMap<NodeId, Locality>,
+    regions: &'a Regions,
     /// Groups of nodes that are equally close to every node, and to each other.
     places: BTreeMap<NodeId, usize>,
     /// The closeness of each pair of groups.
@@ -41,10 +44,14 @@ pub(super) struct Topology<'a> {
 /// Rules, and the nodes that meet them.
 pub(super) struct EligibleNodes {
     pub rules: PlacementRules,
-    /// The rules are those of the primary region.
-    pub is_primary: bool,
+    /// The rules are those of the cluster's [`Regions`].
+    pub follows_regions: bool,
+    /// The count of voters with which the range survives a region, if it must and can.
+    pub surviving_voters: Option<usize>,
+    /// The nodes that may have a voter, those that should have the leader, and those that keep a replica even without a vote.
     pub may_hold: BTreeSet<NodeId>,
     pub may_lead: BTreeSet<NodeId>,
+    copies: BTreeSet<NodeId>,
     /// The count of eligible nodes that are not decommissioning.
     pub members_that_stay: usize,
 }
@@ -77,21 +84,22 @@ impl<'a> Topology<'a> {
     pub fn new(situation: &'a Situation<'a>) -> Topology<'a> {
         let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
         let (places, nearness) = model_places(situation.nodes.iter().map(|info| (&at(info.node).tiers[..], info.node)));
-        let localities = situation.localities;
-        let mut topology = Topology { localities, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
-        // A region that has lost all its nodes constrains nothing.
-        let region = situation.primary_region.filter(|region| {
-            let region = Constraint::region(region);
-            situation.nodes.iter().any(|info| region.is_met(at(info.node)) && !situation.must_drain(info))
-        });
-        if situation.rules.is_empty() && region.is_none() {
+        let (localities, regions) = (situation.localities, situation.regions);
+        let mut topology =
+            Topology { localities, regions, places, nearness, rules: Vec::new(), of_range: BTreeMap::new() };
+        // A primary region that has lost all its nodes cannot have the voters.
+        let is_primary = |info: &NodeInfo| at(info.node).region() == regions.primary.as_deref();
+        let regions_apply = regions.survives_region
+            || regions.primary.is_some()
+                && situation.nodes.iter().any(|it| is_primary(it) && !situation.must_drain(it));
+        if situation.rules.is_empty() && !regions_apply {
             return topology;
         }
         let mut known: BTreeMap<Option<&PlacementRules>, Option<usize>> = BTreeMap::new();
         for entry in situation.directory.entries() {
             let own = rules_for(situation.rules, &entry.descriptor.spans);
             let number = *known.entry(own).or_insert_with(|| {
-                topology.rules.push(match region.and_then(|region| primary::rules_in(region, own)) {
+                topology.rules.push(match regions.rules(own).filter(|_| regions_apply) {
                     Some(rules) => EligibleNodes::new(rules, true, situation),
                     None => EligibleNodes::new(own?.clone(), false, situation),
                 });
@@ -130,6 +138,15 @@ impl<'a> Topology<'a> {
         self.rules(range).is_none_or(|eligible| eligible.may_hold.contains(&node))
     }
 
+    /// True if some nodes keep replicas without a vote.
+    pub fn has_copies(&self) -> bool {
+        self.rules.iter().any(|eligible| !eligible.copies.is_empty())
+    }
+
+    pub fn keeps_copy(&self, range: RangeId, node: NodeId) -> bool {
+        self.rules(range).is_some_and(|eligible| eligible.copies.contains(&node))
+    }
+
     pub fn may_lead(&self, range: RangeId, node: NodeId) -> bool {
         self.rules(range).is_none_or(|eligible| eligible.may_lead.contains(&node))
     }
@@ -144,8 +161,11 @@ impl<'a> Topology<'a> {
         while let Some(node) = rest.next() {
             crowding += rest.clone().map(|other| self.nearness(node, other)).sum::<u64>();
         }
+        let wanted = self.rules(range).and_then(|eligible| eligible.surviving_voters);
         PlacementPenalty {
             misplaced: nodes.clone().filter(|node| !self.may_hold(range, *node)).count(),
+            exposure: wanted
+                .map_or_else(Exposure::default, |it| Exposure::of(nodes.clone(), it, self.regions, self.localities)),
             crowding,
             is_led_elsewhere: !nodes.clone().any(|node| self.may_lead(range, node)),
         }
@@ -165,22 +185,43 @@ impl<'a> Topology<'a> {
 }
 
 impl EligibleNodes {
-    fn new(rules: PlacementRules, is_primary: bool, situation: &Situation<'_>) -> EligibleNodes {
-        let at = |node: NodeId| situation.localities.get(&node).unwrap_or(&NOWHERE);
-        let members = || situation.nodes.iter().map(|info| info.node);
-        let mut may_hold: BTreeSet<NodeId> = members().filter(|node| rules.constraints.are_met(at(*node))).collect();
-        if is_primary {
-            may_hold.extend(primary::substitutes(situation, &rules, &may_hold));
+    fn new(mut rules: PlacementRules, follows_regions: bool, situation: &Situation<'_>) -> EligibleNodes {
+        let Regions { primary, survives_region, nearest } = situation.regions;
+        let meeting = |constraints: &Constraints| -> BTreeSet<NodeId> {
+            let nodes = situation.nodes.iter().map(|info| info.node);
+            nodes.filter(|node| constraints.are_met(situation.localities.get(node).unwrap_or(&NOWHERE))).collect()
+        };
+        let is_confined = follows_regions && !survives_region;
+        let (mut may_hold, preferred) = (meeting(&rules.constraints), meeting(&rules.leader_preference));
+        let mut copies = if rules.is_global { may_hold.clone() } else { BTreeSet::new() };
+        if follows_regions && primary.is_some() {
+            copies.extend(meeting(&Constraints::default()).difference(&preferred));
         }
-        let may_lead = members().filter(|node| rules.leader_preference.are_met(at(*node))).collect();
+        if is_confined {
+            may_hold.extend(regions::substitutes(situation, &rules, &may_hold));
+        }
+        // While the primary region is down, the leaders stay together with the oracle.
+        let is_down = !situation.nodes.iter().any(|info| info.live && preferred.contains(&info.node));
+        if let Some(nearest) = nearest.as_deref().filter(|_| follows_regions && *survives_region && is_down) {
+            rules.leader_preference = Constraints { all: vec![Constraint::region(nearest)] };
+        }
         // A dead node of the primary region may have a substitute, and must not count twice.
-        let stays = |info: &&NodeInfo| match is_primary {
+        let stays = |info: &&NodeInfo| match is_confined {
             true => !situation.must_drain(info),
             false => situation.modes.get(&info.node) != Some(&NodeMode::Decommissioning),
         };
-        let members_that_stay =
-            situation.nodes.iter().filter(stays).filter(|info| may_hold.contains(&info.node)).count();
-        EligibleNodes { rules, is_primary, may_hold, may_lead, members_that_stay }
+        let staying = || situation.nodes.iter().filter(stays).map(|info| info.node).filter(|it| may_hold.contains(it));
+        let asked = rules.replicas.map_or(REPLICAS, |replicas| replicas as usize);
+        let surviving_voters = regions::surviving_voters(asked, staying(), situation.localities);
+        EligibleNodes {
+            follows_regions,
+            surviving_voters: surviving_voters.filter(|_| follows_regions && *survives_region),
+            members_that_stay: staying().count(),
+            may_lead: meeting(&rules.leader_preference),
+            may_hold,
+            copies,
+            rules,
+        }
     }
 }
 

@@ -747,6 +747,10 @@ impl Consensus {
         self.known.members_since = self.committed_index();
         // The mutation `leave_at_once` needs a removal that is not durable yet.
         self.known.is_due |= !env::sabotage("leave_at_once");
+        // A voter may be elected while its demotion is in the log. Raft would let it keep leading, and confirm reads without a quorum.
+        if members.learners.contains(&self.raft.raft.id) {
+            self.step_down();
+        }
         Ok(Some(members))
     }
 

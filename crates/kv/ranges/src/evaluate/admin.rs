@@ -127,9 +127,8 @@ fn addition(
         if known.role == replica.role {
             return Ok(None);
         }
-        // Raft lets a demoted leader keep leading, and it could then confirm reads without a quorum.
-        if replica.role == ReplicaRole::Learner {
-            return Err(refused(request, "a voter does not become a learner"));
+        if replica.replica == request.replica.id {
+            return Err(refused(request, "a leader does not demote itself: move the leader first"));
         }
         known.role = replica.role;
     } else {

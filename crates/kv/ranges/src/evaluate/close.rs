@@ -42,6 +42,23 @@ pub async fn close(request: &Evaluation<'_>, close: CloseRequest) -> KvResult<Ra
     }
 }
 
+/// Closes `at` without waking the range, so the caller must confirm the leadership. Returns the term and the applied index.
+pub async fn close_unconfirmed(request: &Evaluation<'_>, at: Timestamp) -> Option<(u64, u64)> {
+    let (replica, until) = (&request.replica, request.shared.env.now() + BRIEF_WAIT);
+    loop {
+        let ticket = replica.leadership.ticket().filter(|ticket| ticket.epoch == request.epoch)?;
+        let span = replica.descriptor().spans.hull();
+        let look = || unless(request.obstacle(&span, at, None));
+        match request.fence(Read { at, reader: None }, [Covered::Range], look) {
+            Ok((fenced, ())) => {
+                let applied = state::applied(&*fenced.snapshot(), replica.range).ok()?;
+                return (replica.leadership.ticket() == Some(ticket)).then_some((ticket.term, applied.index));
+            }
+            Err(obstacle) => wait_out(request, *obstacle, until).await.ok()?,
+        }
+    }
+}
+
 /// Takes the steps of a read of `span` except the reading, which any replica can do once it has applied the log index of the
 /// reply (rule 67). That replica sees only versions, so the intents at or below `at` are resolved first.
 pub async fn fence_span(

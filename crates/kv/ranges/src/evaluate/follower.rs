@@ -16,7 +16,7 @@ use rpc::range::{CloseRequest, FollowerReadRequest, RangeBody, RangeDescriptor, 
 use rpc::{KvError, KvResult, Request, Response};
 use storage::Snapshot;
 
-use super::page::Page;
+use super::page::{KnownIntents, Page};
 use super::read::{self, is_within};
 use super::{Evaluation, engine_error};
 use crate::format::state::{self, Identity};
@@ -50,7 +50,8 @@ pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) 
     let is_final = |descriptor: &RangeDescriptor| {
         is_closed(replica, read.at, descriptor.epoch) && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
     };
-    let reply = read_stable(request, read.at, is_final, |snapshot| read::read_final(request, &read, snapshot))?;
+    let read_final = |snapshot: &dyn Snapshot| read::read_final(request, &read, snapshot, KnownIntents::default());
+    let reply = read_stable(request, read.at, is_final, read_final)?;
     probe!("follower_read_served");
     request.shared.metrics.follower_reads.inc();
     Ok(reply)
@@ -85,7 +86,7 @@ pub async fn catch_up(env: &Env, replica: &Replica, index: u64) -> bool {
 }
 
 /// Runs `read`, which may use the snapshot or the engine's current state, and checks the replica before and after it.
-fn read_stable<T>(
+pub fn read_stable<T>(
     request: &Evaluation<'_>,
     at: Timestamp,
     is_final: impl Fn(&RangeDescriptor) -> bool,

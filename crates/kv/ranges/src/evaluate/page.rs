@@ -124,10 +124,11 @@ impl Page<'_> {
         request: &Evaluation<'_>,
         snapshot: &dyn Snapshot,
         read: &ReadRequest,
+        intents: KnownIntents,
         reads: &[Narrowed<'_>],
         programs: &mut RowFilters,
     ) -> KvResult<Vec<ReadResult>> {
-        let (empty, intents) = (View::default(), KnownIntents::default());
+        let empty = View::default();
         Page { request, read, snapshot, ticket: None, empty, intents, bytes: 0, visited_bytes: 0 }.fill(reads, programs)
     }
 

@@ -166,7 +166,7 @@ pub fn is_within(op: &ReadOp, spans: &SpanSet) -> bool {
     }
 }
 
-fn span_of(op: &ReadOp) -> Span {
+pub fn span_of(op: &ReadOp) -> Span {
     match op {
         ReadOp::Get { key, .. } | ReadOp::Writer { key } => Span::point(key.clone()),
         ReadOp::Scan(scan) => scan.span.clone(),
@@ -281,10 +281,15 @@ fn look(
     Ok(known)
 }
 
-/// Reads at a closed timestamp (`follower.rs`), which needs neither the timestamp cache nor any wait.
-pub fn read_final(request: &Evaluation<'_>, read: &ReadRequest, snapshot: &dyn Snapshot) -> KvResult<ReadReply> {
+/// Reads at any replica (`follower.rs`, `peek.rs`), with neither the timestamp cache nor any wait.
+pub fn read_final(
+    request: &Evaluation<'_>,
+    read: &ReadRequest,
+    snapshot: &dyn Snapshot,
+    intents: KnownIntents,
+) -> KvResult<ReadReply> {
     let mut programs = RowFilters::of(&read.reads)?;
     let reads: Vec<Narrowed<'_>> = read.reads.iter().map(|op| Narrowed { op, span: span_of(op) }).collect();
-    let results = Page::read_closed(request, snapshot, read, &reads, &mut programs)?;
+    let results = Page::read_closed(request, snapshot, read, intents, &reads, &mut programs)?;
     Ok(ReadReply { results, ..ReadReply::default() })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use env::sync::Mutex;
@@ -58,6 +59,16 @@ pub struct Transfers {
     awaited: BTreeMap<(RangeId, ReplicaId), u64>,
 }
 
+fn is_large(shared: &Shared, bytes: u64) -> bool {
+    bytes >= shared.env.knobs().snapshot_rate.get() / SMALL_PER_SECOND
+}
+
+/// True if the range has several voters, and all have caught up with this leader.
+fn has_all_voters(peer: &Peer) -> bool {
+    let (voters, caught_up) = (&peer.identity.members.voters, peer.replica.status().caught_up);
+    voters.len() > 1 && voters.iter().all(|voter| *voter == peer.replica.id.0 || caught_up.contains(&ReplicaId(*voter)))
+}
+
 impl Transfers {
     /// Starts sending the snapshots that raft has requested.
     pub fn take_requests(&mut self, replicas: &mut Replicas) {
@@ -74,9 +85,14 @@ impl Transfers {
             let head = head_of(&*outgoing.state, peer, to, outgoing.index).ok()?;
             Some((head, outgoing.state, peer.node_of(to)?))
         });
+        // The copies of another region must leave a slot for the snapshots that restore a voter.
+        let must_wait = replicas.shared.has_far_readers.load(Ordering::Relaxed)
+            && self.large.len() + 1 >= LARGE_TRANSFERS_MAX
+            && is_large(&replicas.shared, peer.applied.bytes)
+            && has_all_voters(peer);
         let may_go = |node: NodeId| {
             let has_space = range == SYSTEM_RANGE || !replicas.shared.disk_space.is_low(node);
-            has_space && self.has_capacity()
+            has_space && self.has_capacity() && !must_wait
         };
         let Some((head, state, node)) = head.filter(|(_, _, node)| may_go(*node)) else {
             peer.consensus.report_snapshot(to, false);
@@ -139,7 +155,7 @@ impl Transfers {
         let id = shared.env.random_u64() & (u64::MAX << 16) | self.next_id & 0xffff;
         let (acknowledge, acknowledged) = mpsc::unbounded_channel();
         self.active.insert(id, acknowledge);
-        if head.applied.bytes >= shared.env.knobs().snapshot_rate.get() / SMALL_PER_SECOND {
+        if is_large(shared, head.applied.bytes) {
             self.large.insert(id);
         }
         self.streams.retain(|_, streams| !streams.is_closed());

@@ -37,7 +37,7 @@ use self::directory::Directory;
 pub use self::directory::{Found, Lookup};
 use self::entries::Entries;
 pub use self::entries::Partition;
-pub use self::file::{BlockFile, Parts};
+pub use self::file::{BlockFile, PREFIX, Parts};
 use crate::disk_space::reserve_on;
 
 /// By default the files may take this fraction of the disk.

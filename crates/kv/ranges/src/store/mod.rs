@@ -5,6 +5,7 @@
 
 mod maintenance;
 mod metadata;
+mod recovery_point;
 mod watchdog;
 
 use std::any::Any;
@@ -20,12 +21,14 @@ use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
 use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
-use rpc::range::{Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReplicaRole, SequenceRequest, Writes};
+use rpc::range::{
+    Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReadOp, ReadResult, ReplicaRole, SequenceRequest, Writes,
+};
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
 use crate::evaluate::sequence::write_back_all;
-use crate::evaluate::{engine_error, local};
+use crate::evaluate::{engine_error, local, peek};
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::input::{Input, RaftInput};
@@ -36,6 +39,7 @@ use crate::replica::{Replica, StatusMark};
 use crate::shared::{ClusterAccess, Shared, StoreConfig, stopping};
 use crate::status_index::StatusEntry;
 pub use metadata::KeyView;
+pub use recovery_point::RecoveryRound;
 
 /// A replica's leadership and lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -300,6 +304,11 @@ impl Store {
 
     // ---- leadership ----
 
+    /// Says whether other regions read their own replicas. Leaders then tell their followers of each commit at once.
+    pub fn set_has_far_readers(&self, has_far_readers: bool) {
+        self.shared.has_far_readers.store(has_far_readers, Ordering::Relaxed);
+    }
+
     /// The leadership of a range as its local replica sees it. `None` without a local replica.
     pub fn leader_view(&self, range: RangeId) -> Option<LeaderView> {
         Some(self.shared.replica(range)?.leadership.view())
@@ -494,6 +503,10 @@ impl LocalRanges for Store {
 
     fn get_many(&self, range: RangeId, epoch: Epoch, gets: LocalGets<'_>, visit: ValueVisitor<'_>) -> Option<usize> {
         local::get_many(&self.shared, range, epoch, gets, visit)
+    }
+
+    fn peek(&self, reads: Vec<ReadOp>, own_commits: Vec<(Key, TxnId)>) -> BoxFuture<'_, Option<Vec<ReadResult>>> {
+        Box::pin(peek::peek(&self.shared, reads, own_commits))
     }
 
     fn commit<'a>(

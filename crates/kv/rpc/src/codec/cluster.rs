@@ -52,6 +52,7 @@ wire_enum!(ClusterRequest {
     35 => LaggingVoters,
     36 => AcceptSessions,
     60 => Forward(request),
+    90 => CloseRanges { at, ranges },
 });
 wire_enum!(ClusterReply {
     1 => Timestamps(reply),
@@ -83,6 +84,7 @@ wire_enum!(ClusterReply {
     71 => Loads(loads),
     22 => Traffic { samples },
     23 => WallClock { unix_ms },
+    90 => RangesClosed { ranges, oldest_writer },
     24 => LaggingVoters { voters },
     60 => Forwarded(response),
 });

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::range::LockTableId;
 use bytes::{Buf, Bytes};
 use keyspace::{
-    Constraint, Constraints, Epoch, IndexId, Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, Span, SpanSet,
-    TableId, Timestamp, TxnId,
+    Constraint, Constraints, Epoch, IndexId, Key, Locality, NodeId, RangeId, ReplicaId, Span, SpanSet, TableId,
+    Timestamp, TxnId,
 };
 
 use super::DecodeError;
@@ -254,7 +254,6 @@ wire_struct!(Span { start, end });
 wire_struct!(Locality { tiers });
 wire_struct!(Constraint { key, value, prohibited });
 wire_struct!(Constraints { all });
-wire_struct!(PlacementRules { replicas, constraints, leader_preference });
 
 impl Wire for SpanSet {
     fn put(&self, out: &mut Output<'_>) {

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use keyspace::NodeId;
+use keyspace::{Key, NodeId};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::forward::{ForwardRequest, ForwardResponse};
+use rpc::leader::Backoff;
 use rpc::{Request, Response};
 
 use super::{Route, Router};
@@ -38,6 +39,16 @@ impl Router {
         let leader = route.leader().filter(|leader| *leader != self.node)?;
         let is_confirmed = !self.follows(route) || self.directory.leader_here(route.descriptor.id) == Some(leader);
         (is_confirmed && self.network.is_connected(leader)).then_some(leader)
+    }
+
+    /// Brings the cached route of `key` up to date if it names no other node as the leader. Returns true if it then does.
+    pub async fn find_remote_leader(&self, key: &Key) -> bool {
+        let is_known = || self.cached(key).is_some_and(|route| self.remote_leader(&route).is_some());
+        if !is_known() {
+            self.cached(key).inspect(|route| self.forget(route));
+            let _found_again_by_the_general_path = self.route(key, &mut Backoff::new()).await;
+        }
+        is_known()
     }
 
     /// A lost response has the status `Unknown`.

@@ -75,7 +75,7 @@ impl Scan {
     /// The span and the timestamp of the next page, if nothing but a read of the ranges is needed for it.
     pub(super) fn due_read(&self) -> Option<(&Span, Timestamp)> {
         let is_due = self.covered.is_none() && self.rows_left > 0 && self.ahead.last().is_none();
-        let span = self.left.as_ref().filter(|_| is_due && !self.may_be_emptied)?;
+        let span = self.left.as_ref().filter(|_| is_due && !self.may_be_emptied && !self.core.is_speculative())?;
         let state = self.core.state.lock();
         (!state.owned.contains_span(span)).then(|| (span, self.core.read_timestamp(&state, self.snapshot.get())))
     }

@@ -537,9 +537,14 @@ impl TableDescriptor {
         self.options.iter().any(|(name, value)| name == option && is_true(value))
     }
 
+    /// True if every node reads the table from its own replicas, and so its writers announce their commits.
+    pub fn is_global(&self) -> bool {
+        self.options.iter().any(|(name, value)| name == "locality" && value.eq_ignore_ascii_case("global"))
+    }
+
     /// The placement rules in its storage parameters, which DDL has validated.
     pub fn placement_rules(&self) -> PlacementRules {
-        let mut rules = PlacementRules::default();
+        let mut rules = PlacementRules { is_global: self.is_global(), ..PlacementRules::default() };
         for (name, value) in &self.options {
             match name.as_str() {
                 "replicas" => rules.replicas = value.parse().ok(),

@@ -11,6 +11,7 @@ pub enum Mark {
     /// An online rewrite is copying the table.
     Rewritten,
     PlacementRules,
+    Global,
     /// The relation has a row TTL, an incremental refresh or a vector index, each of which needs a job.
     Jobs,
     /// The relation has an index that an earlier release has filled.
@@ -24,9 +25,10 @@ pub enum Mark {
 }
 
 impl Mark {
-    pub(super) const ALL: [Mark; 7] = [
+    pub(super) const ALL: [Mark; 8] = [
         Mark::Rewritten,
         Mark::PlacementRules,
+        Mark::Global,
         Mark::Jobs,
         Mark::UntypedKeys,
         Mark::LegacyPrivileges,
@@ -40,6 +42,7 @@ impl Mark {
         match self {
             Mark::Rewritten => of_relation(|table| table.rewrite.is_some()),
             Mark::PlacementRules => of_relation(|table| table.placement_rules() != PlacementRules::default()),
+            Mark::Global => of_relation(TableDescriptor::is_global),
             Mark::Jobs => of_relation(|table| {
                 table.options.iter().any(|(name, _)| name == "ttl_column")
                     || table.is_incremental()

@@ -7,7 +7,7 @@ pub mod colocation;
 pub mod column;
 pub mod definition;
 pub mod index;
-mod placement;
+pub mod placement;
 pub mod table;
 pub mod ttl;
 pub mod view;

@@ -1,10 +1,14 @@
-//! Storage parameters that control where the replicas of a table are placed: `replicas`, `constraints`, `leader_preference`.
+//! Storage parameters that control where the replicas of a table are placed: `replicas`, `constraints`, `leader_preference` and
+//! `locality`.
 //!
 //! They are stored as written, and read by `TableDescriptor::placement_rules`.
 
-use catalog::Persistence;
+use catalog::{Persistence, TableDescriptor};
 use keyspace::Constraints;
+use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
+
+use crate::editor::Editor;
 
 /// The longest list of constraints. Placement evaluates it for every node, and quotes it for every range that violates it.
 const CONSTRAINTS_BYTES_MAX: usize = 1024;
@@ -14,6 +18,7 @@ pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<boo
     match name {
         "replicas" => check_replicas(value)?,
         "constraints" | "leader_preference" => check_constraints(name, value)?,
+        "locality" => check_locality(value)?,
         _ => return Ok(false),
     }
     // Placement follows the shared catalog, which has no temporary tables.
@@ -21,6 +26,14 @@ pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<boo
         return Err(SqlError::not_supported(format!("parameter \"{name}\" on a temporary table")));
     }
     Ok(true)
+}
+
+/// The writers of an earlier release would not announce their commits.
+pub fn check_global(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
+    if table.is_global() && editor.cx.txn.cluster_version() < V9 {
+        return Err(SqlError::needs_cluster_version("a global table", V9));
+    }
+    Ok(())
 }
 
 fn check_replicas(value: &str) -> SqlResult<()> {
@@ -32,6 +45,14 @@ fn check_replicas(value: &str) -> SqlResult<()> {
     }
     Err(SqlError::invalid_parameter(format!("value {value} out of bounds for option \"replicas\""))
         .with_detail("Valid values are 1, 3, 5 and 7."))
+}
+
+fn check_locality(value: &str) -> SqlResult<()> {
+    if value.eq_ignore_ascii_case("global") || value.eq_ignore_ascii_case("regional") {
+        return Ok(());
+    }
+    Err(SqlError::invalid_parameter(format!("invalid value for enum option \"locality\": {value}"))
+        .with_detail("Valid values are \"global\" and \"regional\"."))
 }
 
 fn check_constraints(name: &str, value: &str) -> SqlResult<()> {

@@ -32,6 +32,10 @@ pub fn fragment_over(
     layout: &Layout,
     ctx: &Context,
 ) -> Option<Fragment> {
+    // The validation of a speculative transaction compares whole rows.
+    if ctx.txn().is_speculative() {
+        return None;
+    }
     if let Reduction::Aggregate { calls, .. } = &reduction
         && calls.iter().any(needs_catalog)
     {

@@ -111,10 +111,10 @@ impl Reader {
     }
 
     /// The program for `spans`. `None` if the transaction has written in one of them, because ranges cannot see buffered
-    /// writes.
+    /// writes, or if it is speculative.
     pub fn program(&self, ctx: &Context, spans: &[Span]) -> Option<Bytes> {
-        let program =
-            self.program.clone().filter(|_| !spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span)));
+        let has_own_writes = || spans.iter().any(|span| ctx.txn().has_own_writes(ctx.snapshot(), span));
+        let program = self.program.clone().filter(|_| !ctx.txn().is_speculative() && !has_own_writes());
         program.inspect(|_| ctx.fast_paths().count(FastPath::FilterPushDown))
     }
 

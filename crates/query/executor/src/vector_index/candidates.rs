@@ -79,6 +79,8 @@ impl Candidates {
         capacity: usize,
         cutoff: Option<f32>,
     ) -> SqlResult<Candidates> {
+        // The node's cache of the index serves reads that no validation would repeat.
+        ctx.txn().forbid_speculation()?;
         let (format, read_at) = (&rows.format, ctx.txn().snapshot().timestamp);
         let head = rows.get(ctx, &format.head_keys()).await?;
         let (counters, root) = (format.read_counters(head[0].as_deref())?, format.read_node(ROOT, head[1].clone())?);

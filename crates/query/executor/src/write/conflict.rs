@@ -437,7 +437,7 @@ async fn lock_rows(ctx: &Context, rows: &[Key], entry_locks: &[Key]) -> SqlResul
         return Ok(Vec::new());
     }
     let (txn, snapshot, lock) = (ctx.txn(), ctx.snapshot().with_own_writes(), row_lock(LockMode::NoKeyUpdate));
-    if !entry_locks.is_empty() {
+    if !entry_locks.is_empty() && !txn.is_speculative() {
         let found = txn.get(snapshot, rows, Some(LockSpec { wait: LockWait::SkipLocked, ..lock })).await?;
         if found.iter().all(Option::is_some) {
             return Ok(found);

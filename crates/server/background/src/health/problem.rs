@@ -7,6 +7,7 @@ use std::time::Duration;
 pub enum Check {
     Disk,
     SlowNode,
+    Replication,
     Backup,
     BackupAge,
     Clock,
@@ -20,15 +21,16 @@ pub enum Check {
 }
 
 impl Check {
-    pub const ALL: [Check; 12] = {
+    pub const ALL: [Check; 13] = {
         use Check::*;
-        [Disk, SlowNode, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History, Prepared]
+        [Disk, SlowNode, Replication, Backup, BackupAge, Clock, Feed, Slot, Subscription, View, Job, History, Prepared]
     };
 
     pub fn name(self) -> &'static str {
         match self {
             Check::Disk => "disk",
             Check::SlowNode => "slow_node",
+            Check::Replication => "replication",
             Check::Backup => "backup",
             Check::BackupAge => "backup_age",
             Check::Clock => "clock",

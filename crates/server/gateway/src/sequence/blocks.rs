@@ -7,12 +7,14 @@ use catalog::{Catalog, SequenceDescriptor};
 use txn::{Allocation, SequenceState};
 use types::Oid;
 
+use super::predictions::Predictions;
 use crate::rewindable::Rewindable;
 
 #[derive(Default)]
 pub struct SessionSequences {
     /// Of sequences with a CACHE above 1.
     pub blocks: Blocks,
+    pub predictions: Predictions,
     current: BTreeMap<Oid, i64>,
     /// The sequence of the last `nextval`.
     last: Rewindable<Option<Oid>>,

@@ -32,6 +32,15 @@ pub fn slow_node(SlowNode { node, slowness, .. }: SlowNode) -> Problem {
     Problem { check: Check::SlowNode, subject: node.to_string(), text: format!("Node {node} is slow: {slowness}.") }
 }
 
+/// A node outside the primary region is a problem from this lag on. It is twice the wait for open transactions.
+const LAG_MAX: Duration = Duration::from_secs(60);
+
+pub fn lagging_node(node: NodeId, Probe { vitals, .. }: &Probe) -> Option<Problem> {
+    let lag = vitals.lag_ms.map(Duration::from_millis).filter(|lag| *lag > LAG_MAX)?;
+    let text = format!("The replicas of node {node} are {} behind the primary region.", brief(lag));
+    Some(Problem { check: Check::Replication, subject: node.to_string(), text })
+}
+
 /// A warning while there is still time to add space.
 pub fn filling_disk(node: NodeId, Probe { vitals, .. }: &Probe) -> Option<Problem> {
     let free = vitals.disk_free_bytes;

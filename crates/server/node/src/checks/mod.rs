@@ -120,6 +120,7 @@ impl Checks {
         problems
             .extend(held_history.into_iter().chain(machines::full_disks(&low)).chain(machines::wrong_clocks(&probes)));
         problems.extend(machines::wrong_oracle(oracle_offset_ms, &probes));
+        problems.extend(probes.iter().filter_map(|(node, probe)| machines::lagging_node(*node, probe)));
         probes.retain(|node, _| low.iter().all(|(full, _)| full != node));
         problems.extend(probes.iter().filter_map(|(node, probe)| machines::filling_disk(*node, probe)));
         problems.extend(self.history.contact.slow_nodes(self.history.env.now()).into_iter().map(machines::slow_node));

@@ -14,6 +14,7 @@ pub mod loads;
 pub mod merges;
 mod misplaced;
 pub mod moves;
+mod nearest_region;
 pub mod regrouping;
 pub mod slices;
 pub mod splits;

@@ -1,5 +1,5 @@
 //! Passes the placement rules of tables (`WITH (constraints = 'region=eu')`) from the catalog to the planner. The
-//! leader of the system range does it for the whole cluster, and likewise for the setting `cairn.primary_region`.
+//! leader of the system range does it for the whole cluster, and likewise for the settings for regions.
 //!
 //! `placement` knows no tables and the catalog knows no nodes, so the rules are passed as spans of keys. Ranges are
 //! split where a table with rules begins and ends, and a range of several spans splits off those with other
@@ -11,15 +11,18 @@ use std::sync::Arc;
 
 use catalog::{Catalog, Mark};
 use env::Env;
-use keyspace::{PlacementRules, Span, SpanSet, Timestamp, catalog_version_key};
-use placement::Placement;
+use keyspace::{NodeId, PlacementRules, Span, SpanSet, Timestamp, catalog_version_key};
+use placement::{Placement, Regions};
 use ranges::Store;
 use rpc::range::{AdminRequest, RangeBody};
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnResult};
 
+use crate::heartbeat::Contact;
+use crate::maintenance::nearest_region::nearest_region;
 use crate::maintenance::thresholds::storage_span;
 use crate::oracle::unavailable;
+use crate::timeline::Collector;
 
 pub struct TableRules {
     pub env: Env,
@@ -27,10 +30,12 @@ pub struct TableRules {
     pub txn: TxnClient,
     pub placement: Placement,
     pub sql: Arc<gateway::Server>,
+    pub contact: Arc<Contact>,
+    pub timeline: Arc<Collector>,
 }
 
-/// The term of the leader, with the last change of the catalog and the primary region that were passed on to it.
-type Told = Option<(u64, Timestamp, Option<String>)>;
+/// The term of the leader, with the last change of the catalog and the regions that were passed on to it.
+type Told = Option<(u64, Timestamp, Regions)>;
 
 impl TableRules {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
@@ -52,18 +57,30 @@ impl TableRules {
         let Some(term) = term else { return Ok(()) };
         // Reading the local version key is cheap.
         let newest = self.store.system_key(&catalog_version_key(), None).map_err(unavailable)?.newest;
-        if *told != Some((term, newest, self.sql.primary_region())) {
+        if *told != Some((term, newest, self.regions()?)) {
             // This node's copy of the settings may be older than what the previous leader has stored.
             let loaded = self.sql.load_settings().await;
             loaded.map_err(|error| TxnError::Unavailable { why: error.to_string(), range: None })?;
-            let region = self.sql.primary_region();
-            self.placement.set_primary_region(region.clone()).await.map_err(unavailable)?;
+            let regions = self.regions()?;
+            self.placement.set_regions(regions.clone()).await.map_err(unavailable)?;
             let catalog = self.sql.catalogs().at(self.txn.timestamp().await?, None).await?;
             self.placement.govern(rules(&catalog)).await.map_err(unavailable)?;
-            *told = Some((term, newest, region));
+            *told = Some((term, newest, regions));
         }
         self.cut().await;
         Ok(())
+    }
+
+    fn regions(&self) -> TxnResult<Regions> {
+        let (primary, survives_region) = (self.sql.primary_region(), self.sql.survives_region());
+        let current = self.placement.regions().map_err(unavailable)?.nearest;
+        let nearest = primary.as_deref().filter(|_| survives_region).and_then(|primary| {
+            let round_trips = self.timeline.probes().into_iter().flat_map(|(from, probe)| {
+                probe.vitals.round_trips.into_iter().filter_map(move |it| Some((from, NodeId(it.peer), it.micros?)))
+            });
+            nearest_region(primary, current, &self.contact.localities(), round_trips)
+        });
+        Ok(Regions { primary, survives_region, nearest })
     }
 
     async fn cut(&self) {

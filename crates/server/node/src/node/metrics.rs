@@ -88,6 +88,8 @@ impl Node {
             help,
             self.0.timeline.own.slowest_round_trip().unwrap_or_default().as_secs_f64(),
         );
+        let help = "How far the replicas of a node outside the primary region are behind; 0 on other nodes";
+        out.gauge("replication_lag_seconds", help, self.0.timeline.own.vitals().lag_ms.unwrap_or(0) as f64 / 1000.0);
         let help = "Always 1, with the version and commit of this node as `build`";
         out.gauges("build_info", help, "build", [(self.0.timeline.own.vitals().build, 1)]);
     }

@@ -144,6 +144,7 @@ impl Node {
             cluster_state: &cluster_state,
             modes: &modes,
             localities: &self.0.contact.localities(),
+            must_survive_region: self.0.sql.survives_region(),
             low_disks: &self.0.contact.low_disks(),
             slow_nodes: &self.0.contact.slow_nodes(self.0.env.now()),
             history,

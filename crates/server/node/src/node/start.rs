@@ -211,6 +211,8 @@ impl Node {
             txn: txn.clone(),
             placement: placement.clone(),
             sql: sql.clone(),
+            contact: self.0.contact.clone(),
+            timeline: self.0.timeline.clone(),
         };
         env.spawn("table rules", rules.run(stopping.subscribe()));
         let consistency = Consistency { env: env.clone(), store: store.clone(), placement: placement.clone() };
@@ -224,6 +226,8 @@ impl Node {
         }
         env.spawn("cluster settings", self.clone().follow_settings());
         env.spawn("table locks", self.clone().follow_table_locks());
+        env.spawn("regions", self.clone().follow_regions());
+        env.spawn("recovery point", self.clone().keep_recovery_point());
         env.spawn("health", self.clone().watch_health());
         env.spawn("greeting", self.clone().greet_peers());
         env.spawn("node start", self.clone().become_ready());

@@ -23,6 +23,29 @@ pub struct Report {
     /// The storage id and the name of each table, if it has a replica of the system range.
     #[serde(default)]
     pub tables: Vec<(u64, String)>,
+    /// The storage ids of the sequences, if it has a replica of the system range.
+    #[serde(default)]
+    pub sequences: Vec<u64>,
+    /// Its recovery point, if it was outside the primary region.
+    #[serde(default)]
+    pub point: Option<Point>,
+    /// The highest GC threshold of its replicas.
+    #[serde(default)]
+    pub gc_threshold: u64,
+}
+
+/// A timestamp up to which a node has every commit, in all keys but `without`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Point {
+    pub at: u64,
+    pub without: Spans,
+}
+
+/// The commits above `at` are undone in the ranges that continue from one replica, except in these sequences.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollback {
+    pub at: u64,
+    pub sequences: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,6 +154,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// For the node that has the system range, if that has lost its quorum.
     pub system: Option<Bounds>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Rollback>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

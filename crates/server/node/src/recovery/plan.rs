@@ -16,7 +16,7 @@ use keyspace::cluster_version::V9;
 use keyspace::{SYSTEM_RANGE, Span, SpanSet, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
-use super::tables;
+use super::{rollback, tables};
 
 /// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
 /// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
@@ -43,9 +43,18 @@ struct Claim {
     epoch: u64,
 }
 
+/// The operator's choices.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PlanOptions {
+    pub empties_lost_ranges: bool,
+    /// Keeps the writes after the recovery point, although their transactions may be partial.
+    pub keeps_latest_writes: bool,
+}
+
 /// # Errors
 /// A sentence for the operator, if there is nothing to recover or nothing can be recovered.
-pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Result<Plan, String> {
+pub fn plan(reports: &[Report], wall_ms: u64, options: PlanOptions) -> Result<Plan, String> {
+    let PlanOptions { empties_lost_ranges, keeps_latest_writes } = options;
     let cluster = check(reports)?;
     let mut ranges: Ranges<'_> = BTreeMap::new();
     for report in reports {
@@ -95,6 +104,8 @@ pub fn plan(reports: &[Report], wall_ms: u64, empties_lost_ranges: bool) -> Resu
     }
     if chosen.contains_key(&SYSTEM_RANGE.0) {
         plan.system = Some(bounds(reports, wall_ms));
+        let lost: SpanSet = chosen.values().flat_map(|copy| copy.replica.spans().as_slice().to_vec()).collect();
+        plan.rollback = rollback::choose(reports, &lost).filter(|_| !keeps_latest_writes);
     }
     plan.notes = explain(reports, &plan, notes);
     Ok(plan)
@@ -377,7 +388,7 @@ fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
     if !survivors.is_empty() {
         notes.push("These ranges have lost their quorum, and continue from one replica each:".to_owned());
         notes.extend(survivors);
-        notes.push(WHAT_IS_LOST.to_owned());
+        notes.push(plan.rollback.as_ref().map_or_else(|| WHAT_IS_LOST.to_owned(), rollback::describe));
     }
     let damaged = reports.iter().flat_map(|report| &report.replicas).filter(|replica| {
         let is_it = |step: &Step| step.range == replica.range && matches!(step.action, Action::Alone { .. });
@@ -464,25 +475,47 @@ mod tests {
             torn.voters.extend([24, 25]);
             reports.push(report(node, vec![replica(1, node, SYSTEM, 9), torn, replica(3, node, ("m", "Max"), 9)]));
         }
-        let made = plan(&reports, 0, false).unwrap();
+        let made = plan(&reports, 0, PlanOptions::default()).unwrap();
         assert_eq!(steps(&made), ["r2: n3 alone under 1000004.8", "r2: n1 removed"]);
         assert_eq!((made.nodes, made.lost_nodes, made.system), (vec![1, 3], vec![2, 4, 5], None));
         reports[1].replicas[1].defect = Some("it cannot be read".to_owned());
-        assert_eq!(steps(&plan(&reports, 0, false).unwrap())[0], "r2: n1 alone under 1000004.8");
+        assert_eq!(steps(&plan(&reports, 0, PlanOptions::default()).unwrap())[0], "r2: n1 alone under 1000004.8");
     }
 
     #[test]
     fn a_range_with_a_quorum_is_unchanged() {
         let ranges = |node| vec![replica(1, node, SYSTEM, 9), replica(2, node, ("c", "Max"), 9)];
-        let why = plan(&[report(1, ranges(1)), report(2, ranges(2))], 0, true).unwrap_err();
+        let why = plan(
+            &[report(1, ranges(1)), report(2, ranges(2))],
+            0,
+            PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() },
+        )
+        .unwrap_err();
         assert_eq!(why, "Every range can form a quorum from these nodes: start them. There is nothing to recover.");
         let stranger = Report { cluster: Hex(6), ..report(2, ranges(2)) };
         assert_eq!(
-            plan(&[report(1, vec![]), stranger], 0, true).unwrap_err(),
+            plan(
+                &[report(1, vec![]), stranger],
+                0,
+                PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() }
+            )
+            .unwrap_err(),
             "n1 and n2 belong to different clusters"
         );
-        assert!(plan(&[report(1, vec![]), report(1, vec![])], 0, true).unwrap_err().contains("two reports of n1"));
-        assert!(plan(&[report(1, vec![])], 0, true).unwrap_err().contains("restore a backup"));
+        assert!(
+            plan(
+                &[report(1, vec![]), report(1, vec![])],
+                0,
+                PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() }
+            )
+            .unwrap_err()
+            .contains("two reports of n1")
+        );
+        assert!(
+            plan(&[report(1, vec![])], 0, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() })
+                .unwrap_err()
+                .contains("restore a backup")
+        );
     }
 
     #[test]
@@ -490,7 +523,7 @@ mod tests {
         let mut one = report(2, vec![replica(1, 2, SYSTEM, 9), replica(2, 2, ("c", "Max"), 9)]);
         (one.highest_timestamp, one.highest_table, one.version) = (77 << Timestamp::COUNTER_BITS, 1_034, 2);
         one.directory.push(Known { range: 12, members: vec![(1, 300)], ..Known::default() });
-        let made = plan(&[one], 5, false).unwrap();
+        let made = plan(&[one], 5, PlanOptions::default()).unwrap();
         assert_eq!(steps(&made), ["r1: n2 alone under 1000004.8", "r2: n2 alone under 1000004.8"]);
         let bounds = made.system.unwrap();
         assert_eq!(bounds.numbers, (77 + TIMESTAMP_MARGIN_MS) << Timestamp::COUNTER_BITS);
@@ -504,7 +537,7 @@ mod tests {
         let mut one = report(1, vec![replica(1, 1, SYSTEM, 9), replica(3, 1, ("m", "Max"), 9)]);
         let lost = Known { range: 2, start: Hex("c".into()), end: Hex("m".into()), span: 11, ..Known::default() };
         one.directory.push(lost);
-        let without = plan(std::slice::from_ref(&one), 50, false).unwrap();
+        let without = plan(std::slice::from_ref(&one), 50, PlanOptions::default()).unwrap();
         assert_eq!(without.steps.len(), 2);
         assert!(
             without
@@ -512,7 +545,7 @@ mod tests {
                 .iter()
                 .any(|note| note.starts_with("No replica has survived of the keys [c, m) (r2). They stay"))
         );
-        let with = plan(&[one], 50, true).unwrap();
+        let with = plan(&[one], 50, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() }).unwrap();
         assert_eq!(steps(&with)[2], "r1000000050: n1 empty from c to m under 12");
     }
 
@@ -523,7 +556,8 @@ mod tests {
         let mut cut_off = replica(4, 3, ("k", "p"), 9);
         cut_off.span = 9;
         let system = |node| replica(1, node, SYSTEM, 9);
-        let made = plan(&[report(1, vec![system(1), old]), report(3, vec![system(3), cut_off])], 0, false);
+        let made =
+            plan(&[report(1, vec![system(1), old]), report(3, vec![system(3), cut_off])], 0, PlanOptions::default());
         let made = made.unwrap();
         assert_eq!(steps(&made), ["r4: n3 alone under 1000004.10", "r2: n1 alone under 1000004.8 to k"]);
         assert!(made.notes.iter().any(|note| note.starts_with("No replica has survived of the keys [p, Max).")));
@@ -533,7 +567,10 @@ mod tests {
         whole.span = 9;
         let left_behind = replica(3, 1, ("m", "Max"), 9);
         let reports = [report(1, vec![system(1), left_behind]), report(3, vec![system(3), whole])];
-        assert_eq!(steps(&plan(&reports, 0, false).unwrap()), ["r2: n3 alone under 1000004.10", "r3: n1 removed"]);
+        assert_eq!(
+            steps(&plan(&reports, 0, PlanOptions::default()).unwrap()),
+            ["r2: n3 alone under 1000004.10", "r3: n1 removed"]
+        );
     }
 
     #[test]
@@ -549,7 +586,9 @@ mod tests {
             version: V9,
             ..report(node, vec![replica(1, node, SYSTEM, 9), replica_of_rows])
         };
-        let made = plan(&[on(1, old), on(3, taken)], 50, true).unwrap();
+        let made =
+            plan(&[on(1, old), on(3, taken)], 50, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() })
+                .unwrap();
         let expected = [
             "r4: n3 alone under 1000004.10",
             "r2: n1 alone under 1000004.8",
@@ -571,7 +610,8 @@ mod tests {
         // The left range has its quorum, so it decides the merge.
         let one = report(1, vec![system(1), left.clone(), right.clone()]);
         let two = report(2, vec![system(2), on(2, &left)]);
-        let why = plan(&[one, two], 0, true).unwrap_err();
+        let why =
+            plan(&[one, two], 0, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() }).unwrap_err();
         assert!(why.starts_with("r3 is unchanged: it was merging into r2") && why.contains("Every other"), "{why}");
         // Neither has a quorum, so both continue on the node with the more complete left log.
         let five = |mut replica: Replica| {
@@ -581,7 +621,8 @@ mod tests {
         let ahead = Replica { last_index: 30, ..on(2, &left) };
         let one = report(1, vec![system(1), five(left), five(Replica { last_index: 40, ..right.clone() })]);
         let two = report(2, vec![system(2), five(ahead), five(on(2, &right))]);
-        let steps = steps(&plan(&[one, two], 0, true).unwrap());
+        let steps =
+            steps(&plan(&[one, two], 0, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() }).unwrap());
         assert!(steps.iter().all(|step| step.contains("n2 alone") || step.contains("n1 removed")), "{steps:?}");
     }
 }

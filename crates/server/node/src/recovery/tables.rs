@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use catalog::Descriptor;
+use catalog::{Descriptor, RelationKind};
 use catalog_store::rows::descriptor_span;
 use keyspace::{SpanSet, TableId, Timestamp};
 use mvcc::{Direction, Limits, Visit};
@@ -28,6 +28,20 @@ pub fn read(snapshot: &dyn Snapshot) -> storage::Result<Vec<(u64, String)>> {
         Some((table.storage()?.0, format!("{database}.{schema}.{}", table.name)))
     });
     Ok(named.collect())
+}
+
+/// The storage ids of the sequences in the catalog at `at`.
+pub fn sequences(snapshot: &dyn Snapshot, at: Timestamp) -> storage::Result<Vec<u64>> {
+    let mut storages = Vec::new();
+    mvcc::scan(snapshot, &descriptor_span(), at, Direction::Forward, Limits::default(), |row| {
+        if let Some(Descriptor::Relation(table)) = Descriptor::decode(row.value)
+            && let RelationKind::Sequence(sequence) = &table.kind
+        {
+            storages.push(sequence.storage.0);
+        }
+        Ok::<_, storage::Error>(Visit::Take { bytes: 0 })
+    })?;
+    Ok(storages)
 }
 
 /// The names of the tables that have keys in `spans`, in order.

@@ -149,7 +149,7 @@ impl ClusterView for ClusterSight {
             timeline.probe(self.env.knobs().node_heartbeat).await;
             let row = |(node, Probe { vitals, .. }): (NodeId, Probe)| {
                 let started = from_unix_ms(vitals.started_ms);
-                ProcessRow { node: node.0, build: vitals.build, started }
+                ProcessRow { node: node.0, build: vitals.build, started, lag_ms: vitals.lag_ms }
             };
             timeline.probes().into_iter().map(row).collect::<Vec<ProcessRow>>()
         })

@@ -27,6 +27,8 @@ pub struct Recorder {
     vitals: Mutex<Vitals>,
     /// The round-trip time to each live peer. `None` for one that did not respond.
     round_trips: Mutex<BTreeMap<NodeId, Option<Duration>>>,
+    /// Outside the primary region, the time up to which the node's replicas have every commit.
+    complete_at: Mutex<Option<env::Mono>>,
     resources: Mutex<History<ResourceSample>>,
     periods: Mutex<Periods>,
     /// It is locked before the others.
@@ -55,6 +57,7 @@ impl Recorder {
             traffic,
             vitals: Mutex::new(vitals),
             round_trips: Mutex::default(),
+            complete_at: Mutex::default(),
             resources: Mutex::new(resources),
             periods: Mutex::new(periods),
             archive: Mutex::new(archive),
@@ -146,7 +149,12 @@ impl Recorder {
             micros: time.map(|time| time.as_micros() as u64),
         };
         let round_trips = self.round_trips.lock().iter().map(round_trip).collect();
-        Vitals { wall_ms: self.meters.env.wall_ms(), round_trips, ..self.vitals.lock().clone() }
+        let lag_ms = self.complete_at.lock().map(|at| self.meters.env.now().since(at).as_millis() as u64);
+        Vitals { wall_ms: self.meters.env.wall_ms(), round_trips, lag_ms, ..self.vitals.lock().clone() }
+    }
+
+    pub fn set_complete_at(&self, at: Option<env::Mono>) {
+        *self.complete_at.lock() = at;
     }
 
     pub(super) fn set_round_trips(&self, round_trips: BTreeMap<NodeId, Option<Duration>>) {

@@ -2,6 +2,9 @@
 //!
 //! An entry blocks nothing by itself. It only makes statements request their weak locks, so an announcement that
 //! outlives its transaction costs time and nothing else.
+//!
+//! The list also has the commits that write global tables (protocol.md, rule 73). They concern only the readers of those tables,
+//! so they count neither as locks nor as their ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,18 +13,33 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering, fence};
 use env::sync::Mutex;
 use keyspace::{NodeId, TxnId};
 use peers::Announcement;
+use tokio::sync::Notify;
 use txn::{Lease, LockMode};
 use types::Oid;
 
 /// Stands for the node of a prepared transaction, which has none. Its announcements last until it is decided.
 pub(super) const NO_NODE: NodeId = NodeId(0);
 
+/// Stands for all objects that have no lock of their own. No statement uses it.
+pub const DEFINITIONS: Oid = Oid(0);
+
+/// The table under which changes of the catalog are announced. No relation has this OID.
+pub(crate) const CATALOG_CHANGES: Oid = Oid(1);
+
+/// The mode of an announcement that concerns no statement's lock.
+pub(crate) const NOTICE_MODE: LockMode = LockMode::AccessShare;
+
+fn is_global_write(announcement: &Announcement) -> bool {
+    announcement.mode == NOTICE_MODE && ![DEFINITIONS, CATALOG_CHANGES].contains(&announcement.table)
+}
+
 #[derive(Default)]
 pub struct TableLocks {
-    /// The number of entries, which statements read without the mutex.
+    /// The number of locks, which statements read without the mutex.
     count: AtomicUsize,
-    /// Counts removals from the list.
+    /// Counts the removals of locks from the list.
     ends: AtomicU64,
+    has_ended: Notify,
     listed: Mutex<Listed>,
     /// Announcers may skip this node while its lease has lapsed.
     lease: Arc<Lease>,
@@ -34,13 +52,21 @@ struct Listed {
     by_table: BTreeMap<(Oid, TxnId), Announcement>,
     /// The tables of each owner. A migration may hold thousands, while statements ask only whether the owners are alive.
     by_owner: BTreeMap<(NodeId, TxnId), BTreeSet<Oid>>,
+    /// The number of entries that are writes of global tables, and the number that has ended for each table.
+    writes: usize,
+    ended_writes: BTreeMap<Oid, u64>,
 }
 
 impl Listed {
+    fn locks(&self) -> usize {
+        self.by_table.len() - self.writes
+    }
+
     fn insert(&mut self, announcement: Announcement) {
         let Announcement { table, owner, node, .. } = announcement;
         assert!(self.by_table.insert((table, owner), announcement).is_none(), "a lock is listed once");
         self.by_owner.entry((node, owner)).or_default().insert(table);
+        self.writes += usize::from(is_global_write(&announcement));
     }
 
     fn remove(&mut self, table: Oid, owner: TxnId) -> Option<Announcement> {
@@ -50,6 +76,7 @@ impl Listed {
         if tables.is_empty() {
             self.by_owner.remove(&(removed.node, owner));
         }
+        self.writes -= usize::from(is_global_write(&removed));
         Some(removed)
     }
 }
@@ -85,6 +112,24 @@ impl TableLocks {
     /// Makes the statements that have not recorded their tables yet act as if a lock had ended.
     pub fn count_end(&self) {
         self.ends.fetch_add(1, Ordering::SeqCst);
+        self.has_ended.notify_one();
+    }
+
+    /// Completes once an announcement has ended since the last call. It serves one task.
+    pub async fn until_one_ends(&self) {
+        self.has_ended.notified().await;
+    }
+
+    /// A number that changes whenever a commit may have changed this global table. `None` while one may be doing so.
+    pub fn version_of(&self, table: Oid) -> Option<u64> {
+        let is_pending = |table| self.is_against(table, LockMode::AccessExclusive, TxnId(0));
+        // After a change of the catalog the table may no longer be global. The counters are read last, so that an announcement is
+        // found either pending or ended.
+        if is_pending(table) || is_pending(CATALOG_CHANGES) {
+            return None;
+        }
+        let ended_writes = self.listed.lock().ended_writes.get(&table).copied().unwrap_or(0);
+        Some(ended_writes + self.ends())
     }
 
     pub fn announce(&self, announcement: Announcement) {
@@ -93,19 +138,24 @@ impl TableLocks {
         let known = listed.remove(announcement.table, announcement.owner).unwrap_or(announcement);
         let node = if announcement.node == NO_NODE { NO_NODE } else { known.node };
         listed.insert(Announcement { node, mode: known.mode.with(announcement.mode), ..known });
-        self.count.store(listed.by_table.len(), Ordering::Relaxed);
+        self.count.store(listed.locks(), Ordering::Relaxed);
         drop(listed);
         fence(Ordering::SeqCst);
     }
 
     pub fn withdraw(&self, owner: TxnId, tables: &BTreeSet<Oid>) {
         let mut listed = self.listed.lock();
+        let mut has_lock_ended = false;
         for table in tables {
-            listed.remove(*table, owner);
+            match listed.remove(*table, owner).filter(is_global_write) {
+                Some(_) => *listed.ended_writes.entry(*table).or_default() += 1,
+                None => has_lock_ended = true,
+            }
         }
         // This comes first, so that a statement always finds either the lock or its end.
-        self.ends.fetch_add(1, Ordering::SeqCst);
-        self.count.store(listed.by_table.len(), Ordering::Release);
+        self.ends.fetch_add(u64::from(has_lock_ended), Ordering::SeqCst);
+        self.has_ended.notify_one();
+        self.count.store(listed.locks(), Ordering::Release);
     }
 
     /// A counter that changes whenever a lock ends. A statement reads it before it fetches its timestamp and again
@@ -140,9 +190,9 @@ impl TableLocks {
             }
         }
         if listed.by_table.len() < before {
-            self.ends.fetch_add(1, Ordering::SeqCst);
+            self.count_end();
         }
-        self.count.store(listed.by_table.len(), Ordering::Release);
+        self.count.store(listed.locks(), Ordering::Release);
     }
 
     /// True if another transaction than `owner` may have announced a lock that conflicts with `mode`.
@@ -188,6 +238,17 @@ mod tests {
         locks.withdraw(TxnId(1), &BTreeSet::from([Oid(7)]));
         assert!(!locks.are_announced());
         assert_ne!(locks.ends(), before);
+    }
+
+    #[test]
+    fn a_global_write_concerns_only_the_readers_of_its_table() {
+        let locks = TableLocks::default();
+        let (before, ends) = ([7, 8].map(|table| locks.version_of(Oid(table))), locks.ends());
+        locks.announce(Announcement { table: Oid(7), owner: TxnId(1), node: NodeId(2), mode: NOTICE_MODE });
+        assert_eq!((locks.version_of(Oid(7)), locks.are_announced()), (None, false));
+        locks.withdraw(TxnId(1), &BTreeSet::from([Oid(7)]));
+        assert!(locks.version_of(Oid(7)) > before[0]);
+        assert_eq!((locks.version_of(Oid(8)), locks.ends()), (before[1], ends));
     }
 
     #[test]

@@ -15,14 +15,13 @@ mod announced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catalog_store::UsedTables;
 use catalog_store::rows::{barrier_key, table_lock_key};
 use env::BoxFuture;
 use env::sync::Mutex;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use keyspace::{Key, NodeId, TxnId};
 use peers::{Announcement, PeerRequest, PeerResponse};
 use sqlstate::{SqlError, SqlResult};
@@ -30,7 +29,8 @@ use txn::{LockMode, PreparedTxn, TxnError};
 use types::Oid;
 
 use self::announced::NO_NODE;
-pub use self::announced::TableLocks;
+pub(crate) use self::announced::{CATALOG_CHANGES, NOTICE_MODE};
+pub use self::announced::{DEFINITIONS, TableLocks};
 use crate::Locks;
 
 /// The pause between two attempts to reach a node.
@@ -39,25 +39,23 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Attempts at a withdrawal. A node that misses them all finds out in [`Locks::forget_ended_table_locks`].
 const WITHDRAWALS_MAX: u32 = 100;
 
-/// Stands for all objects that have no lock of their own. No statement uses it.
-pub const DEFINITIONS: Oid = Oid(0);
-
 /// The table locks that one transaction has announced. Dropping it withdraws them.
 pub struct Announcer {
     locks: Arc<Locks>,
     owner: TxnId,
     modes: Mutex<BTreeMap<Oid, LockMode>>,
-    has_announced_definitions: AtomicBool,
+    /// Those of the tables whose announcement has reached all nodes.
+    announced: Mutex<BTreeSet<Oid>>,
 }
 
 impl Announcer {
     pub fn new(locks: Arc<Locks>, owner: TxnId) -> Arc<Announcer> {
-        Arc::new(Announcer { locks, owner, modes: Mutex::default(), has_announced_definitions: AtomicBool::new(false) })
+        Arc::new(Announcer { locks, owner, modes: Mutex::default(), announced: Mutex::default() })
     }
 
     /// True if it has nothing to withdraw, so that [`Announcer::pass_to`] may follow.
     pub fn is_unused(&mut self) -> bool {
-        self.modes.get_mut().is_empty() && !*self.has_announced_definitions.get_mut()
+        self.modes.get_mut().is_empty() && self.announced.get_mut().is_empty()
     }
 
     /// Makes it the announcer of another transaction.
@@ -80,7 +78,9 @@ impl Announcer {
             // announcement.
             let own = self.locks.enter_users(announcement);
             own.await?;
-            self.send_to_others(&PeerRequest::Announce(announcement)).await
+            self.send_to_others(&PeerRequest::Announce(announcement)).await?;
+            self.announced.lock().insert(table);
+            Ok(())
         })
     }
 
@@ -109,11 +109,16 @@ impl Announcer {
 
     /// Tells every node that a type or a routine is about to change, so that older transactions look for the new version.
     pub async fn announce_definitions(&self) -> SqlResult<()> {
-        if !self.has_announced_definitions.load(Ordering::Relaxed) {
-            self.announce(DEFINITIONS, LockMode::AccessShare).await?;
-            self.has_announced_definitions.store(true, Ordering::Relaxed);
+        if !self.announced.lock().contains(&DEFINITIONS) {
+            self.announce(DEFINITIONS, NOTICE_MODE).await?;
         }
         Ok(())
+    }
+
+    /// Tells every node that the owner is about to commit writes to these global tables. Any earlier announcement will do.
+    pub async fn announce_writes(&self, mut tables: BTreeSet<Oid>) -> SqlResult<()> {
+        tables.retain(|table| !self.announced.lock().contains(table));
+        try_join_all(tables.into_iter().map(|table| self.announce(table, NOTICE_MODE))).await.map(drop)
     }
 
     /// Makes the transactions whose use of `table` conflicts with `mode` hold the owner's [`barrier_key`] until they end.
@@ -126,6 +131,7 @@ impl Announcer {
     async fn send_to_others(&self, request: &PeerRequest) -> SqlResult<()> {
         let Some(cluster) = self.locks.node.cluster() else { return Ok(()) };
         let others = cluster.liveness().await?.into_iter().filter(|(node, _)| *node != self.locks.node.id);
+        let others = others.skip(usize::from(env::sabotage("announce_to_all_but_one")));
         let sends = others.map(|(node, is_live)| self.send(node, is_live, request));
         join_all(sends).await.into_iter().collect()
     }
@@ -284,8 +290,6 @@ fn withdraw(locks: &Arc<Locks>, owner: TxnId, tables: BTreeSet<Oid>) {
 }
 
 async fn send_to_all(locks: &Arc<Locks>, request: &PeerRequest) -> SqlResult<()> {
-    for node in locks.live_peers().await? {
-        locks.node.ask(node, request).await?;
-    }
-    Ok(())
+    let sends = locks.live_peers().await?.into_iter().map(|node| locks.node.ask(node, request));
+    join_all(sends).await.into_iter().try_for_each(|response| response.map(drop))
 }

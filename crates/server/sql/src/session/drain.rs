@@ -8,7 +8,8 @@ use sqlstate::{SqlError, SqlResult};
 use crate::statement::execution::Consumer;
 use crate::statement::retry::Attempt;
 use crate::statement::{
-    Execution, Planned, Request, ResultWriter, StatementContext, commit, forward, runner, transaction, undated,
+    Execution, Planned, Request, ResultWriter, StatementContext, commit, forward, runner, speculation, transaction,
+    undated,
 };
 
 /// The attempt includes the commit of an implicit transaction.
@@ -25,16 +26,26 @@ impl Attempt for Drain<'_, '_> {
     type Output = Execution;
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
-        let remote = match undated::applies(cx, self.request) {
-            true => Box::pin(undated::read(cx, self.request)).await?,
-            false => forward::try_elsewhere(cx, self.request).await?,
+        let remote = match self.request.prepared {
+            prepared if speculation::reads_only_global_tables(cx, prepared) && cx.fast_paths().are_enabled() => None,
+            _ if undated::applies(cx, self.request) => Box::pin(undated::read(cx, self.request)).await?,
+            _ => forward::try_elsewhere(cx, self.request).await?,
         };
         let mut execution = match remote {
             Some(execution) => execution,
-            None => runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?,
+            None => {
+                speculation::choose(cx, self.request);
+                runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?
+            }
         };
+        let is_speculative = execution.planned().is_some() && cx.session().is_speculative();
+        // Once the transaction is an ordinary one, its results may be of any size.
+        if cx.placement().in_message {
+            let speculation = &cx.session().transaction().speculation;
+            self.results.out().withhold(speculation.is_withheld && speculation.has_unvalidated_output);
+        }
         if let Some(planned) = execution.planned() {
-            if planned.locks || planned.calls_volatile_routine {
+            if planned.locks || planned.calls_volatile_routine || is_speculative {
                 self.results.start_buffering(cx.server().config.txn.scratch());
             }
             if !planned.writes {
@@ -42,7 +53,7 @@ impl Attempt for Drain<'_, '_> {
             }
         }
         *self.scope = execution.fields().map(|_| cx.eval_scope());
-        let drained = cx.guard(self.drain(&mut execution)).await;
+        let drained = cx.guard(self.drain(&mut execution, is_speculative)).await;
         drained.inspect_err(|_| *self.failed_plan = execution.planned().cloned())?;
         transaction::queue_notifications(cx.session())?;
         if cx.placement().commits && cx.session().block_is(|block| !block.explicit) && !self.results.out().awaits_sync()
@@ -58,11 +69,15 @@ impl Attempt for Drain<'_, '_> {
 }
 
 impl Drain<'_, '_> {
-    async fn drain(&mut self, execution: &mut Execution) -> SqlResult<()> {
+    async fn drain(&mut self, execution: &mut Execution, is_speculative: bool) -> SqlResult<()> {
         while let Some(rows) = execution.next_batch(usize::MAX).await? {
             if let (Some(fields), Some(scope)) = (execution.fields(), &mut *self.scope) {
                 scope.refresh();
                 self.results.rows(fields, rows, &scope.eval()).await?;
+                // The general path streams a large result.
+                if is_speculative && self.results.has_spilled() {
+                    return Err(txn::TxnError::NeedsTimestamp.into());
+                }
             }
         }
         // The results of a write are formatted under the settings that its AFTER triggers leave.

@@ -29,9 +29,10 @@ fn run_forwarded<'a>(
     Box::pin(async move {
         let Ok(mut statement) = ForwardedStatement::decode(statement) else { return Forwarded::Declined.into() };
         let timestamp = ticket.timestamp;
-        // Under another catalog the parameters may not even have their types.
+        // Under another catalog the parameters may not even have their types. A speculative transaction goes on at its gateway,
+        // which can tell whether the change concerns it.
         if timestamp.unsettled || timestamp.catalog.0 != statement.catalog {
-            return Forwarded::Declined.into();
+            return if statement.speculation.is_some() { Forwarded::Unsupported } else { Forwarded::Declined }.into();
         }
         let image = std::mem::take(&mut statement.session);
         let taken = server.sessions.proxies.take(image, || server.sessions.number(), statement.started_at);

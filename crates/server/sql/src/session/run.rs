@@ -91,6 +91,9 @@ pub(super) async fn end_statement(
     let result = result.map_err(|error| name_location(context, error));
     if result.is_err() {
         context.state.take_notifies();
+        if context.transaction().speculation.has_unvalidated_output {
+            context.state.take_notices();
+        }
     }
     record::statement_end(cx, request, is_call, &result, failed_plan.as_deref());
     context.state.advisory.end_statement(&context.server.locks, &context.state.cancel, false).await;

@@ -10,7 +10,7 @@ use syntax::ast::Utility;
 
 use super::{Formats, Mark, Output, Reported, Session};
 use crate::statement::retry::{Attempt, Unit, retry};
-use crate::statement::{Placement, Request, ResultWriter, StatementContext};
+use crate::statement::{Placement, Request, ResultWriter, StatementContext, speculation};
 
 /// How long a transaction within one message is retried, unless `statement_timeout` is shorter.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,8 +59,15 @@ impl Session {
             let timeout = cx.state().active().statement_timeout.map_or(RETRY_TIMEOUT, |it| it.min(RETRY_TIMEOUT));
             let start = (!self.context.has_block()).then(|| (out.mark(), self.reported.clone()));
             let deadline = cx.env().now() + timeout;
+            let is_withheld = speculation::may_withhold(&cx, statements);
             let mut next = ScriptTransaction { session: self, out, statements, started: 0, start, deadline };
-            retry(&cx, Unit::Transaction, &mut next).await?;
+            next.withhold(is_withheld);
+            let outcome = retry(&cx, Unit::Transaction, &mut next).await;
+            // After a cancellation, for example, the rows of the earlier statements will never be validated.
+            if next.withhold(false) && outcome.is_err() {
+                next.discard_output();
+            }
+            outcome?;
             statements = &statements[next.started..];
         }
         Ok(())
@@ -108,7 +115,12 @@ impl Attempt for ScriptTransaction<'_> {
                 Placement { is_alone: false, commits: self.started == self.statements.len(), in_message: true };
             self.session.run_simple(Request::new(prepared, &[]), self.out, placement).await?;
             if self.out.mark().waiting > BUFFERED_BYTES_MAX {
-                self.session.statement_context(Placement::default()).guard(self.out.flush()).await?;
+                let cx = self.session.statement_context(Placement::default());
+                if cx.session().transaction().speculation.is_withheld {
+                    speculation::stop(&cx).await?;
+                    self.withhold(false);
+                }
+                cx.guard(self.out.flush()).await?;
             }
             if !self.session.context.has_block() {
                 break;
@@ -118,15 +130,33 @@ impl Attempt for ScriptTransaction<'_> {
     }
 
     fn rewind(&mut self, error: &SqlError) -> bool {
-        let (Some((mark, reported)), context) = (&self.start, &self.session.context) else { return false };
+        // A failed validation is no conflict that the client could have had on the general path, however late it comes.
+        let was_speculative = self.withhold(false);
+        let context = &self.session.context;
         let may_retry = error.0.retry == Retry::Transaction
-            && context.server.config.env.now() < self.deadline
+            && (was_speculative || context.server.config.env.now() < self.deadline)
             && !context.state.take_effects()
-            && self.statements[..self.started].iter().all(|prepared| prepared.is_repeatable())
-            && self.out.rewind(*mark);
-        if may_retry {
-            self.session.reported.clone_from(reported);
+            && self.statements[..self.started].iter().all(|prepared| prepared.is_repeatable());
+        if was_speculative && !may_retry {
+            self.discard_output();
         }
-        may_retry
+        self.withhold(was_speculative && may_retry && self.session.context.has_mispredicted());
+        may_retry && self.discard_output()
+    }
+}
+
+impl ScriptTransaction<'_> {
+    /// Returns true if output that is not validated has been withheld until now.
+    fn withhold(&mut self, is_withheld: bool) -> bool {
+        self.out.withhold(is_withheld);
+        let speculation = &mut self.session.context.transaction().speculation;
+        std::mem::replace(&mut speculation.is_withheld, is_withheld) && speculation.has_unvalidated_output
+    }
+
+    /// Returns false if the client has already received some of it.
+    fn discard_output(&mut self) -> bool {
+        let Some((_, reported)) = self.start.as_ref().filter(|(mark, _)| self.out.rewind(*mark)) else { return false };
+        self.session.reported.clone_from(reported);
+        true
     }
 }

@@ -1,18 +1,23 @@
 //! Commits the session's transaction block, after its deferred checks and triggers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use catalog::TableUse;
 use executor::change_notes;
 use executor::write::Due;
 use sqlstate::SqlResult;
 use txn::{CommitReport, Conflict, Transaction, TxnError};
+use types::Oid;
 
 use super::block::Block;
 use super::portal::Portal;
 use super::retry::{Attempt, Unit, needs_own_retry, retry, retry_alone};
 use super::spare::Spares;
 use super::transaction::{abort, queue_notifications, read_portals, release_advisory_locks};
-use super::{SessionContext, StatementContext, after_commit, error_context, latest_schema, locks, snapshot};
+use super::{
+    SessionContext, StatementContext, after_commit, error_context, latest_schema, locks, snapshot, validation,
+};
 
 /// Commits the block, if there is one. The block is over after an error too.
 pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
@@ -75,8 +80,28 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     }
     complete_change_notes(cx).await?;
     queue_notifications(&cx.session)?;
+    if cx.session.is_speculative() && Box::pin(validation::validate(cx)).await? {
+        return Ok(());
+    }
+    announce_global_writes(cx).await?;
     if cx.session.block_is(|block| block.open().is_some_and(|open| open.txn.may_need_announcement())) {
         Box::pin(announce_changes(cx)).await?;
+    }
+    Ok(())
+}
+
+/// Makes all nodes stop trusting their replicas of the global tables that the transaction has written (protocol.md, rule 73).
+pub(super) async fn announce_global_writes(cx: &StatementContext) -> SqlResult<()> {
+    let has_some = |block: &Block| block.open().is_some_and(|open| open.used.may_write_global_table());
+    let Some(open) = cx.session.block_is(has_some).then(|| cx.session.open()).flatten() else { return Ok(()) };
+    let uses = open.used.uses().into_iter().filter(|(table, how)| *how >= TableUse::Write && table.is_global());
+    let tables: BTreeSet<Oid> = uses.map(|(table, _)| table.oid).collect();
+    if tables.is_empty() || open.txn.write_count() == 0 {
+        return Ok(());
+    }
+    Box::pin(locks::within_lock_timeout(cx, open.announcer.announce_writes(tables))).await?;
+    if !env::sabotage("commit_before_the_announcement") {
+        open.txn.require_later_commit();
     }
     Ok(())
 }

@@ -69,6 +69,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
 pub async fn fetch(cx: &StatementContext, name: &str, direction: FetchDirection) -> SqlResult<(Vec<Field>, Vec<Row>)> {
     cx.state().note_volatile_operation();
     transaction::resume_statement(&cx.session);
+    cx.session.forbid_speculation()?;
     let mut borrowed = cx.session.portals.borrow(name).ok_or_else(|| no_such_cursor(name))?;
     let portal = &mut *borrowed;
     let (serial, must_record) = (portal.serial, prepare_change(cx, portal));

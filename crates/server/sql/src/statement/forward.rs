@@ -92,7 +92,7 @@ impl Expected {
             return Ok(None);
         }
         let Some(statement) = self.encode(cx, request) else { return Ok(None) };
-        let unused = cx.session.transaction().prefetched.take().map(|prefetched| prefetched.timestamp.at);
+        let unused = cx.session.transaction().prefetched.take().map(|prefetched| prefetched.timestamp);
         let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(unused)).await?;
         if let Some(row_ids) = self.write().insertion().and_then(|it| it.row_ids(forwarding.lifetime())) {
             self.anchor.spans = vec![row_ids];
@@ -175,6 +175,7 @@ impl Expected {
                 Some(insertion) => Some(self.lend_values(cx, insertion)?),
                 None => None,
             },
+            ..ForwardedStatement::default()
         };
         let anchor_bytes: usize = self.anchor.spans.iter().map(|span| span.start.len()).sum();
         (statement.encoded_len() + anchor_bytes <= STATEMENT_BYTES_MAX).then(|| statement.encode_to_vec().into())
@@ -206,7 +207,7 @@ fn has_own_slice(cx: &StatementContext, write: &RowWrite) -> bool {
     slices.is_some_and(|slices| cx.server().config.txn.slice_for_lone_insert(slices).is_some())
 }
 
-fn session_image(cx: &StatementContext) -> Vec<u8> {
+pub(super) fn session_image(cx: &StatementContext) -> Vec<u8> {
     let generation = cx.state().settings(|settings| settings.generation());
     let kept = cx.session.transaction().image.take().filter(|(made_at, _)| *made_at == generation);
     let image = kept.map_or_else(|| image_of(cx.state()), |(_, image)| image);

@@ -25,7 +25,7 @@ use types::datetime::from_unix_ms;
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
-use super::{Prefetched, Prepared, StatementContext, transaction};
+use super::{Prefetched, Prepared, StatementContext, speculation, transaction};
 
 /// [`snapshot::begin_statement`] for a statement that may have the clause.
 pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
@@ -48,6 +48,12 @@ pub async fn planning_timestamp(
     if let Some(at) = of_statement.or_else(|| cx.session.block(|block| block.modes.system_time).flatten()) {
         let stale = cx.session.transaction().stale.map(|stale| stale.timestamp).filter(|stale| stale.at == at);
         return Ok(stale.unwrap_or(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true }));
+    }
+    // The statement will probably begin its transaction without a timestamp.
+    if (cx.server().config.txn.is_far() || speculation::reads_only_global_tables(cx, prepared))
+        && let Some(version) = speculation::latest_version(cx)
+    {
+        return Ok(CatalogTimestamp { at: version, catalog: version, unsettled: false });
     }
     let table_lock_ends = cx.server().locks.tables.ends();
     let timestamp = cx.guard(cx.server().config.txn.timestamp()).await?;

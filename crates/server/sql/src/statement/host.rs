@@ -280,9 +280,10 @@ impl Calls for SessionHost {
             .or_else(|| super::text_search::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::amcheck::call(|| self.caller(ctx, None), ctx, function, args))
             .or_else(|| super::replication::call(|| self.caller(ctx, None), ctx, function, args))?;
-        // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it.
+        // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it, and only
+        // leaves a gap if a speculative transaction repeats it.
         if !StoredExpr::is_nextval(function)
-            && let Err(error) = self.cx().state().require_client()
+            && let Err(error) = self.cx().state().require_client().and_then(|()| Ok(ctx.txn().forbid_speculation()?))
         {
             return Some(Box::pin(std::future::ready(Err(error))));
         }

@@ -59,12 +59,14 @@ mod settings_guard;
 mod settings_mark;
 pub mod snapshot;
 mod spare;
+pub mod speculation;
 mod table_functions;
 pub mod table_reads;
 mod text_search;
 pub mod transaction;
 pub mod two_phase;
 pub mod undated;
+mod validation;
 
 pub use statement_cache::{Planned, Prepared};
 

@@ -119,6 +119,8 @@ pub trait Output: Send {
     fn is_full(&self) -> bool {
         false
     }
+    /// While the output is withheld, it is never full.
+    fn withhold(&mut self, _is_withheld: bool) {}
     /// CommandComplete.
     fn complete(&mut self, tag: &str) -> SqlResult<()>;
     fn empty_query(&mut self) -> SqlResult<()>;

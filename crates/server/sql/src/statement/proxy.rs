@@ -2,32 +2,44 @@
 //!
 //! It commits only if the gateway can derive the statement's whole result from the anchor: the changed rows are exactly those
 //! written there, their stored values hold the RETURNING list and `currval`, and nothing else has happened to the session.
+//!
+//! A proxy also validates and commits [speculative](super::speculation) transactions, whose results the gateway already has.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use catalog::TableUse;
 use executor::{Insertion, WriteResult};
 use gateway::carried::CarriedValues;
 use keyspace::{Span, Timestamp};
-use peers::proto::ForwardedStatement;
+use peers::proto::{ForwardedStatement, UsedTable};
 use prost::Message;
+use settings::Modes;
 use sqlstate::SqlResult;
 use statement_cache::Lookup;
+use syntax::ast::IsolationLevel;
 use txn::{Footprint, Forwarded, ProxyReply, ProxyTicket};
 use types::{Oid, Row};
 
 use super::execution::Consumer;
 use super::retry::{Attempt, Unit, retry};
 use super::session_context::Beginning;
-use super::{Execution, Placement, Request, SessionContext, StatementContext, commit, runner, transaction};
+use super::snapshot::StatementSnapshot;
+use super::{
+    Execution, Placement, Request, SessionContext, StatementContext, commit, locks, runner, snapshot, transaction,
+};
 
 /// The time up to the commit. A longer wait belongs at the gateway, where it can be seen and cancelled.
 const TIME_MAX: Duration = Duration::from_millis(200);
 
+/// The further time in which a write of a global table is announced to all nodes.
+const ANNOUNCEMENT_TIME_MAX: Duration = Duration::from_millis(700);
+
 pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut statement: ForwardedStatement) -> ProxyReply {
     let lent = CarriedValues::new(statement.generated.take().unwrap_or_default(), &session.catalog.current());
     session.state.carried(|carried| *carried = lent);
-    let outcome = run_and_commit(session, ticket, &statement).await;
+    let outcome = run_and_commit(session, ticket, statement).await;
     // The next statement of this session may be another client's.
     session.state.sequences(|sequences| *sequences = Default::default());
     let carried = session.state.carried(std::mem::take);
@@ -43,7 +55,7 @@ pub async fn run(session: &Arc<SessionContext>, ticket: ProxyTicket, mut stateme
 async fn run_and_commit(
     session: &Arc<SessionContext>,
     mut ticket: ProxyTicket,
-    statement: &ForwardedStatement,
+    mut statement: ForwardedStatement,
 ) -> Option<Forwarded> {
     let anchor = std::mem::take(&mut ticket.anchor);
     session.state.begin_message();
@@ -52,13 +64,20 @@ async fn run_and_commit(
     let deadline = cx.deadline.map_or(limit, |deadline| deadline.min(limit));
     session.state.cancel.set_deadline(deadline, cx.env());
     (cx.deadline, cx.started_at) = (Some(deadline), statement.started_at);
-    transaction::ensure_block(session);
-    session.block(|block| block.began_at = statement.started_at);
-    session.transaction().beginning = Some(Beginning::Forwarded(ticket));
-
-    let outcome = execute(&cx, &anchor, statement).await.unwrap_or(Forwarded::Declined);
+    let outcome = match statement.speculation.take() {
+        Some(speculation) => validate(&cx, ticket, &statement.tables, speculation.into()).await,
+        None => {
+            transaction::ensure_block(session);
+            session.block(|block| block.began_at = statement.started_at);
+            session.transaction().beginning = Some(Beginning::Forwarded(ticket));
+            execute(&cx, &anchor, &statement).await
+        }
+    };
     let needs_client = session.state.misses_client() || !session.state.take_notices().is_empty();
-    let outcome = if needs_client { Forwarded::Unsupported } else { outcome };
+    let mut outcome = if needs_client { Forwarded::Unsupported } else { outcome.unwrap_or(Forwarded::Declined) };
+    if matches!(outcome, Forwarded::Written(_)) && announce_global_writes(&mut cx).await.is_err() {
+        outcome = Forwarded::Declined;
+    }
     if matches!(outcome, Forwarded::Declined | Forwarded::Unsupported) {
         transaction::abort(session).await;
         return Some(outcome);
@@ -72,6 +91,39 @@ async fn run_and_commit(
         }
         Err(_) => None,
     }
+}
+
+/// The commit would do this itself, but its error would leave the outcome unknown to the gateway.
+async fn announce_global_writes(cx: &mut StatementContext) -> SqlResult<()> {
+    if cx.session.open().is_some_and(|open| open.used.may_write_global_table()) {
+        let deadline = *cx.deadline.insert(cx.env().now() + ANNOUNCEMENT_TIME_MAX);
+        cx.state().cancel.set_deadline(deadline, cx.env());
+    }
+    commit::announce_global_writes(cx).await
+}
+
+/// Takes over a speculative transaction with its table locks, as a SERIALIZABLE one. `None` if it must not commit.
+async fn validate(
+    cx: &StatementContext,
+    ticket: ProxyTicket,
+    tables: &[UsedTable],
+    speculation: Bytes,
+) -> Option<Forwarded> {
+    let defaults = Modes::of(&cx.state().active());
+    let modes = Modes { isolation: IsolationLevel::Serializable, read_only: false, system_time: None, ..defaults };
+    transaction::begin(&cx.session, false, Some(modes));
+    cx.session.transaction().beginning = Some(Beginning::Validating(ticket));
+    let StatementSnapshot { open, catalog, .. } = snapshot::begin_statement(cx).await.ok()?;
+    for used in tables {
+        let how = match used {
+            UsedTable { is_written: true, .. } => TableUse::Write,
+            UsedTable { has_locked_rows: true, .. } => TableUse::Lock,
+            _ => TableUse::Read,
+        };
+        locks::lock_reached(cx, &catalog, catalog.table(Oid(used.oid))?, how).await.ok()?;
+    }
+    cx.guard(open.txn.adopt_speculation(speculation)).await.ok()?;
+    Some(if open.txn.write_count() > 0 { Forwarded::Written(Vec::new()) } else { Forwarded::Unchanged })
 }
 
 /// Does all but the commit. `None` after any error, which the gateway will meet again.

@@ -74,6 +74,11 @@ impl<'a> ResultWriter<'a> {
         (self.buffers, self.scratch) = (true, scratch);
     }
 
+    /// True if the buffered rows no longer fit into memory.
+    pub fn has_spilled(&self) -> bool {
+        self.buffer.has_spilled()
+    }
+
     pub fn out(&mut self) -> &mut dyn Output {
         self.out
     }
@@ -87,7 +92,7 @@ impl<'a> ResultWriter<'a> {
     /// Discards the buffered rows. Returns false if the client has already received some.
     pub fn rewind(&mut self) -> bool {
         if !self.has_sent {
-            (self.buffer, self.running) = (RowBuffer::default(), None);
+            (self.buffer, self.running, self.buffers) = (RowBuffer::default(), None, self.stores);
         }
         !self.has_sent
     }

@@ -83,7 +83,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         };
         may_abort(false);
         let error = match result {
-            Err(error) if !cx.is_nested() || unit == Unit::Scope => error,
+            Err(error) if !cx.is_nested() || unit == Unit::Scope => distrust(cx, unit, error),
             result => return result,
         };
         // If the same violation occurs twice, the duplicate predates this attempt, so it is not treated as a conflict again.
@@ -165,6 +165,29 @@ impl Origin {
 
     fn allows_abort(self, cx: &StatementContext) -> bool {
         self.may_abort && (!self.in_block || cx.session.has_block()) && cx.state().may_retry_statement()
+    }
+}
+
+/// Turns the error of a speculative transaction into a retry, because outdated rows may have caused it (rule 72).
+fn distrust(cx: &StatementContext, unit: Unit, error: SqlError) -> SqlError {
+    let is_final = error.0.retry == Retry::No && error.kind().is_interruption();
+    if !cx.session.is_speculative()
+        || is_final
+        || error.0.retry == Retry::No && env::sabotage("report_unvalidated_error")
+    {
+        return error;
+    }
+    let restart = SqlError::from(TxnError::NeedsTimestamp);
+    let (is_interactive, has_restart_point) = {
+        let state = cx.session.transaction();
+        (state.speculation.is_interactive, state.retries.has_restart_point)
+    };
+    match unit {
+        Unit::Transaction if !is_interactive => restart,
+        _ if !is_interactive && cx.session.has_mispredicted() => restart,
+        Unit::Statement | Unit::Step if has_restart_point => restart.retryable(Retry::Statement),
+        // The statement has read nothing.
+        _ => error,
     }
 }
 

@@ -15,7 +15,7 @@ use super::planning::Invocation;
 use super::snapshot::{StatementSnapshot, begin_statement, catalog_at};
 use super::{
     Command, Planned, Request, ResultWriter, StatementContext, cursor, describe, history, host, locks, newer_relations,
-    restricted, transaction,
+    restricted, speculation, transaction,
 };
 
 /// Starts any statement. `client` is where COPY exchanges its data.
@@ -32,6 +32,9 @@ pub async fn start(
             return Err(not_volatile(&name));
         }
         restricted::check_command(&cx.session, request.prepared.statement.as_ref())?;
+        if cx.session.is_speculative() {
+            Box::pin(speculation::before_command(cx, request.prepared)).await?;
+        }
         let params = match request.input {
             Some(input) => Some(Box::pin(command_parameters(cx, input)).await?),
             None => None,
@@ -112,6 +115,7 @@ pub async fn open(
     consumer: Consumer<'_>,
 ) -> SqlResult<Execution> {
     let Invocation { planned, slots, compiled, .. } = invocation;
+    speculation::check_plan(cx, &snapshot.open.txn, &planned, matches!(consumer, Consumer::Portal { .. }))?;
     if planned.writes || planned.calls_volatile_routine {
         transaction::materialize_portals(cx).await?;
     }
@@ -184,6 +188,7 @@ async fn update_catalog(cx: &StatementContext, planned: Arc<Planned>, operators:
     if cx.is_read_only {
         return Err(not_volatile("UPDATE"));
     }
+    cx.session.forbid_speculation()?;
     if cx.session.is_restricted() {
         return Err(SqlError::permission_denied("cannot change the schema within security-restricted operation"));
     }

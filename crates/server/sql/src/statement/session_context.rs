@@ -7,6 +7,7 @@ use catalog::Catalog;
 use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
 use executor::Ctids;
+use gateway::global_tables::Fenced;
 use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use keyspace::TxnId;
@@ -82,6 +83,7 @@ pub struct TransactionState {
     pub(super) stale: Option<txn::StaleSnapshot>,
     /// What a proxy needs to know of the session, with the generation of the settings in it.
     pub(super) image: Option<(u64, Vec<u8>)>,
+    pub speculation: Speculation,
     pub retries: Retries,
     /// The commits of the running top-level statement that have written.
     pub commits: Option<Commits>,
@@ -110,10 +112,26 @@ impl TransactionState {
     }
 }
 
+/// What a session knows of its transaction's speculation.
+#[derive(Default)]
+pub struct Speculation {
+    /// The running message holds a whole transaction, and withholds its output.
+    pub is_withheld: bool,
+    /// The transaction's output so far rests on reads that are not validated.
+    pub has_unvalidated_output: bool,
+    /// The client sees each statement's results before the commit.
+    pub(super) is_interactive: bool,
+    /// The global tables that were current when the transaction began.
+    pub(super) fenced: Fenced,
+}
+
 pub(super) enum Beginning {
     /// Its first statement updates this row.
     WithLock(keyspace::Key),
     Forwarded(txn::ProxyTicket),
+    /// A proxy validates a transaction that is open at its gateway.
+    Validating(txn::ProxyTicket),
+    Speculative,
 }
 
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.
@@ -131,6 +149,8 @@ pub struct Retries {
     pub restarts: u32,
     /// The transaction has already moved to the next attempt's timestamp.
     pub is_restarted: bool,
+    /// A restart of the transaction's statement would undo this one, and no earlier one.
+    pub has_restart_point: bool,
     pub restart_point: Option<RestartPoint>,
     /// Waits and restarts of transactions that were aborted for a retry, for EXPLAIN ANALYZE.
     pub aborted: (Waits, u64),

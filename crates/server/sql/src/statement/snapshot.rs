@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catalog::Catalog;
+use gateway::carried::CarriedValues;
 use sqlstate::{SqlError, SqlResult, TRY_AGAIN};
 use txn::{Isolation, LockMode, Snapshot, TxnOptions};
 
 use super::block::Open;
 use super::portal::PortalChanges;
 use super::session_context::{Beginning, RestartPoint};
-use super::{StatementContext, latest_schema, transaction};
+use super::{StatementContext, latest_schema, speculation, transaction};
 
 /// Everything that a statement sees.
 #[derive(Clone)]
@@ -54,6 +55,9 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
             transaction::materialize_portals(cx).await?;
         }
         cx.guard(open.txn.begin_statement()).await?;
+        if open.txn.is_speculative() {
+            session.transaction().retries.has_restart_point = true;
+        }
         if follows_locks && !open.txn.is_historic() && !open.txn.is_fresh(open.txn.snapshot()) {
             Box::pin(cx.guard(open.txn.renew())).await?;
         }
@@ -109,8 +113,11 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let (txn, used) = loop {
         let options = options.clone();
         let client = &server.config.txn;
+        let is_listed = stale.is_some() || matches!(beginning, Some(Beginning::Validating(_)));
         let txn = match (stale, prefetched.take(), beginning.take()) {
-            (_, _, Some(Beginning::Forwarded(ticket))) => client.begin_forwarded(ticket, options),
+            (_, _, Some(Beginning::Forwarded(ticket) | Beginning::Validating(ticket))) => {
+                client.begin_forwarded(ticket, options)
+            }
             // A proxy cannot begin again under a new id, because the gateway knows the transaction only by the present
             // one.
             _ if cx.state().is_proxy() => {
@@ -120,6 +127,9 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
                 ));
             }
             (Some(stale), ..) => client.begin_stale(stale, options),
+            (_, prefetched, Some(Beginning::Speculative)) if options.as_of.is_none() => {
+                Box::pin(speculation::begin(cx, prefetched.map(|it| it.timestamp), options)).await?
+            }
             (_, Some(prefetched), _) => client.begin_at(prefetched.timestamp, options)?,
             (_, _, Some(Beginning::WithLock(key))) => {
                 Box::pin(cx.guard(client.begin_with_lock(key, LockMode::NoKeyUpdate, options))).await?
@@ -129,7 +139,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         };
         let used = spares.used_tables(server, txn.isolation());
         cx.state().set_txn(&txn, &used);
-        if stale.is_some() || !server.running.has_missed(txn.id()) {
+        if is_listed || !server.running.has_missed(txn.id()) {
             break (txn, used);
         }
     };
@@ -139,6 +149,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
     let open = Open { announcer: spares.announcer(server, txn.id()), txn: Arc::new(txn), used };
     let ends_seen = {
         let state = &mut *cx.session.transaction();
+        state.speculation.has_unvalidated_output = open.txn.is_speculative();
         let block = state.block.as_mut().expect("a transaction is part of a block");
         block.set_open(open.clone());
         block.ends_seen
@@ -218,6 +229,10 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
         .with_hint(TRY_AGAIN));
     }
     cx.state().take_notifies();
+    if open.txn.is_speculative() {
+        cx.state().take_notices();
+        cx.state().carried(CarriedValues::rewind);
+    }
     cx.state().advisory.end_statement(&cx.server().locks, &cx.state().cancel, true).await;
     cx.state().advisory.begin_statement(&cx.server().locks, open.txn.id());
     undo_nested_statements(cx);
@@ -228,8 +243,11 @@ pub(super) async fn restart_statement(cx: &StatementContext, open: &Open) -> Sql
     if cx.is_nested() {
         return cx.guard(open.txn.restart_nested_statement()).await;
     }
+    let was_speculative = open.txn.is_speculative();
     cx.guard(open.txn.restart_statement()).await?;
-    cx.session.transaction().retries.is_restarted = true;
+    let state = &mut *cx.session.transaction();
+    state.retries.is_restarted = true;
+    state.speculation.has_unvalidated_output &= !was_speculative;
     Ok(())
 }
 
@@ -246,6 +264,7 @@ fn undo_nested_statements(cx: &StatementContext) {
 pub(super) fn undo_transaction_attempt(cx: &StatementContext) {
     undo_nested_statements(cx);
     cx.state().undo_transaction_attempt();
+    cx.state().carried(CarriedValues::rewind);
     let passed = std::mem::take(&mut cx.session.transaction().passed_points);
     passed.into_iter().rev().for_each(|point| return_to(cx, point));
 }

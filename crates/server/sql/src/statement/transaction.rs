@@ -23,6 +23,7 @@ pub fn begin(session: &SessionContext, explicit: bool, modes: Option<Modes>) {
         session.state.settings(|it| (it.mark(), Modes::of(it.active()), it.active().transaction_timeout));
     session.catalog.begin();
     let state = &mut *session.transaction();
+    state.speculation.has_unvalidated_output = false;
     let began_at = state.next_block_time.take().unwrap_or_else(|| session.server.now_micros());
     let modes = modes.unwrap_or(defaults);
     let block = state.block.insert(match state.spare_block.take() {

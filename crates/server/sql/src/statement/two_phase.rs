@@ -116,6 +116,9 @@ fn check_session_state(cx: &StatementContext, open: &Open) -> SqlResult<()> {
         "executed LISTEN, UNLISTEN, or NOTIFY"
     } else if session.state.open().is_some_and(|shown| !shown.snapshots.is_empty()) {
         "exported snapshots"
+    } else if open.used.uses().iter().any(|(table, how)| *how >= catalog::TableUse::Write && table.is_global()) {
+        // COMMIT PREPARED would have to announce the write.
+        "written to a global table"
     } else if open.txn.is_historic() {
         "used AS OF SYSTEM TIME"
     } else {

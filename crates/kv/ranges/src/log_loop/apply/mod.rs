@@ -13,6 +13,7 @@ mod run;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use env::{Mono, buggify, cork, moment, probe};
@@ -272,7 +273,16 @@ fn take_effect(replicas: &mut Replicas, lifecycle: Option<&mut Lifecycle>, effec
             }
         }
         Effect::BroadcastCommit { range } => replicas.broadcast_commit(range),
-        Effect::Done { range, index, term, response } => done(replicas, range, index, term, response),
+        Effect::Done { range, index, term, response } => {
+            done(replicas, range, index, term, response);
+            // Otherwise the commit of a later entry is yet to come.
+            let is_last = |peer: &Peer| peer.consensus.last_index() == index;
+            if replicas.shared.has_far_readers.load(Ordering::Relaxed)
+                && replicas.peers.get(&range).is_some_and(is_last)
+            {
+                replicas.broadcast_commit(range);
+            }
+        }
     }
     Ok(())
 }

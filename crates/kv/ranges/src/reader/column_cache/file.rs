@@ -19,7 +19,7 @@ use super::block::{CachedColumn, SpanBlock, Version};
 use super::changes::Changes;
 use crate::format::codec::{Malformed, Reader, put_bytes, put_list, put_u64, put_varint};
 
-const PREFIX: &[u8] = b"columns/";
+pub const PREFIX: &[u8] = b"columns/";
 const FORMAT: u8 = 1;
 
 /// The files of earlier processes have this count of writes, and their marks the next one.

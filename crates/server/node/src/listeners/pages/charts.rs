@@ -61,6 +61,7 @@ pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
             "disk_bytes": vitals.disk_bytes,
             "disk_free_bytes": vitals.disk_free_bytes,
             "round_trips": round_trips,
+            "lag_ms": vitals.lag_ms,
             "series": series,
         })
     });
