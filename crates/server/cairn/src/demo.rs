@@ -5,6 +5,7 @@ mod cluster;
 mod command;
 mod network;
 mod process;
+mod regions;
 mod shop;
 mod terminal;
 
@@ -29,6 +30,9 @@ pub struct Arguments {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
     nodes: u32,
+    /// Run five nodes in three regions, with real delays between them
+    #[arg(long, conflicts_with = "nodes")]
+    regions: bool,
     /// Run this instead of the shell, then stop; may be given several times
     #[arg(short = 'c', long = "command", value_name = "SQL", allow_hyphen_values = true)]
     commands: Vec<String>,
@@ -46,7 +50,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let result = runtime.block_on(async {
         let mut signals = Signals::new()?;
         let folder = Folder::new()?;
-        let mut cluster = Cluster::new(&folder.0);
+        let mut cluster = Cluster::new(&folder.0, arguments.regions);
         let result = show(&mut cluster, arguments, &mut signals).await;
         if result.is_ok() {
             say("Stopping the nodes and removing their data.");
@@ -66,8 +70,9 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// Returns `Ok` when the user ends the demo.
 async fn show(cluster: &mut Cluster, arguments: Arguments, signals: &mut Signals) -> Result<(), Failure> {
+    let nodes = if arguments.regions { regions::NODES } else { arguments.nodes };
     let config = tokio::select! {
-        started = start(cluster, arguments.nodes) => started?,
+        started = start(cluster, nodes) => started?,
         name = signals.any() => return Err(ended_by(name)),
     };
     let _traffic = (!arguments.no_traffic).then(|| shop::start_traffic(cluster.sql_addresses()));
@@ -77,12 +82,12 @@ async fn show(cluster: &mut Cluster, arguments: Arguments, signals: &mut Signals
             name = signals.any() => Err(ended_by(name)),
         };
     }
-    say(&banner(cluster, arguments.nodes));
+    say(&banner(cluster, nodes));
     if arguments.no_shell {
         signals.any().await;
         return Ok(());
     }
-    say(SUGGESTIONS);
+    say(if arguments.regions { regions::SUGGESTIONS } else { SUGGESTIONS });
     tokio::select! {
         result = serve_shell(cluster, config, Vec::new()) => result,
         name = signals.end() => Err(ended_by(name)),
@@ -93,17 +98,28 @@ async fn show(cluster: &mut Cluster, arguments: Arguments, signals: &mut Signals
 async fn start(cluster: &mut Cluster, nodes: u32) -> Result<Config, Failure> {
     let progress = ProgressBar::new(u64::from(nodes) + 1)
         .with_style(ProgressStyle::with_template("{bar:20} {msg}").expect("the template is well formed"));
+    // Every statement is slow once the voters are in several regions.
+    let loaded_at = if cluster.has_regions() { 1 } else { nodes };
     for number in 1..=nodes {
         progress.set_message(format!("starting node {number} of {nodes}"));
         cluster.add().await?;
         progress.inc(1);
+        if number == loaded_at {
+            progress.set_message("loading the shop");
+            shop::load(&client_of(cluster).await?, number).await.map_err(|error| connect::describe(&error))?;
+        }
     }
-    progress.set_message("loading the shop");
-    let config = shop::config(&cluster.sql_addresses().borrow())?;
-    let client = connect::connect(&config).await?;
-    shop::load(&client, nodes).await.map_err(|error| connect::describe(&error))?;
+    if cluster.has_regions() {
+        progress.set_message("placing the replicas");
+        regions::configure(&client_of(cluster).await?).await.map_err(|error| connect::describe(&error))?;
+    }
     progress.finish_and_clear();
-    Ok(config)
+    shop::config(&cluster.sql_addresses().borrow())
+}
+
+async fn client_of(cluster: &Cluster) -> Result<tokio_postgres::Client, Failure> {
+    let config = shop::config(&cluster.sql_addresses().borrow())?;
+    connect::connect(&config).await
 }
 
 /// The shell waits for keys, which nothing can interrupt, so it has a thread of its own that ends with the process.

@@ -61,7 +61,7 @@
  * @typedef {{node: number, build: string, uptime_ms: number, cores: number, memory_bytes: number,
  *   sql_memory_bytes: number, lock_memory_bytes: number, cache_bytes: number, disk_bytes: number,
  *   disk_free_bytes: number, round_trips: {peer: number, micros: number | null}[],
- *   series: Record<Gauge, Series>}} Machine
+ *   lag_ms: number | null, series: Record<Gauge, Series>}} Machine
  */
 /** @typedef {Columns & {rows: Machine[]}} Machines */
 /**

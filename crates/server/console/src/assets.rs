@@ -48,6 +48,7 @@ const FILES: &[(&str, &str)] = files![
     "pages/statements.js",
     "pages/tables.js",
     "period.js",
+    "regions.js",
     "route.js",
     "table.js",
     "widgets.js",

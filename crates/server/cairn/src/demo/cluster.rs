@@ -27,9 +27,13 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(folder: &Path) -> Cluster {
+    pub fn new(folder: &Path, has_regions: bool) -> Cluster {
         let sql_addresses = watch::Sender::default();
-        Cluster { folder: folder.to_owned(), nodes: Vec::new(), network: Network::default(), sql_addresses }
+        Cluster { folder: folder.to_owned(), nodes: Vec::new(), network: Network::new(has_regions), sql_addresses }
+    }
+
+    pub fn has_regions(&self) -> bool {
+        self.network.has_regions
     }
 
     /// Those of all nodes, whether they run or not.
@@ -75,8 +79,9 @@ impl Cluster {
         let line = |node: &mut Node| {
             let process = node.pid().map_or_else(|| "down".to_owned(), |pid| format!("pid {pid}"));
             let side = if self.network.is_cut_off(node.number) { "  cut off" } else { "" };
+            let region = self.network.region_of(node.number).map_or_else(String::new, |region| format!("  {region}"));
             format!(
-                "  node {}  {process:11}  postgresql://root@{}/cairn  http://{}{side}",
+                "  node {}{region}  {process:11}  postgresql://root@{}/cairn  http://{}{side}",
                 node.number, node.sql, node.http
             )
         };

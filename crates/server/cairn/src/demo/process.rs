@@ -40,6 +40,9 @@ impl Node {
         command.arg("start").arg("--data").arg(&self.data);
         command.args(["--sql-addr", &self.sql, "--http-addr", &self.http]);
         command.args(["--rpc-addr", &self.rpc, "--advertise-rpc", &self.relay]);
+        if let Some(region) = network.region_of(self.number) {
+            command.args(["--locality", &format!("region={region}")]);
+        }
         if !join.is_empty() {
             command.args(["--join", &join.join(",")]);
         }

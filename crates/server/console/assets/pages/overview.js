@@ -10,6 +10,7 @@ import { h } from "../dom.js";
 import { NONE, bytes, count, duration, time } from "../format.js";
 import { healthBanner } from "../health.js";
 import { ascendingKey, readLoad, shareColumn } from "../load.js";
+import { regions } from "../regions.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
 import { badge, card, empty, facts, link, meter, muted, nodeLink, rangeLink, sqlExcerpt } from "../widgets.js";
@@ -41,6 +42,7 @@ export async function overview(context) {
     body: [
       healthBanner(cluster, figures(cluster)),
       charts(context, throughput),
+      regions(cluster, recent),
       nodes(cluster, throughput, recent, load),
       load?.ascending.map(ascendingKey),
       context.user && [h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)), changes(moves)],
