@@ -103,7 +103,7 @@ impl SimCluster {
         cluster
     }
 
-    /// Puts the first three nodes of a larger cluster, or else two, into the region `a`, and the others into `b`.
+    /// Puts the first three nodes of a larger cluster, or else two, into the region `a`, a fifth one into `c`, and the others into `b`.
     pub fn divide_into_regions(&self) {
         self.inner.has_regions.store(true, Ordering::Relaxed);
     }
@@ -187,7 +187,13 @@ impl SimCluster {
         };
         // Five nodes are in three zones, so that some placements are better than others.
         let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3));
-        let region = if node < (self.len() - 1).min(3) { "region=a" } else { "region=b" };
+        let region = if node < (self.len() - 1).min(3) {
+            "region=a"
+        } else if node == 4 {
+            "region=c"
+        } else {
+            "region=b"
+        };
         let region = self.inner.has_regions.load(Ordering::Relaxed).then(|| region.to_owned());
         NodeConfig {
             addresses,

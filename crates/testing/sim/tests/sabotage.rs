@@ -46,13 +46,14 @@ fn listed() -> Vec<Row> {
     let row = |line: &str| {
         let mut cells = line.strip_prefix("| `")?.split('|').map(str::trim);
         let guard: &'static str = cells.next()?.trim_end_matches('`').to_owned().leak();
-        let seeds = match cells.next()? {
+        let simulator = cells.next()?;
+        let (verdict, workload) = simulator.split_once(", with ").unwrap_or((simulator, ""));
+        let seeds = match verdict {
             "yes" => Some(SEEDS_USUALLY),
             "rarely" => Some(SEEDS_RARELY),
             "no" => None,
             other => panic!("{guard} is marked {other:?}"),
         };
-        let workload = cells.next()?;
         let workloads = (!workload.is_empty()).then(|| workload.split(',').map(|name| name.parse().unwrap()).collect());
         Some(Row { guard, seeds, workloads })
     };

@@ -1,4 +1,4 @@
-//! Forwarded writes and reads of bounded staleness, while the primary region changes.
+//! Forwarded writes, validated commits and reads of bounded staleness, while the primary region changes and tables become global.
 //!
 //! Each write appends a token to a row. No read sees a token twice, or one whose statement has failed. It sees all that were
 //! acknowledged before it began, or for a stale read before its bound.
@@ -20,10 +20,12 @@ use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
-/// A region whose nodes are all dead is no valid primary region.
+/// A region whose nodes are all dead is no valid primary region, and does not count among the three that survival takes.
 const ERRORS: PermittedErrors =
     PermittedErrors::new("regions", &[sqlstate::DEADLOCK_DETECTED, sqlstate::INVALID_PARAMETER_VALUE]);
 
+/// Its own table, and those of two history workloads.
+const TABLES: [&str; 3] = ["tokens", "history_append", "history_causal"];
 const ROWS: u64 = 6;
 const STATEMENTS_PER_SESSION: usize = 8;
 /// The index is in the range of the upper rows, so that a write of a lower one may commit over two ranges.
@@ -79,11 +81,20 @@ impl Regions {
         } else if random.chance(0.03) {
             let region = ["a", "b", ""][random.below(3) as usize];
             client.run(&format!("ALTER SYSTEM SET cairn.primary_region = '{region}'")).await?;
+        } else if random.chance(0.06) {
+            let survives = ["zone", "region", "region"][random.below(3) as usize];
+            client.run(&format!("ALTER SYSTEM SET cairn.survive = '{survives}'")).await?;
+        } else if random.chance(0.15) {
+            let (table, locality) =
+                (TABLES[random.below(3) as usize], ["global", "regional"][random.below(2) as usize]);
+            client.run(&format!("ALTER TABLE IF EXISTS {table} SET (locality = '{locality}')")).await?;
         }
         for _ in 0..STATEMENTS_PER_SESSION {
             let (row, began) = (random.below(ROWS), self.world.elapsed());
-            let (list, horizon) = if random.chance(0.7) {
+            let (list, horizon) = if random.chance(0.5) {
                 (self.append(&mut client, row, &mut random).await?, began)
+            } else if random.chance(0.6) {
+                (self.read(&mut client, row).await?, began)
             } else {
                 let bound_ms = random.between(500, 5_000);
                 let clause = format!("AS OF SYSTEM TIME with_max_staleness('{bound_ms}ms')");
@@ -95,6 +106,14 @@ impl Regions {
             self.world.sleep(Duration::from_millis(random.between(0, 200))).await;
         }
         Ok(())
+    }
+
+    /// A read that misses the last acknowledged token divides by zero, which no client may be told.
+    async fn read(&self, client: &mut SqlClient, row: u64) -> SqlResult<Option<String>> {
+        let is_acknowledged = |write: &(u64, Outcome)| matches!(write, (own, Outcome::Acknowledged(_)) if *own == row);
+        let last = self.state.lock().writes.iter().rposition(is_acknowledged);
+        let has_token = last.map_or("true".to_owned(), |token| format!("list || ' ' LIKE '% {token} %'"));
+        client.text(&format!("SELECT max(list), 1 / bool_and({has_token})::int FROM tokens WHERE id = {row}")).await
     }
 
     /// Returns the new list.

@@ -33,6 +33,8 @@ pub(super) enum Request {
     Command(String),
     /// The arguments of [`SqlTable::execute`].
     Execute(Statement, Option<Duration>),
+    /// The argument of [`SqlTable::execute_message`].
+    Message(Vec<Statement>),
 }
 
 type Exchange = (Request, oneshot::Sender<SqlResult<Vec<Numbers>>>);
@@ -83,6 +85,7 @@ async fn serve(mut session: SqlTable, mut requests: mpsc::UnboundedReceiver<Exch
         let response = match request {
             Request::Command(text) => session.client.run(&text).await.map(|()| Vec::new()),
             Request::Execute(statement, staleness) => session.execute(&statement, staleness).await,
+            Request::Message(statements) => session.execute_message(&statements).await,
         };
         let _client_gave_up = respond.send(response);
     }

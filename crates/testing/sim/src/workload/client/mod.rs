@@ -1,7 +1,7 @@
 //! The client of a history workload. It runs the same [`Statement`]s through the key-value interface or through SQL sessions.
 //!
-//! Only sessions reach forwarded writes, point reads without a timestamp, a block's first lock with its timestamp, and
-//! stale reads. Each session is a superuser or an ordinary role, and either prepares its statements or sends simple queries.
+//! Only sessions reach forwarded writes, point reads without a timestamp, a block's first lock with its timestamp, validated
+//! commits and stale reads. Each session is a superuser or an ordinary role, and either prepares its statements or sends simple queries.
 
 mod connection;
 mod key_value;
@@ -29,6 +29,8 @@ use crate::{Random, World};
 const RECONNECT_CHANCE: f64 = 0.02;
 /// The chance that a transaction of one statement is sent without BEGIN and COMMIT.
 const AUTOCOMMIT_CHANCE: f64 = 0.85;
+/// The chance that a longer one is sent in one message.
+const MESSAGE_CHANCE: f64 = 0.35;
 
 /// How the clients of a history workload reach their rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +105,14 @@ impl Client {
     pub async fn execute_all(&mut self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Failure> {
         if let [statement] = &statements[..] {
             return Ok(vec![self.execute(statement.clone()).await?]);
+        }
+        let may_be_message = self.profile.interface == Interface::Sql && !matches!(self.access, Access::Stale(_));
+        if may_be_message && self.random.chance(MESSAGE_CHANCE) {
+            let mut results = vec![Vec::new(); statements.len()];
+            for mut row in self.connection().await?.send(Request::Message(statements)).await? {
+                results[row.remove(0) as usize].push(row);
+            }
+            return Ok(results);
         }
         self.transact(move |txn| async move { txn.execute_all(statements).await }).await
     }
@@ -181,10 +191,12 @@ impl Client {
             Isolation::RepeatableRead => "repeatable read",
             Isolation::Serializable => "serializable",
         };
+        let execution = if self.random.chance(0.5) { "optimistic" } else { "pessimistic" };
+        let settings = [("default_transaction_isolation", level), ("cairn.execution", execution)];
         let startup = Startup {
             user: if self.random.chance(0.5) { table.clone() } else { "root".to_owned() },
             database: "cairn".to_owned(),
-            settings: vec![("default_transaction_isolation".to_owned(), level.to_owned())],
+            settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             ..Startup::default()
         };
         let prepares = self.random.chance(0.5);

@@ -42,9 +42,37 @@ pub(super) struct SqlTable {
 impl SqlTable {
     /// `staleness` is for a read outside a transaction block.
     pub async fn execute(&mut self, statement: &Statement, staleness: Option<Duration>) -> SqlResult<Vec<Numbers>> {
-        let table = self.name.clone();
-        let select = format!("SELECT numbers FROM {table}{}", staleness.map(as_of).unwrap_or_default());
-        let (text, values) = match statement {
+        let select = format!("SELECT numbers FROM {}{}", self.name, staleness.map(as_of).unwrap_or_default());
+        let (text, values) = self.sql(statement, &select);
+        // Only one of the two statements has an effect, so they need no transaction block.
+        if let Some(new) = new_value(statement) {
+            let update = format!("UPDATE {} AS stored SET numbers = {new} WHERE {IS_THE_ROW}", self.name);
+            if self.run(&update, &values).await?.has_changed_a_row() {
+                return Ok(Vec::new());
+            }
+        }
+        Ok(self.run(&text, &values).await?.rows.iter().map(|row| numbers_of(&row[0])).collect())
+    }
+
+    /// Runs a transaction in one message. Returns the rows of all statements, each with its statement's position in front.
+    pub async fn execute_message(&mut self, statements: &[Statement]) -> SqlResult<Vec<Numbers>> {
+        let text_of = |(position, statement): (usize, &Statement)| {
+            let (text, values) = self.sql(statement, &format!("SELECT '{position}' || numbers FROM {}", self.name));
+            Parameter::substitute(&text, &values).replace("RETURNING ", &format!("RETURNING '{position}' || "))
+        };
+        let texts: Vec<String> = statements.iter().enumerate().map(text_of).collect();
+        Ok(self.client.query(&texts.join("; ")).await?.rows.iter().map(|row| numbers_of(&row[0])).collect())
+    }
+
+    /// One SQL statement with its parameters. A read begins with `select`.
+    fn sql(&self, statement: &Statement, select: &str) -> (String, Vec<Parameter>) {
+        let table = &self.name;
+        let upsert = || {
+            let (insert, new) =
+                (format!("INSERT INTO {table} AS stored VALUES ($1, $2, $3, $4)"), new_value(statement));
+            format!("{insert} ON CONFLICT (part, major, minor) DO UPDATE SET numbers = {}", new.unwrap_or_default())
+        };
+        match statement {
             Statement::Get { row, locks } => {
                 let lock = if *locks { " FOR UPDATE" } else { "" };
                 (format!("{select} WHERE {IS_THE_ROW}{lock}"), parameters(row, &[]))
@@ -69,29 +97,14 @@ impl SqlTable {
                 (format!("INSERT INTO {table} VALUES ($1, $2, $3, $4)"), parameters(row, &[numbers.as_slice()]))
             }
             Statement::Delete(row) => (format!("DELETE FROM {table} WHERE {IS_THE_ROW}"), parameters(row, &[])),
-            Statement::Put(row, numbers) => return self.write(row, numbers, "$4").await,
-            Statement::Append { row, number, .. } => return self.write(row, &[*number], "stored.numbers || $4").await,
+            Statement::Put(row, numbers) => (upsert(), parameters(row, &[numbers.as_slice()])),
+            Statement::Append { row, number, .. } => (upsert(), parameters(row, &[&[*number]])),
             Statement::Swap { row, from, to, .. } => {
-                let text = format!("UPDATE {table} SET numbers = $4 WHERE {IS_THE_ROW} AND numbers = $5");
-                let response = self.run(&text, &parameters(row, &[&[*to], &[*from]])).await?;
-                return Ok(if response.has_changed_a_row() { vec![vec![*to]] } else { Vec::new() });
+                let text =
+                    format!("UPDATE {table} SET numbers = $4 WHERE {IS_THE_ROW} AND numbers = $5 RETURNING numbers");
+                (text, parameters(row, &[&[*to], &[*from]]))
             }
-        };
-        Ok(self.run(&text, &values).await?.rows.iter().map(|row| numbers_of(&row[0])).collect())
-    }
-
-    /// Sets a row to the expression `new`, or creates it. Only one of the two statements has an effect, so they need no
-    /// transaction block.
-    async fn write(&mut self, row: &RowKey, numbers: &[u32], new: &str) -> SqlResult<Vec<Numbers>> {
-        let (table, parameters) = (&self.name, parameters(row, &[numbers]));
-        let update = format!("UPDATE {table} AS stored SET numbers = {new} WHERE {IS_THE_ROW}");
-        let upsert = format!(
-            "INSERT INTO {table} AS stored VALUES ($1, $2, $3, $4) ON CONFLICT (part, major, minor) DO UPDATE SET numbers = {new}"
-        );
-        if !self.run(&update, &parameters).await?.has_changed_a_row() {
-            self.run(&upsert, &parameters).await?;
         }
-        Ok(Vec::new())
     }
 
     async fn run(&mut self, text: &str, parameters: &[Parameter]) -> SqlResult<Response> {
@@ -99,6 +112,15 @@ impl SqlTable {
             true => self.client.execute_prepared(text, parameters).await,
             false => self.client.query(&Parameter::substitute(text, parameters)).await,
         }
+    }
+}
+
+/// The expression for the new value of a row that the statement updates or creates.
+fn new_value(statement: &Statement) -> Option<&'static str> {
+    match statement {
+        Statement::Put(..) => Some("$4"),
+        Statement::Append { .. } => Some("stored.numbers || $4"),
+        _ => None,
     }
 }
 
