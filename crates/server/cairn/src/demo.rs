@@ -75,7 +75,8 @@ async fn show(cluster: &mut Cluster, arguments: Arguments, signals: &mut Signals
         started = start(cluster, nodes) => started?,
         name = signals.any() => return Err(ended_by(name)),
     };
-    let _traffic = (!arguments.no_traffic).then(|| shop::start_traffic(cluster.sql_addresses()));
+    // Between regions a row takes only a few commits a second.
+    let _traffic = (!arguments.no_traffic).then(|| shop::start_traffic(cluster.sql_addresses(), !arguments.regions));
     if !arguments.commands.is_empty() {
         return tokio::select! {
             result = serve_shell(cluster, config, arguments.commands) => result,

@@ -52,31 +52,31 @@ pub async fn load(client: &Client, nodes: u32) -> Result<(), Error> {
     Ok(())
 }
 
-/// The traffic ends when the result is dropped.
-pub fn start_traffic(addresses: watch::Receiver<Vec<String>>) -> JoinSet<()> {
-    (0..SHOPPERS).map(|number| shopper(number, addresses.clone())).collect()
+/// The traffic ends when the result is dropped. A sale makes the row of the lantern a hot key.
+pub fn start_traffic(addresses: watch::Receiver<Vec<String>>, has_sale: bool) -> JoinSet<()> {
+    (0..SHOPPERS).map(|number| shopper(number, addresses.clone(), has_sale)).collect()
 }
 
 /// Prefers one node, and moves on to the next while that fails.
-async fn shopper(number: usize, addresses: watch::Receiver<Vec<String>>) {
+async fn shopper(number: usize, addresses: watch::Receiver<Vec<String>>, has_sale: bool) {
     let (mut rng, mut failures) = (SmallRng::seed_from_u64(number as u64), 0);
     loop {
         let nodes = addresses.borrow().clone();
-        let has_stayed = visit(&nodes[(number + failures) % nodes.len()], &mut rng).await.is_some();
+        let has_stayed = visit(&nodes[(number + failures) % nodes.len()], &mut rng, has_sale).await.is_some();
         failures = if has_stayed { 0 } else { failures + 1 };
         sleep(PAUSE).await;
     }
 }
 
 /// `None` if the node has failed.
-async fn visit(address: &str, rng: &mut SmallRng) -> Option<()> {
+async fn visit(address: &str, rng: &mut SmallRng, has_sale: bool) -> Option<()> {
     // The timeout ends a statement that the shopper has abandoned, such as one behind a lock of the user's.
     let url = format!("postgresql://root@{address}/cairn?application_name=shop&options=-cstatement_timeout%3D4s");
     let config = Config::of_url(&url).ok()?;
     let client = timeout(RESPONSE_TIMEOUT, connect::connect(&config)).await.ok()?.ok()?;
     let end = Instant::now() + CONNECTION_LIFETIME.mul_f64(rng.random_range(0.5..1.5));
     while Instant::now() < end {
-        let (statement, numbers) = next_statement(rng);
+        let (statement, numbers) = next_statement(rng, has_sale);
         let parameters: Vec<_> = numbers.iter().map(|number| (number as &(dyn ToSql + Sync), Type::INT4)).collect();
         match timeout(RESPONSE_TIMEOUT, client.query_typed(statement, &parameters)).await.ok()? {
             // An error of the statement leaves the connection usable. The user may have dropped a table.
@@ -87,14 +87,14 @@ async fn visit(address: &str, rng: &mut SmallRng) -> Option<()> {
     Some(())
 }
 
-/// A statement and its parameters. The lantern is on sale, which makes its row the hot key.
-fn next_statement(rng: &mut SmallRng) -> (&'static str, Vec<i32>) {
+/// A statement and its parameters.
+fn next_statement(rng: &mut SmallRng, has_sale: bool) -> (&'static str, Vec<i32>) {
     const BUY: &str = "WITH sale AS (UPDATE products SET sold = sold + $3 WHERE id = $2 RETURNING price)
 INSERT INTO orders (customer, product, quantity, total) SELECT $1, $2, $3, price * $3 FROM sale";
     const BEST_SELLERS: &str = "SELECT p.name, sum(o.total) FROM orders o JOIN products p ON p.id = o.product
 WHERE o.placed > now() - interval '1 minute' GROUP BY p.name ORDER BY 2 DESC LIMIT 3";
     let customer = rng.random_range(1..=CUSTOMERS).min(rng.random_range(1..=CUSTOMERS));
-    let product = if rng.random_bool(0.5) { 1 } else { rng.random_range(1..=PRODUCTS) };
+    let product = if has_sale && rng.random_bool(0.5) { 1 } else { rng.random_range(1..=PRODUCTS) };
     match rng.random_range(0..200) {
         0..90 => ("SELECT name, price FROM products WHERE id = $1", vec![product]),
         90..140 => ("SELECT name, city FROM customers WHERE id = $1", vec![customer]),
