@@ -44,7 +44,8 @@ pub(super) struct Regions {
 
 #[derive(Default)]
 struct State {
-    has_schema: bool,
+    /// When the table was complete.
+    created: Option<Duration>,
     /// The row and the outcome of each token.
     writes: Vec<(u64, Outcome)>,
     reads: Vec<Read>,
@@ -71,12 +72,12 @@ impl Regions {
 
     async fn session(self, server: Arc<Server>, txn: TxnClient, mut random: Random) -> SqlResult<()> {
         let mut client = SqlClient::connect(&self.world, ERRORS, &server).await?;
-        if !self.state.lock().has_schema {
+        if self.state.lock().created.is_none() {
             txn.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await?;
             for statement in SCHEMA {
                 client.run(statement).await?;
             }
-            self.state.lock().has_schema = true;
+            self.state.lock().created.get_or_insert(self.world.elapsed());
             client.run("ALTER SYSTEM SET cairn.primary_region = 'a'").await?;
         } else if random.chance(0.03) {
             let region = ["a", "b", ""][random.below(3) as usize];
@@ -96,7 +97,9 @@ impl Regions {
             } else if random.chance(0.6) {
                 (self.read(&mut client, row).await?, began)
             } else {
-                let bound_ms = random.between(500, 5_000);
+                // A staler snapshot may lack the table.
+                let age = self.state.lock().created.map_or(Duration::ZERO, |created| began.saturating_sub(created));
+                let bound_ms = random.between(500, 5_000).min(age.as_millis() as u64 * 9 / 10 + 1);
                 let clause = format!("AS OF SYSTEM TIME with_max_staleness('{bound_ms}ms')");
                 let list = client.text(&format!("SELECT list FROM tokens {clause} WHERE id = {row}")).await?;
                 // The node's clock may be slow.
