@@ -87,7 +87,8 @@ async fn a_recovery_from_non_voters_leaves_no_partial_transaction() {
     execute(&client, &BANK).await;
     execute(&client, &["ALTER SYSTEM SET cairn.primary_region = 'eu'"]).await;
     until_placed(&client, "voters <@ '{2,3,4}' AND cardinality(voters) = 3 AND cardinality(replicas) = 4").await;
-    for (nth, node) in [(0, 2), (1, 2), (2, 3)] {
+    // Only the first account has its leader on node 3.
+    for (nth, node) in [(0, 2), (1, 2), (2, 3), (3, 2)] {
         let range = run(&client, &format!("SELECT range_id FROM cairn.ranges ORDER BY 1 OFFSET {nth} LIMIT 1")).await;
         execute(&client, &[&format!("ALTER RANGE {range} MOVE LEADER TO {node}")]).await;
     }
