@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::Bed;
 use crate::cluster::{Cluster, Distance, Node, Session, Shape};
 use crate::error::Result;
-use crate::report::median;
+use crate::report::{Role, median};
 use crate::system::wait;
 
 const DISTANT: Node = 4;
@@ -66,6 +66,7 @@ pub struct Arguments {
 }
 
 pub fn run(bed: &Bed, arguments: &Arguments) -> Result<()> {
+    bed.record_role(Role::Ordinary);
     let distance = Distance::default();
     let cluster = start(bed, &distance)?;
     let sessions = [("primary region", cluster.session(2)?, 1), ("other region", cluster.session(DISTANT)?, 0)];
