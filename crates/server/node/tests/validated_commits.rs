@@ -206,11 +206,16 @@ async fn nothing_outdated_reaches_the_client() {
         _ => None,
     };
     assert_eq!(Vec::from_iter(messages.iter().filter_map(length)), [2_800_000, 0]);
-    // So do many rows. The larger result takes the general path.
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_withheld_result_arrives_whole() {
+    let (_cluster, _near, far) = start().await;
+    // Both exceed the connection's buffer.
     for rows in [1000, 100_000] {
         let text = format!("SELECT repeat('x', 100) FROM stock, generate_series(1, {rows}) WHERE item = 7; SELECT ''");
         let messages = far.simple_query(&text).await.unwrap();
-        assert_eq!(messages.iter().filter_map(length).count(), rows + 1);
+        assert_eq!(messages.iter().filter(|it| matches!(it, SimpleQueryMessage::Row(_))).count(), rows + 1);
     }
 }
 
