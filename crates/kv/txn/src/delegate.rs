@@ -19,7 +19,7 @@ impl DelegatedRead {
 }
 
 impl TxnClient {
-    /// Brings this node's replicas of `span` up to `at`, for good (rule 67). Returns false if it lacks one, or one lags.
+    /// Fences `span` at `at` on this node's replicas (rule 67). Returns false if one is missing or has not caught up.
     pub async fn fence_here(&self, mut span: Span, at: Timestamp) -> bool {
         while !span.is_empty() {
             let Some(fenced) = self.shared.router.fence(&span, at, None).await else { return false };
