@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
 use sqlstate::{SqlError, SqlResult};
@@ -181,6 +182,27 @@ fn process_large<T>(input_bytes: usize, work: impl FnOnce() -> SqlResult<T>) -> 
     let (mut work, mut result) = (Some(work), None);
     worker.run_blocking(&mut || result = work.take().map(|work| work()));
     result.expect("the worker runs the work once")
+}
+
+/// Runs `work`, which has no checkpoints, on a thread of its own, and passes checkpoints while it waits. It is for the code of
+/// other crates. After an interruption the thread still runs to its end, so the caller must have bounded the work.
+pub fn abandonable<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> SqlResult<T> {
+    const POLL_INTERVAL: Duration = Duration::from_millis(2);
+    if THREAD.with(|thread| thread.worker.get().is_none()) {
+        return Ok(work());
+    }
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let spawned = std::thread::Builder::new().name("computation".to_owned()).spawn(move || sender.send(work()).is_ok());
+    let thread = spawned.map_err(|error| SqlError::new(sqlstate::INSUFFICIENT_RESOURCES, error.to_string()))?;
+    loop {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Ok(result) => return Ok(result),
+            Err(RecvTimeoutError::Timeout) => THREAD.with(examine),
+            Err(RecvTimeoutError::Disconnected) => {
+                resume_unwind(thread.join().expect_err("only a panic sends nothing"))
+            }
+        }
+    }
 }
 
 /// Runs `work` to its end, whatever its checkpoints find.

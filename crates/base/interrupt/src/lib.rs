@@ -30,7 +30,7 @@ mod tests;
 mod thread;
 
 pub use checkpoint::{
-    DEEP_STACK_BYTES, advance, cancellable, check, checkpoint, end_scope, never_cancelled, process, scope,
+    DEEP_STACK_BYTES, abandonable, advance, cancellable, check, checkpoint, end_scope, never_cancelled, process, scope,
     uninterrupted,
 };
 pub use memory::{

@@ -60,6 +60,8 @@ pub struct SqlFailure {
     /// True if the error has ended a function that had written. The statement must then fail, even if it does not need
     /// the function's result.
     pub needs_rollback: bool,
+    /// True if a value has caused the error, although its SQLSTATE does not say so.
+    pub is_data_error: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -114,6 +116,7 @@ impl SqlError {
             range: None,
             retry: Retry::No,
             needs_rollback: false,
+            is_data_error: false,
         }))
     }
 
@@ -132,6 +135,14 @@ impl SqlError {
     pub fn missing_feature(feature: &str) -> SqlError {
         SqlError::new(crate::FEATURE_NOT_SUPPORTED, format!("this build lacks the feature \"{feature}\""))
             .with_hint("`make build` includes it.")
+    }
+
+    /// An error with which an extension refuses a value, and to which it gives no SQLSTATE. Clients see XX000, as they do in
+    /// PostgreSQL, but the server treats it as a data error.
+    pub fn of_extension(message: impl Into<String>) -> SqlError {
+        let mut error = SqlError::new(crate::INTERNAL_ERROR, message);
+        error.0.is_data_error = true;
+        error
     }
 
     /// 22023.
@@ -208,6 +219,7 @@ impl SqlError {
                 }
             }
         }
+        out.extend(failure.is_data_error.then_some(1));
         out
     }
 
@@ -228,6 +240,7 @@ impl SqlError {
         let (message, detail, hint) = (part(&mut rest)??, part(&mut rest)?, part(&mut rest)?);
         let mut error = SqlError::new(crate::INTERNAL_ERROR, message);
         (error.0.state, error.0.detail, error.0.hint) = (SqlState(*state), detail, hint);
+        error.0.is_data_error = rest == [1];
         Some(error)
     }
 
@@ -236,7 +249,7 @@ impl SqlError {
     }
 
     pub fn kind(&self) -> ErrorKind {
-        ErrorKind::of(self.state())
+        if self.0.is_data_error { ErrorKind::Data } else { ErrorKind::of(self.state()) }
     }
 }
 
@@ -273,6 +286,7 @@ mod tests {
         let bytes = b"22012\x01\0\0\0\x01m\0\x01\0\0\0\x01h";
         assert_eq!(error.encode(), bytes);
         assert_eq!(SqlError::decode(bytes), Some(error));
+        assert_eq!(SqlError::decode(&SqlError::of_extension("m").encode()).map(|it| it.kind()), Some(ErrorKind::Data));
         assert_eq!(SqlError::decode(&bytes[..bytes.len() - 1]), None);
     }
 }

@@ -8,12 +8,14 @@ use crate::keyword::{Category, Kw};
 use crate::lexer::{Lexer, Token, TokenKind};
 
 /// The types whose modifiers, as in `varchar(10)`, are not constants.
-const MODIFIED_TYPES: [&str; 16] = [
+const MODIFIED_TYPES: [&str; 18] = [
     "bit",
     "char",
     "character",
     "decimal",
     "float",
+    "geography",
+    "geometry",
     "halfvec",
     "interval",
     "numeric",

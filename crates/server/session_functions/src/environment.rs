@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::{Notice, SqlError, SqlResult};
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Row, SqlType};
 
 use crate::catalog_info::{self, addresses, administration, definitions, partitions, privileges};
@@ -58,6 +58,11 @@ impl Environment for Functions {
         })?;
         let _as_owner = self.act_as_owner();
         run(self, ctx, args)
+    }
+
+    fn notice(&self, message: &str) {
+        self.state
+            .notice(Notice { severity: "NOTICE", error: SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message) });
     }
 
     fn oid_of_name(&self, kind: SqlType, name: &str) -> SqlResult<Option<u32>> {

@@ -126,6 +126,11 @@ pub trait Environment: Send + Sync {
         if self.quotes_all_identifiers() { identifier::quote_always(name) } else { identifier::quote_identifier(name) }
     }
 
+    /// Sends a notice to the client, if there is one.
+    fn notice(&self, message: &str) {
+        let _ = message;
+    }
+
     /// Fails if the statement was cancelled or has timed out. A function that can run for long calls this at intervals.
     fn check_cancelled(&self) -> SqlResult<()> {
         Ok(())

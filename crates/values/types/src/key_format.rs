@@ -32,7 +32,7 @@ pub enum KeyRule {
     /// For a part that is stored as [`range_keys`].
     Range(Option<PartTypes>),
     /// For a part of an exclusion constraint that is stored as [`spatial_keys`]. It has the form of the first part's term in an
-    /// inverted index. A cube's ordinary key follows, because the cube may be what identifies the row.
+    /// inverted index. A cube's ordinary key follows, or a hash of a geometry's, because it may be what identifies the row.
     Spatial,
 }
 
@@ -86,10 +86,12 @@ impl KeyRule {
             }
             KeyRule::Spatial => {
                 let mut key = [vec![0], spatial_keys::key_of(&value)].concat();
-                if let Datum::Custom(cube) = &value
-                    && cube.ty() == SqlType::CUBE
-                {
-                    cube.write_key(&mut key);
+                match &value {
+                    Datum::Custom(cube) if cube.ty() == SqlType::CUBE => cube.write_key(&mut key),
+                    Datum::Custom(shape) if shape.ty().is_postgis_shape() => {
+                        key.extend(crate::lookup3::bytes(&shape.key(), 0).to_be_bytes());
+                    }
+                    _ => {}
                 }
                 return Datum::Bytea(key.into());
             }

@@ -93,6 +93,6 @@ pub use part_types::PartTypes;
 pub use sql_type::{
     Collation, CollationRules, OBJECT_OID_MAX, RANGE_TYPES, RangeEntry, RecordColumns, SqlType, TypeCategory,
     TypeEntry, TypeKind, UserTypeId, UserTypeKind, all, by_name, by_oid, format_type, format_type_under,
-    numeric_precision_and_scale, parse_name, typmod_in, typmod_out, user_type,
+    numeric_precision_and_scale, parse_name, typmod_in, typmod_of_words, typmod_out, user_type,
 };
 pub use type_shape::{Attribute, DomainConstraints, EnumLabel, RowType, TypeShape, UserType};

@@ -6,7 +6,7 @@ use functions::Expr;
 use types::casts::{self, CastContext};
 use types::{CastMethod, Oid, SqlType, TypeCategory};
 
-use super::IndexMethod::{self, BTree, Gin, Gist, Hash, Hnsw, IvfFlat};
+use super::IndexMethod::{self, BTree, Brin, Gin, Gist, Hash, Hnsw, IvfFlat, SpGist};
 use super::{ColumnReference, IndexColumn, StoredExpr};
 use crate::tsv::{lines, number};
 
@@ -25,7 +25,7 @@ pub struct OperatorClass {
 }
 
 /// OID, method, name, input type, whether it is the default, and extension. The OIDs are stored in descriptors.
-const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 35] = [
+const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 49] = [
     (9800, Gin, "gin_trgm_ops", "text", false, "pg_trgm"),
     (9801, Gist, "gist_trgm_ops", "text", false, "pg_trgm"),
     (9802, BTree, "citext_ops", "citext", true, "citext"),
@@ -61,6 +61,20 @@ const OF_EXTENSIONS: [(u32, IndexMethod, &str, &str, bool, &str); 35] = [
     (9835, IvfFlat, "halfvec_ip_ops", "halfvec", false, "vector"),
     (9836, IvfFlat, "halfvec_cosine_ops", "halfvec", false, "vector"),
     (9837, IvfFlat, "bit_hamming_ops", "bit", false, "vector"),
+    (11900, BTree, "btree_geometry_ops", "geometry", true, "postgis"),
+    (11901, Hash, "hash_geometry_ops", "geometry", true, "postgis"),
+    (11902, Gist, "gist_geometry_ops_2d", "geometry", true, "postgis"),
+    (11903, Gist, "gist_geometry_ops_nd", "geometry", false, "postgis"),
+    (11904, SpGist, "spgist_geometry_ops_2d", "geometry", true, "postgis"),
+    (11905, SpGist, "spgist_geometry_ops_3d", "geometry", false, "postgis"),
+    (11906, SpGist, "spgist_geometry_ops_nd", "geometry", false, "postgis"),
+    (11907, Brin, "brin_geometry_inclusion_ops_2d", "geometry", true, "postgis"),
+    (11908, Brin, "brin_geometry_inclusion_ops_3d", "geometry", false, "postgis"),
+    (11909, Brin, "brin_geometry_inclusion_ops_4d", "geometry", false, "postgis"),
+    (11910, BTree, "btree_geography_ops", "geography", true, "postgis"),
+    (11911, Gist, "gist_geography_ops", "geography", true, "postgis"),
+    (11912, SpGist, "spgist_geography_ops_nd", "geography", true, "postgis"),
+    (11913, Brin, "brin_geography_inclusion_ops", "geography", true, "postgis"),
 ];
 
 static CLASSES: LazyLock<Vec<OperatorClass>> = LazyLock::new(|| {

@@ -9,7 +9,7 @@ use catalog::{CatalogDefinitions, ObjectId, Referent, StoredQuery, Table, builti
 use functions::resolve::{CallShape, FunctionMatch, OperatorMatch, Resolver};
 use functions::{Domain, ExprDefinitions, Function, Operator};
 use sqlstate::{SqlError, SqlResult};
-use syntax::ast::{self, ExprKind, OperatorName};
+use syntax::ast::{self, OperatorName};
 use types::casts::CastEntry;
 use types::{BuiltIn, Collation, Definitions, FunctionId, Oid, SqlType, TypeCategory, UserType};
 
@@ -248,14 +248,14 @@ impl<'a> Binder<'a> {
             return Err(self.error_at(at, sqlstate::UNDEFINED_OBJECT, message));
         }
         if !written.modifiers.is_empty() {
-            let modifiers = written.modifiers.iter().map(modifier).collect::<Option<Vec<i32>>>().ok_or_else(|| {
+            let modifiers = written.modifier_words().ok_or_else(|| {
                 self.error_at(at, sqlstate::SYNTAX_ERROR, "type modifiers must be simple constants or identifiers")
             })?;
             if ty.user_id().is_some() {
                 let message = format!("type modifier is not allowed for type \"{}\"", dotted(&written.names));
                 return Err(self.error_at(at, sqlstate::SYNTAX_ERROR, message));
             }
-            ty = ty.with_typmod(types::typmod_in(ty.oid, &modifiers).map_err(self.placed(at))?);
+            ty = ty.with_typmod(types::typmod_of_words(ty.oid, &modifiers).map_err(self.placed(at))?);
             // A stored query was checked when it was defined.
             if ty.oid == SqlType::VECTOR.oid && ty.typmod > VECTOR_DIMENSIONS_MAX && self.expansion.stored.is_none() {
                 let message = format!("dimensions for type vector cannot exceed {VECTOR_DIMENSIONS_MAX}");
@@ -426,11 +426,4 @@ fn has_distance(left: SqlType, right: SqlType) -> bool {
 
 pub(super) fn dotted(names: &[ast::Name]) -> String {
     names.iter().map(ast::Name::as_str).collect::<Vec<_>>().join(".")
-}
-
-fn modifier(written: &ast::Expr) -> Option<i32> {
-    match &written.kind {
-        ExprKind::Number(digits) | ExprKind::Text(digits) => digits.parse().ok(),
-        _ => None,
-    }
 }

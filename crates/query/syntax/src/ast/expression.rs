@@ -380,6 +380,16 @@ pub struct TypeName {
 }
 
 impl TypeName {
+    /// The text of each modifier; `None` unless all are constants or identifiers.
+    pub fn modifier_words(&self) -> Option<Vec<&str>> {
+        let words = self.modifiers.iter().map(|modifier| match &modifier.kind {
+            ExprKind::Number(text) | ExprKind::Text(text) => Some(&**text),
+            ExprKind::Column(names) if names.len() == 1 => Some(names[0].as_str()),
+            _ => None,
+        });
+        words.collect()
+    }
+
     pub fn named(at: At, names: Vec<Name>) -> TypeName {
         TypeName { names, modifiers: Vec::new(), dimensions: 0, setof: false, of_column: false, at }
     }

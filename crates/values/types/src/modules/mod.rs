@@ -14,6 +14,7 @@ pub mod lsn;
 pub mod ltree;
 pub mod mac;
 pub mod money;
+pub mod postgis;
 pub mod query_int;
 pub mod range;
 mod scanner;
@@ -43,6 +44,9 @@ static TYPES: &[CustomType] = &[
     ltree::PATTERN_TYPES,
     query_int::TYPE,
     geometry::TYPE,
+    postgis::GEOMETRY,
+    postgis::GEOGRAPHY,
+    postgis::BOXES,
 ];
 
 pub(crate) fn custom_type(ty: SqlType) -> Option<&'static CustomType> {

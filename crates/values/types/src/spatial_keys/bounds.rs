@@ -2,6 +2,7 @@
 
 use crate::modules::cube::Cube;
 use crate::modules::geometry::{Circle, Point, Polygon, Rectangle};
+use crate::modules::postgis::{Bounds, Geography, Geometry};
 use crate::{Datum, SqlType};
 
 pub(super) const AXES: usize = 3;
@@ -17,6 +18,7 @@ const CIRCLE_MAX: f64 = 1e9;
 
 pub fn is_spatial(ty: SqlType) -> bool {
     matches!(ty.base(), SqlType::POINT | SqlType::BOX | SqlType::POLYGON | SqlType::CIRCLE | SqlType::CUBE)
+        || ty.is_postgis_shape()
 }
 
 /// The lower and upper bound on each axis; empty if they say nothing about the results of the value's operators.
@@ -32,10 +34,18 @@ pub(super) fn bounds_of(value: &Datum) -> Vec<[f64; 2]> {
         ([center.x, center.y].map(|middle| [middle - radius, middle + radius]).to_vec(), CIRCLE_MAX)
     } else if let Some(cube) = value.downcast::<Cube>() {
         ((0..cube.axes.len().min(AXES)).map(|axis| cube.bounds(axis)).collect(), f64::INFINITY)
+    } else if let Some(geometry) = value.downcast::<Geometry>() {
+        (by_axis(geometry.bounds()), f32::MAX.into())
+    } else if let Some(geography) = value.downcast::<Geography>() {
+        (by_axis(geography.bounds_in_metres()), f32::MAX.into())
     } else {
         return Vec::new();
     };
     if bounds.iter().all(|&[low, high]| [-limit, low, high, limit].is_sorted()) { bounds } else { Vec::new() }
+}
+
+fn by_axis<const N: usize>(bounds: Option<Bounds<N>>) -> Vec<[f64; 2]> {
+    bounds.map_or(Vec::new(), |bounds| (0..N).map(|axis| [bounds.min[axis], bounds.max[axis]]).collect())
 }
 
 /// It keeps the order, but merges values.

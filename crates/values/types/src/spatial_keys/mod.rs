@@ -1,4 +1,4 @@
-//! The keys of shapes and cubes in GiST and SP-GiST indexes (docs/internals/decisions/0110).
+//! The keys of shapes, cubes, geometries and geographies in GiST and SP-GiST indexes (docs/internals/decisions/0110).
 //!
 //! They extend [`range_keys`](crate::range_keys) to two and three dimensions. A value has one key, from its bounding box:
 //!

@@ -11,6 +11,9 @@ use crate::modules::geometry::real::TOLERANCE;
 const SLACK: f64 = 4.0 * TOLERANCE;
 const RELATIVE_SLACK: f64 = 1e-12;
 
+/// The box operators of PostGIS round both boxes outward to single precision.
+const SINGLE_PRECISION_SLACK: f64 = 2.0 * f32::EPSILON as f64;
+
 /// The position of an indexed value's box relative to that of an operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
@@ -71,8 +74,9 @@ impl Region {
 
     pub fn of(relation: Relation, operand: &Datum) -> Region {
         let mut region = Region::ALL;
+        let slack = if operand.natural_type().is_postgis_shape() { SINGLE_PRECISION_SLACK } else { RELATIVE_SLACK };
         for (number, bounds) in bounds_of(operand).into_iter().enumerate() {
-            let [low, high] = bounds.map(|bound| widened(bound).map(position));
+            let [low, high] = bounds.map(|bound| widened(bound, slack).map(position));
             let (up_to, from) = (|it: [u64; 2]| [0, it[1]], |it: [u64; 2]| [it[0], u64::MAX]);
             region.0[number] = match relation {
                 Relation::Overlaps => [up_to(high), from(low)],
@@ -134,8 +138,8 @@ impl Region {
 
 impl Target {
     pub fn new(value: &Datum, metric: Metric) -> Target {
-        let bounds = bounds_of(value).into_iter().map(|[low, high]| [widened(low)[0], widened(high)[1]]).collect();
-        Target { bounds, metric }
+        let wider = |[low, high]: [f64; 2]| [widened(low, RELATIVE_SLACK)[0], widened(high, RELATIVE_SLACK)[1]];
+        Target { bounds: bounds_of(value).into_iter().map(wider).collect(), metric }
     }
 
     /// At most the distance of the value that has this entry.
@@ -164,8 +168,8 @@ impl Target {
     }
 }
 
-fn widened(bound: f64) -> [f64; 2] {
-    let slack = SLACK + bound.abs().min(f64::MAX) * RELATIVE_SLACK;
+fn widened(bound: f64, relative_slack: f64) -> [f64; 2] {
+    let slack = SLACK + bound.abs().min(f64::MAX) * relative_slack;
     [bound - slack, bound + slack]
 }
 

@@ -19,7 +19,7 @@ pub use category::TypeCategory;
 pub use collation::Collation;
 pub use collation_rules::CollationRules;
 pub use format::{format_type, format_type_under, parse_name};
-pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_out};
+pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_of_words, typmod_out};
 pub use range::{RANGE_TYPES, RangeEntry};
 pub use record::RecordColumns;
 pub use table::{TypeEntry, TypeKind, all, by_name, by_oid};
@@ -80,6 +80,8 @@ impl SqlType {
         POINT = 600, LSEG = 601, PATH = 602, BOX = 603, POLYGON = 604, LINE = 628, CIRCLE = 718,
         CITEXT = 390_000_000, HSTORE = 390_000_002, VECTOR = 390_000_004, LTREE = 390_000_006, LQUERY = 390_000_008,
         LTXTQUERY = 390_000_010, CUBE = 390_000_012, QUERY_INT = 390_000_014, HALFVEC = 390_000_016,
+        GEOMETRY = 390_000_018, GEOGRAPHY = 390_000_020, BOX2D = 390_000_022, BOX3D = 390_000_024,
+        SPHEROID = 390_000_026,
     }
 
     #[inline]
@@ -161,6 +163,11 @@ impl SqlType {
         use SqlType as T;
         let scalar = self.element().unwrap_or(self).base();
         matches!(scalar, T::POINT | T::LSEG | T::PATH | T::BOX | T::POLYGON | T::LINE | T::CIRCLE)
+    }
+
+    /// Whether it is `geometry` or `geography`.
+    pub fn is_postgis_shape(self) -> bool {
+        matches!(self.base(), SqlType::GEOMETRY | SqlType::GEOGRAPHY)
     }
 
     /// Whether the type is in the string category: `text`, `varchar`, `bpchar`, `name`, `citext`.

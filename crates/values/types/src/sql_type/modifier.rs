@@ -1,5 +1,6 @@
 //! Type modifiers: the numbers in `numeric(10,2)`, packed as PostgreSQL packs them.
 
+use crate::modules::postgis::modifier::{self as postgis, Modifier};
 use crate::{Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
@@ -19,6 +20,16 @@ pub(crate) mod interval_field {
     pub const HOUR: i32 = 1 << 10;
     pub const MINUTE: i32 = 1 << 11;
     pub const SECOND: i32 = 1 << 12;
+}
+
+/// The modifier of `type(words)`, whose words are numbers, strings or identifiers.
+pub fn typmod_of_words(oid: Oid, words: &[&str]) -> SqlResult<i32> {
+    let scalar = SqlType::from(oid).element().unwrap_or(oid.into());
+    if scalar.is_postgis_shape() {
+        return Modifier::pack(scalar, words);
+    }
+    let number = |word: &&str| word.parse().map_err(|_| crate::invalid_syntax("integer", word));
+    typmod_in(oid, &words.iter().map(number).collect::<SqlResult<Vec<i32>>>()?)
 }
 
 /// The modifier of `type(args)`. The error is 22023 if the arguments are invalid for the type.
@@ -136,6 +147,7 @@ pub fn typmod_out(oid: Oid, typmod: i32) -> String {
         SqlType::TIME | SqlType::TIMESTAMP => format!("({typmod}) without time zone"),
         SqlType::TIMETZ | SqlType::TIMESTAMPTZ => format!("({typmod}) with time zone"),
         SqlType::INTERVAL => interval_out(typmod),
+        SqlType::GEOMETRY | SqlType::GEOGRAPHY => postgis::text(typmod),
         ty if ty.entry().is_some_and(|entry| entry.is_array()) => {
             typmod_out(ty.entry().map_or(oid, |e| e.element), typmod)
         }

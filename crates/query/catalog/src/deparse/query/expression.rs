@@ -489,12 +489,8 @@ impl QueryWriter<'_> {
     pub(super) fn type_name(&self, written: &TypeName) -> String {
         let brackets = if written.dimensions > 0 { "[]" } else { "" };
         let Some(Referent::Type(oid)) = self.referent(written.at) else { return dotted(&written.names) + brackets };
-        let modifiers = written.modifiers.iter().filter_map(|modifier| match &modifier.kind {
-            ExprKind::Number(digits) | ExprKind::Text(digits) => digits.parse().ok(),
-            _ => None,
-        });
-        let modifiers: Vec<i32> = modifiers.collect();
-        let typmod = if modifiers.is_empty() { -1 } else { types::typmod_in(*oid, &modifiers).unwrap_or(-1) };
+        let words = written.modifier_words().filter(|words| !words.is_empty());
+        let typmod = words.and_then(|words| types::typmod_of_words(*oid, &words).ok()).unwrap_or(-1);
         self.deparser.type_name(SqlType::from(*oid).with_typmod(typmod)) + brackets
     }
 
