@@ -36,8 +36,13 @@ impl ExtensionStep {
             return Err(SqlError::not_supported("an extension in a temporary schema"));
         }
         // The previous release lacks their built-in functions.
-        if matches!(extension.name.as_str(), "amcheck" | "moddatetime") && editor.cx.txn.cluster_version() < V9 {
+        if matches!(extension.name.as_str(), "amcheck" | "moddatetime" | "postgis")
+            && editor.cx.txn.cluster_version() < V9
+        {
             return Err(SqlError::needs_cluster_version(format!("extension \"{}\"", extension.name), V9));
+        }
+        if extension.name == "postgis" && !functions::library::is_linked("postgis") {
+            return Err(SqlError::missing_feature("gis"));
         }
         if self.previous.is_none() {
             check_names_free(editor, &extension.name, extension.schema)?;

@@ -5,6 +5,7 @@
 //!   returns rows, and an [`Accumulator`] an aggregate.
 //! * [`ExprDefinitions`] adds the objects of the catalog, and [`resolve`] chooses among overloads.
 //! * [`in_place`] changes the variables of routines without copying their values.
+//! * [`library`] links the functions of an extension that has its own crate.
 //! * [`inverted`] computes the entries and the queries of inverted indexes.
 //!
 //! The same code runs on the gateway and, through the crate `columnar`, on the node that holds a range.
@@ -19,6 +20,7 @@ mod folding;
 mod formatting;
 pub mod in_place;
 pub mod inverted;
+pub mod library;
 mod modules;
 mod moments;
 mod native;
@@ -34,7 +36,7 @@ pub use accumulate::Accumulator;
 pub use definitions::{AggregateDefinition, ExprDefinitions, Function, Operator, UserFunction};
 pub use modules::text_search::{Dictionary, LexemeCounts, Rewriter, document_vector, token_type};
 pub use native::{Call, ScalarFn};
-pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays, satisfies_typmod};
+pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays, satisfies_typmod, write_json};
 pub use tree::{
     Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
     UserAggregate, codec, populates_row,

@@ -121,7 +121,7 @@ pub(crate) type Table = &'static [(&'static str, ScalarFn)];
 /// The rows of one call of a set-returning function.
 pub type Rows = Box<dyn Iterator<Item = SqlResult<Row>> + Send>;
 
-pub(crate) type SetFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Rows>;
+pub type SetFn = fn(&Call<'_>, &[&Datum]) -> SqlResult<Rows>;
 pub(crate) type SetTable = &'static [(&'static str, SetFn)];
 
 /// An aggregate that needs all its input at once. It receives the values that are not NULL, at least one, and the result type.

@@ -61,9 +61,13 @@ static BY_SOURCE: LazyLock<StaticMap<&'static str, SetFn>> = LazyLock::new(|| {
     tables.flatten().copied().collect()
 });
 
+fn implementation(entry: &scalar::FunctionEntry) -> Option<SetFn> {
+    BY_SOURCE.get(entry.source).copied().or_else(|| (crate::library::of(entry)?.set)(entry))
+}
+
 /// Whether [`call`] can run a function.
 pub fn is_native(function: FunctionId) -> bool {
-    scalar::by_id(function).is_some_and(|entry| BY_SOURCE.contains_key(entry.source))
+    scalar::by_id(function).and_then(implementation).is_some()
 }
 
 /// The rows of a call; 0A000 for functions that are not native here.
@@ -71,7 +75,7 @@ pub fn call(function: FunctionId, call: &Call<'_>, args: &[&Datum]) -> SqlResult
     let entry = scalar::by_id(function).ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {} does not exist", function.0))
     })?;
-    let Some(run) = BY_SOURCE.get(entry.source) else {
+    let Some(run) = implementation(entry) else {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("function {} is not supported", entry.name),

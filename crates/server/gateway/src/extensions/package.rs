@@ -42,9 +42,9 @@ impl Package {
             requires: Vec::from_iter((extension.name == "earthdistance").then(|| "cube".to_owned())),
             is_trusted: !matches!(
                 extension.name,
-                "amcheck" | "autoinc" | "earthdistance" | "insert_username" | "moddatetime" | "pgstattuple"
+                "amcheck" | "autoinc" | "earthdistance" | "insert_username" | "moddatetime" | "pgstattuple" | "postgis"
             ),
-            is_relocatable: !is_plpgsql,
+            is_relocatable: !is_plpgsql && extension.name != "postgis",
             ..Control::default()
         };
         let version = |updates| {

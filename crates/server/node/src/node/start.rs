@@ -76,6 +76,8 @@ impl Node {
         home: Arc<dyn Home>,
         transport: Arc<dyn Transport>,
     ) -> Result<Node, NodeError> {
+        #[cfg(feature = "gis")]
+        gis::link();
         let version = load_version(&*engine)?;
         if version > 0 {
             version::check(config.versions, upgrade::converted_version(version)).map_err(NodeError::Config)?;

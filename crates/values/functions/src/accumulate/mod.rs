@@ -16,6 +16,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::numeric::NumericMoments;
 use types::{AggregateKind, ArrayValue, Datum, EvalContext, FunctionId, Interval, Numeric, SqlType, compare};
 
+use crate::library::{self, AggregateState};
 use crate::modules::MODULES;
 use crate::moments::{Moments, PairMoments, Relation, Spread, check_overflow};
 use crate::native::{AggregateFn, Call};
@@ -101,6 +102,7 @@ enum State {
         bytes: usize,
         finish: AggregateFn,
     },
+    OfLibrary(Box<dyn AggregateState>),
     Variance(Box<NumericMoments>, Spread),
     VarianceFloat(Moments, Spread),
     Pairs(PairMoments, Relation),
@@ -150,6 +152,7 @@ impl Accumulator {
             }
             State::Document(document) => document.add(args, ctx)?,
             State::OrderedSet(set) => set.add(args, self.result),
+            State::OfLibrary(state) => state.add(args, ctx)?,
             _ if first.is_null() => {}
             State::Fold { value: value @ Datum::Null, .. } => *value = first.clone(),
             State::Fold { value, transition } => {
@@ -365,6 +368,9 @@ impl Accumulator {
             State::Document(document) => document.finish(),
             State::OrderedSet(set) => set.finish(result)?,
             State::Fold { value, .. } => value,
+            State::OfLibrary(state) => {
+                interrupt::process(state.bytes(), &interrupt::never_cancelled, || state.finish())?
+            }
             State::Collected { values, .. } if values.is_empty() => Datum::Null,
             State::Collected { values, finish, .. } => finish(&values, result)?,
             State::Variance(moments, how) => {
@@ -383,6 +389,7 @@ impl Accumulator {
             State::Bytes { bytes } => bytes.as_ref().map_or(0, Vec::len),
             State::Array { bytes, .. } | State::Collected { bytes, .. } => *bytes,
             State::Document(document) => document.bytes(),
+            State::OfLibrary(state) => state.bytes(),
             State::Extreme { best: value, .. } | State::Fold { value, .. } => value.heap_bytes(),
             _ => 0,
         }
@@ -441,6 +448,9 @@ fn initial(entry: &FunctionEntry, arguments: [SqlType; 2]) -> SqlResult<State> {
         "regr_slope" => pairs(Relation::Slope),
         "regr_intercept" => pairs(Relation::Intercept),
         _ if let Some(state) = of_module(entry) => state,
+        _ if let Some(state) = library::of(entry).and_then(|it| (it.aggregate)(entry, argument)) => {
+            State::OfLibrary(state)
+        }
         name => {
             return Err(SqlError::not_supported(format!("aggregate {name}({argument})")));
         }

@@ -12,7 +12,7 @@ pub mod spatial;
 mod text;
 
 use sqlstate::SqlResult;
-use types::spatial_keys::{self, Region};
+use types::spatial_keys;
 use types::{Datum, EvalContext, FunctionId, SqlType, procs};
 
 pub use self::query::Query;
@@ -58,6 +58,7 @@ impl OperatorClass {
             "gist_ltree_ops" | "gist__ltree_ops" => Self::Ltree,
             "point_ops" | "quad_point_ops" | "kd_point_ops" | "box_ops" | "box_inclusion_ops" | "poly_ops"
             | "circle_ops" | "gist_cube_ops" => Self::Spatial,
+            _ if name.contains("_geometry_") || name.contains("_geography_") => Self::Spatial,
             _ => Self::Vector(Distance::of_operator_class(name)?),
         })
     }
@@ -101,10 +102,7 @@ impl OperatorClass {
             _ if operand.is_null() => Ok(Query::Or(Vec::new())),
             Some(("texticlike", _)) if ty.collation.has_full_case_mapping() => text::like_under_full_mapping(operand),
             Some((_, query)) => query(operand, ctx),
-            None if self == Self::Spatial => {
-                let region = spatial::relation(function).map(|relation| Box::new(Region::of(relation, operand)));
-                Ok(region.map_or(Query::All, Query::Region))
-            }
+            None if self == Self::Spatial => Ok(spatial::query(function, operand)),
             None if self.supports(function) => Ok(Query::entry(key_of(operand, ty))),
             None => Ok(Query::All),
         }

@@ -67,7 +67,7 @@ fn cast_to_json(value: &Datum, ctx: &EvalContext<'_>) -> Option<String> {
 }
 
 /// Appends a value as JSON text, without blanks.
-pub(crate) fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
+pub fn write_json(out: &mut String, value: &Datum, ty: SqlType, ctx: &EvalContext<'_>) -> SqlResult<()> {
     write_json_lines(out, value, ty, ctx, false)
 }
 

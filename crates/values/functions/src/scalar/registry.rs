@@ -76,10 +76,10 @@ static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
     by_id
 });
 
-/// The implementation of a function, if it is in this crate.
+/// The implementation of a function, if it is in this crate or in the linked library.
 #[inline]
 pub fn native(function: FunctionId) -> Option<&'static Native> {
-    NATIVE.get(function.0 as usize)?.as_ref()
+    NATIVE.get(function.0 as usize)?.as_ref().or_else(|| crate::library::native(function))
 }
 
 /// Calls a function with given values: native, or through the environment.

@@ -128,6 +128,9 @@ fn search_for_one(indexes: &[Candidate<'_>], condition: &Expr) -> Option<Inverte
             let term = term(indexes, *operator, left, array, OperatorClass::supports)?;
             Some(InvertedSearch::Term(InvertedTerm { is_any: true, ..term }))
         }
+        _ if let Some(overlaps) = spatial::overlaps_of_distance(condition) => {
+            overlaps.iter().find_map(|overlap| search_for_one(indexes, overlap))
+        }
         _ => term_of_call(indexes, condition, OperatorClass::supports).map(InvertedSearch::Term),
     }
 }
@@ -146,7 +149,8 @@ type Serves = fn(OperatorClass, FunctionId) -> bool;
 fn term_of_call(indexes: &[Candidate<'_>], call: &Expr, serves: Serves) -> Option<InvertedTerm> {
     let Expr::Call { function, args, .. } = call else { return None };
     let [left, right] = &args[..] else { return None };
-    let commuted = || term(indexes, operators::commutator(*function)?, right, left, serves);
+    let converse = || operators::commutator(*function).or_else(|| spatial::converse(*function));
+    let commuted = || term(indexes, converse()?, right, left, serves);
     term(indexes, *function, left, right, serves).or_else(commuted)
 }
 

@@ -1,0 +1,6 @@
+//! The output formats other than WKB and WKT.
+
+pub mod geohash;
+pub mod geojson;
+pub mod tile_geometry;
+pub mod tile_layer;
