@@ -8,7 +8,7 @@ pub(crate) fn opening(mut lines: Lines) -> Result<String, Error> {
     std::iter::from_fn(|| next_token(&mut lines).transpose()).take(3).collect()
 }
 
-fn next_token(lines: &mut Lines) -> Result<Option<char>, Error> {
+pub(crate) fn next_token(lines: &mut Lines) -> Result<Option<char>, Error> {
     loop {
         match lines.next_char()? {
             Some(letter) if letter.is_ascii_whitespace() => {}
@@ -21,16 +21,26 @@ pub(crate) struct Elements {
     lines: Lines,
     count: u64,
     is_closed: bool,
+    /// The array is the member `features` of a FeatureCollection.
+    is_in_object: bool,
 }
 
 impl Elements {
     /// The file begins with a bracket.
     pub fn new(mut lines: Lines) -> Result<Elements, Error> {
-        next_token(&mut lines).map(|_| Elements { lines, count: 0, is_closed: false })
+        next_token(&mut lines).map(|_| Elements { lines, count: 0, is_closed: false, is_in_object: false })
+    }
+
+    /// The bracket has been read.
+    pub fn within_object(lines: Lines) -> Elements {
+        Elements { lines, count: 0, is_closed: false, is_in_object: true }
     }
 
     /// The line and the text of the next element. Where the elements share lines, their position serves as the line.
     pub fn next_element(&mut self) -> Result<Option<(u64, String)>, Error> {
+        if self.is_closed && std::mem::take(&mut self.is_in_object) {
+            return crate::features::check_tail(&mut self.lines).map(|()| None);
+        }
         let mut next = next_token(&mut self.lines)?;
         let line = (self.lines.number + 1).max(self.count + 1);
         let problem = |what: &str| Err(Error::Unreadable(format!("line {line}: {what}")));

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::features::Features;
 use crate::source::Lines;
 use crate::{Cell, Error, Origin, Record, Shape, json};
 
@@ -21,11 +22,25 @@ const KEYS_MAX: usize = 1600;
 
 /// The keys that were seen so far, each with the position of its cell.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Keys(BTreeMap<String, usize>);
+pub(crate) struct Keys {
+    positions: BTreeMap<String, usize>,
+    /// If the objects are the features of GeoJSON.
+    features: Option<Features>,
+}
 
 impl Keys {
+    pub fn new(features: Option<Features>) -> Keys {
+        Keys { positions: BTreeMap::new(), features }
+    }
+
+    /// The type of a new column, if it holds the geometries of features.
+    pub fn spatial_type(&self, position: usize) -> Option<String> {
+        self.features.as_ref().filter(|it| self.positions.get(&it.column) == Some(&position)).map(Features::sql_type)
+    }
+
     pub fn in_order(&self) -> Vec<String> {
-        let by_position: BTreeMap<usize, &String> = self.0.iter().map(|(key, position)| (*position, key)).collect();
+        let by_position: BTreeMap<usize, &String> =
+            self.positions.iter().map(|(key, position)| (*position, key)).collect();
         by_position.into_values().cloned().collect()
     }
 
@@ -36,7 +51,7 @@ impl Keys {
             Ok(()) => "it is not a JSON object".to_owned(),
             Err(error) => format!("it is not a complete JSON object (at character {})", error.column()),
         });
-        if self.0.len() > KEYS_MAX {
+        if self.positions.len() > KEYS_MAX {
             return Err(Error::Unreadable(format!("its objects have more than {KEYS_MAX} different keys")));
         }
         Ok(Record { line, raw, cells, problem })
@@ -45,14 +60,19 @@ impl Keys {
     fn split(&mut self, object: &str, cells: &mut Vec<Cell>) -> Option<()> {
         let mut members = json::members(object)?;
         let mut exact = take_exact(&mut members).unwrap_or_default();
+        let geometry = self.features.as_mut().and_then(|it| Some((it.flatten(&mut members)?, it.column.clone())));
+        let mut put = |key: String, cell: Cell| {
+            let next = self.positions.len();
+            let position = *self.positions.entry(key).or_insert(next);
+            cells.resize(self.positions.len(), Cell::new(String::new(), Origin::Absent));
+            cells[position] = cell;
+        };
         for (key, value) in members {
             let exact = exact.remove(&key).filter(|(written, _)| json::are_equal(written, value)).map(|(_, text)| text);
             let cell = cell_of(value).or_else(|| exact.is_some().then(|| Cell::new(value.to_owned(), Origin::Json)))?;
-            let next = self.0.len();
-            let position = *self.0.entry(key).or_insert(next);
-            cells.resize(self.0.len(), Cell::new(String::new(), Origin::Absent));
-            cells[position] = Cell { exact, ..cell };
+            put(key, Cell { exact, ..cell });
         }
+        geometry.into_iter().for_each(|(cell, column)| put(column, cell));
         Some(())
     }
 }

@@ -1,4 +1,4 @@
-//! Reads CSV, TSV and JSON files as people save them, and turns their values into PostgreSQL's text forms. The feature `dumps`
+//! Reads CSV, TSV, JSON and GeoJSON files as people save them, and turns their values into PostgreSQL's text forms. The feature `dumps`
 //! adds the dumps of MySQL and SQLite, `xlsx` adds workbooks and ZIP archives, and `parquet` reads and writes Parquet files.
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
@@ -23,6 +23,7 @@ mod doubts;
 #[cfg(feature = "dumps")]
 mod dump;
 mod error;
+mod features;
 mod folder;
 mod json;
 mod json_array;

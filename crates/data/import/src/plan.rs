@@ -147,6 +147,9 @@ impl Plan {
             (Some(column), Format::Sheet(..)) => (column.kind, None),
             (Some(column), _) => (if column.kind == Kind::Interval { Kind::Text } else { column.kind }, None),
             (None, Format::Parquet { types, .. }) => (types[position].0, Some(types[position].1.clone())),
+            (None, Format::JsonArray(keys) | Format::JsonLines(keys)) if let Some(ty) = keys.spatial_type(position) => {
+                (Kind::Text, Some(ty))
+            }
             (None, _) => (self.kind_of_values(&name, &profiles[position]), None),
         };
         Column {

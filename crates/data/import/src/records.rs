@@ -5,6 +5,7 @@ use encoding_rs::Encoding;
 #[cfg(feature = "parquet")]
 use crate::columnar::ParquetRecords;
 use crate::error::shown;
+use crate::features::{self, Features};
 use crate::json_array::{self, Elements};
 use crate::json_lines::{self, Keys};
 use crate::layout::Layout;
@@ -62,7 +63,8 @@ impl Format {
             options.header != Header::Find || table.into_iter().flatten().any(|it| identifier(&it.name) == name)
         };
         let opening = json_array::opening(source.lines(encoding)?)?;
-        let is_array = opening.starts_with("[{") || opening == "[]";
+        let collection = Features::of_collection(source.lines(encoding)?, table)?;
+        let is_array = opening.starts_with("[{") || opening == "[]" || collection.is_some();
         let is_json = options.separator.is_none()
             && (is_array
                 || source.is_empty_json_lines()
@@ -80,7 +82,8 @@ impl Format {
             let format = if is_array { "a JSON array" } else { "JSON Lines" };
             return Err(Error::Unreadable(format!("{flag} does not apply to {format}")));
         }
-        Ok(if is_array { Format::JsonArray(Keys::default()) } else { Format::JsonLines(Keys::default()) })
+        let keys = Keys::new(collection.or_else(|| Features::of_sequence(source, table)));
+        Ok(if is_array { Format::JsonArray(keys) } else { Format::JsonLines(keys) })
     }
 
     pub fn headings(&self) -> Vec<String> {
@@ -119,7 +122,11 @@ impl Records {
                 Reader::Delimited(Box::new(DelimitedRecords::new(sheet.lines()?, Some(sheet), layout, options)?))
             }
             Format::JsonArray(keys) => {
-                Reader::JsonArray { keys: keys.clone(), elements: Elements::new(source.lines(encoding)?)? }
+                let elements = match features::open_collection(source.lines(encoding)?)? {
+                    Some((_, features)) => features,
+                    None => Elements::new(source.lines(encoding)?)?,
+                };
+                Reader::JsonArray { keys: keys.clone(), elements }
             }
             Format::JsonLines(keys) => {
                 Reader::JsonLines { keys: keys.clone(), lines: source.lines(encoding)?, first_comment: None }

@@ -17,6 +17,8 @@ pub enum Shape {
     Hstore,
     /// The type `box`, a scalar whose arrays separate their elements with semicolons.
     Box,
+    /// `geometry` and `geography`, which also read GeoJSON. Their arrays separate their elements with colons.
+    Spatial,
     Array(Box<Shape>),
     Composite(Vec<(String, Shape)>),
 }
@@ -26,7 +28,7 @@ impl Shape {
     pub fn is_nested(&self) -> bool {
         match self {
             Shape::Scalar | Shape::Boolean | Shape::Timestamp | Shape::Bytes | Shape::Box => false,
-            Shape::Json | Shape::Hstore | Shape::Array(_) | Shape::Composite(_) => true,
+            Shape::Json | Shape::Hstore | Shape::Spatial | Shape::Array(_) | Shape::Composite(_) => true,
         }
     }
 
@@ -37,7 +39,7 @@ impl Shape {
             Shape::Timestamp => json::string(value).map(timestamp),
             _ if value.starts_with('"') => json::string(value),
             Shape::Boolean if matches!(value, "true" | "false") => Some(value[..1].to_owned()),
-            Shape::Scalar | Shape::Boolean | Shape::Bytes | Shape::Box => Some(value.to_owned()),
+            Shape::Scalar | Shape::Boolean | Shape::Bytes | Shape::Box | Shape::Spatial => Some(value.to_owned()),
             Shape::Hstore => hstore(value),
             Shape::Array(element) => array(element, value, 1),
             Shape::Composite(fields) => composite(fields, value),
@@ -68,7 +70,12 @@ fn array(shape: &Shape, value: &str, dimension: usize) -> Option<String> {
         }),
     };
     let elements: Vec<String> = json::elements(value)?.into_iter().map(element).collect::<Option<_>>()?;
-    Some(format!("{{{}}}", elements.join(if *shape == Shape::Box { ";" } else { "," })))
+    let delimiter = match shape {
+        Shape::Box => ";",
+        Shape::Spatial => ":",
+        _ => ",",
+    };
+    Some(format!("{{{}}}", elements.join(delimiter)))
 }
 
 /// A field without a key is NULL. A key without a field is an error.

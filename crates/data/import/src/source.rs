@@ -127,6 +127,11 @@ impl Source {
         self.path.extension().is_some_and(|it| it == "jsonl" || it == "ndjson") && self.length() == 0
     }
 
+    /// True for `.geojson`, `.geojsonl` and the like.
+    pub(crate) fn is_named_geojson(&self) -> bool {
+        self.path.file_name().is_some_and(|name| name.to_string_lossy().to_ascii_lowercase().contains(".geojson"))
+    }
+
     pub(crate) fn open(&self) -> Result<File, Error> {
         Ok(File::open(&self.path)?)
     }

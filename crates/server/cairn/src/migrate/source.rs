@@ -160,11 +160,22 @@ impl Source {
             "SELECT 'large objects', 'those of other roles are copied only if the user of --from is a superuser'
              WHERE EXISTS (SELECT FROM pg_largeobject_metadata WHERE NOT {IS_OWNED})
              UNION ALL SELECT 'SUBSCRIPTION ' || subname, 'what it receives after the cut-over does not reach Cairn'
-             FROM pg_subscription WHERE subdbid = {DATABASE}
-             UNION ALL SELECT 'the rows of ' || relation::regclass, 'the data of an extension is not replicated'
-             FROM pg_extension, unnest(extconfig) relation"
+             FROM pg_subscription WHERE subdbid = {DATABASE}"
         );
-        Ok(rows.chain(self.peer.rows(&others).await?.into_iter().map(|[subject, reason]| (subject, reason))).collect())
+        let mut all: Vec<_> =
+            rows.chain(self.peer.rows(&others).await?.into_iter().map(<(String, String)>::from)).collect();
+        // An extension's script restores the other rows of such a table, as it does those of spatial_ref_sys.
+        let configured = "SELECT relation::regclass::text, condition, has_table_privilege(relation, 'SELECT')::text
+            FROM pg_extension, unnest(extconfig, extcondition) AS dumped (relation, condition)";
+        for [relation, condition, is_readable] in self.peer.rows(configured).await? {
+            if is_readable != "true"
+                || self.peer.value(&format!("SELECT EXISTS (SELECT FROM {relation} {condition})::text")).await?
+                    == "true"
+            {
+                all.push((format!("the rows of {relation}"), "the data of an extension is not replicated".to_owned()));
+            }
+        }
+        Ok(all)
     }
 
     async fn add_notes(&self, report: &mut Report) -> Result<(), Failure> {

@@ -93,6 +93,7 @@ pub fn shape_of(ty: &Type) -> Shape {
         (types::Kind::Simple, "json" | "jsonb") => Shape::Json,
         (types::Kind::Simple, "hstore") => Shape::Hstore,
         (types::Kind::Simple, "box") => Shape::Box,
+        (types::Kind::Simple, "geometry" | "geography") => Shape::Spatial,
         _ => Shape::Scalar,
     }
 }
@@ -132,7 +133,9 @@ pub fn require_distinct_names(columns: &[tokio_postgres::Column]) -> Result<(), 
 
 pub fn create_statement(table: &str, columns: &[Column]) -> String {
     let definition = |column: &Column| format!("{} {}", escape_identifier(&column.name), column.sql_type);
-    format!("CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
+    let is_spatial = columns.iter().any(|column| column.sql_type.starts_with("geometry"));
+    let extension = if is_spatial { "CREATE EXTENSION IF NOT EXISTS postgis; " } else { "" };
+    format!("{extension}CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
 }
 
 /// The table and its columns, as COPY and INSERT name them.
