@@ -53,6 +53,14 @@ need_postgres_18() {
     { conda_install "$prefix" postgresql=18 pgvector || conda_install "$prefix" postgresql=18; } && PG18_BIN=$prefix/bin
 }
 
+# Exports CAIRN_POSTGIS_BIN, the directory of the programs of a PostgreSQL with PostGIS 3.6. Fails if they cannot be had.
+need_postgis() {
+    local prefix=$cache/postgis
+    [ "$(id -u)" != 0 ] || prefix=/var/cache/cairn/postgis
+    [ -n "${CAIRN_POSTGIS_BIN:-}" ] || conda_install "$prefix" postgresql=18 postgis=3.6 || return 1
+    export CAIRN_POSTGIS_BIN=${CAIRN_POSTGIS_BIN:-$prefix/bin}
+}
+
 # need_python PACKAGE...: installs packages, in the versions of requirements.txt, into a virtual environment in the build
 # cache, and puts it on the PATH.
 need_python() {

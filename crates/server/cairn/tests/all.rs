@@ -35,6 +35,7 @@ mod monitoring;
 mod notifications;
 mod passwords;
 mod pg_dump;
+mod postgis;
 mod process;
 mod protocol;
 mod races;

@@ -27,26 +27,32 @@ pub struct Postgres {
     pub port: u16,
     server: Child,
     settings: Vec<String>,
+    binaries: PathBuf,
     folder: TempDir,
 }
 
 impl Postgres {
     /// Each setting is `name=value`.
     pub fn start(settings: &[&str]) -> Postgres {
+        Postgres::start_from(path_of(""), settings)
+    }
+
+    /// A server of another version, whose programs are in `binaries`.
+    pub fn start_from(binaries: PathBuf, settings: &[&str]) -> Postgres {
         let folder = tempfile::tempdir().expect("a folder can be made");
         if is_root() {
             std::os::unix::fs::chown(&folder, Some(UNPRIVILEGED), Some(UNPRIVILEGED)).expect("root can give it away");
         }
         let flags = ["-D", "data", "-U", "root", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "--no-sync"];
-        let initdb = program("initdb", folder.path()).args(flags).output();
+        let initdb = program(&binaries.join("initdb"), folder.path()).args(flags).output();
         let initdb = initdb.expect("PostgreSQL 15 is installed: apt-get install postgresql-15");
         assert!(initdb.status.success(), "{initdb:?}");
 
         let port = free_address().rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("HOST:PORT");
         let own = ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", &format!("port={port}")];
         let settings: Vec<String> = own.iter().chain(settings).map(|setting| format!("--{setting}")).collect();
-        let server = launch(folder.path(), &settings, port);
-        Postgres { url: url(port, "postgres"), port, server, settings, folder }
+        let server = launch(&binaries, folder.path(), &settings, port);
+        Postgres { url: url(port, "postgres"), port, server, settings, binaries, folder }
     }
 
     pub fn url_of(&self, database: &str) -> String {
@@ -56,7 +62,7 @@ impl Postgres {
     /// Ends the server as a crash would, and starts it on the same port.
     pub fn restart(&mut self) {
         self.stop();
-        self.server = launch(self.folder.path(), &self.settings, self.port);
+        self.server = launch(&self.binaries, self.folder.path(), &self.settings, self.port);
     }
 
     /// An immediate shutdown, because an orderly one waits for replication clients.
@@ -87,8 +93,8 @@ pub fn path_of(name: &str) -> PathBuf {
     std::env::var_os("CAIRN_POSTGRES_BIN").map_or_else(|| BINARIES.into(), PathBuf::from).join(name)
 }
 
-fn program(name: &str, folder: &Path) -> Command {
-    let mut command = Command::new(path_of(name));
+fn program(path: &Path, folder: &Path) -> Command {
+    let mut command = Command::new(path);
     command.current_dir(folder).env_clear().stdin(Stdio::null());
     if is_root() {
         command.uid(UNPRIVILEGED).gid(UNPRIVILEGED);
@@ -97,12 +103,16 @@ fn program(name: &str, folder: &Path) -> Command {
 }
 
 /// Returns when the server accepts sessions.
-fn launch(folder: &Path, settings: &[String], port: u16) -> Child {
+fn launch(binaries: &Path, folder: &Path, settings: &[String], port: u16) -> Child {
     let log = folder.join("log");
     let output = File::create(&log).expect("the log can be written");
-    let server = program("postgres", folder).args(["-D", "data"]).args(settings).stderr(output).spawn();
+    let server = program(&binaries.join("postgres"), folder).args(["-D", "data"]).args(settings).stderr(output).spawn();
     let mut server = server.expect("the server starts");
-    while !program("pg_isready", folder).args(["-qd", &url(port, "postgres")]).status().is_ok_and(|it| it.success()) {
+    while !program(&binaries.join("pg_isready"), folder)
+        .args(["-qd", &url(port, "postgres")])
+        .status()
+        .is_ok_and(|it| it.success())
+    {
         let has_ended = server.try_wait().expect("a child can be waited for").is_some();
         assert!(!has_ended, "PostgreSQL did not start: {}", std::fs::read_to_string(&log).unwrap_or_default());
         std::thread::sleep(Duration::from_millis(20));
