@@ -3,9 +3,10 @@
 //! It is a best-first search (Hjaltason and Samet, 1999) with three queues. Unread spans and unmeasured rows are ranked by a
 //! lower bound on their distance. A measured row is returned when nothing in those two can be nearer.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catalog::SearchPath;
 use env::Reservation;
 use functions::Expr;
@@ -22,7 +23,7 @@ use crate::row_format::{TableFormat, malformed, missing_index};
 use crate::spans::{SpatialSearch, SpatialSpan};
 use crate::{BATCH_ROWS, Context};
 
-/// The spans and rows of one request: at least so many, and more the more rows have been measured.
+/// The spans and rows of one request: at least so many, and more the more have been read.
 const ROUND_SPANS_MIN: usize = 4;
 const ROUND_ROWS_MIN: usize = 8;
 
@@ -40,9 +41,12 @@ pub(super) struct Nearest {
     /// Reads the columns of `distance`.
     reader: Reader,
     distance: Expr,
-    spans: BTreeMap<(Rank, Key), SpatialSpan>,
+    /// By rank, and then in the order in which they were queued.
+    spans: BTreeMap<(Rank, usize), SpatialSpan>,
+    spans_queued: usize,
     unmeasured: BTreeSet<(Rank, Key)>,
-    measured: BTreeSet<(Rank, Key)>,
+    /// With the stored row, so that it need not be read again.
+    measured: BTreeMap<(Rank, Key), Bytes>,
     measured_total: usize,
     held: Reservation,
 }
@@ -68,8 +72,9 @@ impl Nearest {
             reader: Reader::new(ctx, &Scan { index: scan.index, ..Scan::new(scan.table.clone(), columns) })?,
             distance: Expr::Call { function: term.function, args, ty: SqlType::FLOAT8 },
             spans: BTreeMap::new(),
+            spans_queued: 0,
             unmeasured: BTreeSet::new(),
-            measured: BTreeSet::new(),
+            measured: BTreeMap::new(),
             measured_total: 0,
             held: ctx.reservation(),
         };
@@ -82,34 +87,40 @@ impl Nearest {
         Ok(nearest)
     }
 
-    /// The primary keys of the next rows, of which about `wanted` will be used. Empty at the end.
-    pub async fn next_keys(&mut self, ctx: &Context, wanted: usize) -> SqlResult<VecDeque<Key>> {
+    /// The entries of the next rows in the primary index, of which about `wanted` will be used. Empty at the end.
+    pub async fn next_entries(&mut self, ctx: &Context, wanted: usize) -> SqlResult<Vec<(Key, Bytes)>> {
         loop {
             let span_rank = self.spans.first_key_value().map(|((rank, _), _)| *rank);
             let row_rank = self.unmeasured.first().map(|(rank, _)| *rank);
             let frontier = span_rank.into_iter().chain(row_rank).min();
-            let mut keys = VecDeque::new();
-            while self.measured.first().is_some_and(|(rank, _)| *rank <= frontier.unwrap_or(Rank::MAX))
-                && let Some((_, key)) = self.measured.pop_first()
+            let mut entries = Vec::new();
+            while entries.len() < BATCH_ROWS
+                && let Some(first) =
+                    self.measured.first_entry().filter(|it| it.key().0 <= frontier.unwrap_or(Rank::MAX))
             {
-                self.held.shrink(ROW_OVERHEAD + key.len());
-                keys.push_back(key);
+                let ((_, key), value) = first.remove_entry();
+                self.held.shrink(ROW_OVERHEAD + key.len() + value.len());
+                entries.push((key, value));
             }
-            if !keys.is_empty() || frontier.is_none() {
-                return Ok(keys);
+            if !entries.is_empty() || frontier.is_none() {
+                return Ok(entries);
             }
             let rows = wanted.max(self.measured_total).clamp(ROUND_ROWS_MIN, BATCH_ROWS);
-            if row_rank == frontier {
-                self.measure(ctx, rows).await?;
-            } else {
-                self.read_spans(ctx, ROUND_SPANS_MIN.max(rows / ROUND_ROWS_MIN)).await?;
+            // The spans that may have one of these rows come first, so that one request measures the right ones.
+            let horizon = self.unmeasured.iter().nth(rows - 1).map_or(Rank::MAX, |(rank, _)| *rank);
+            let spans_read = self.spans_queued - self.spans.len();
+            let spans_max = ROUND_SPANS_MIN.max(rows / ROUND_ROWS_MIN).max(spans_read / 2);
+            match self.spans.keys().take(spans_max).take_while(|(rank, _)| *rank < horizon).count() {
+                0 if row_rank == frontier => self.measure(ctx, rows).await?,
+                count => self.read_spans(ctx, count.max(1)).await?,
             }
         }
     }
 
     fn queue(&mut self, span: SpatialSpan) {
         let least = self.target.as_ref().and_then(|target| target.piece_distance_min(&span.piece));
-        self.spans.insert((rank(least), span.span.start.clone()), span);
+        self.spans.insert((rank(least), self.spans_queued), span);
+        self.spans_queued += 1;
     }
 
     async fn read_spans(&mut self, ctx: &Context, count: usize) -> SqlResult<()> {
@@ -118,7 +129,7 @@ impl Nearest {
         let (pages, table) = (SpatialSpan::read(ctx, &round).await?, self.table.clone());
         let locator = table.locator(table.index(self.index).ok_or_else(missing_index)?)?;
         for (span, page) in round.into_iter().zip(pages) {
-            let (entries, rest) = span.advance(page)?;
+            let (entries, rest) = span.advance(page, self.target.as_ref())?;
             rest.into_iter().for_each(|span| self.queue(span));
             for (found, entry) in entries {
                 let least = self.target.as_ref().zip(entry).map(|(target, entry)| target.distance_min(&entry));
@@ -136,16 +147,18 @@ impl Nearest {
         let (values, mut entries) = (ctx.txn().get(ctx.snapshot(), &keys, None).await?, Vec::new());
         for (key, value) in keys.into_iter().zip(values) {
             let value = value.ok_or_else(|| malformed(&key))?;
+            self.held.grow(value.len())?;
             entries.push((key, value));
         }
         self.measured_total += entries.len();
-        let rows = self.reader.rows(ctx, entries, true, ALL).await?;
-        for keyed in rows {
+        let rows = self.reader.rows(ctx, entries.clone(), false, ALL).await?;
+        assert_eq!(rows.len(), entries.len(), "each entry of the primary index is a row");
+        for (keyed, (key, value)) in rows.into_iter().zip(entries) {
             let distance = match ctx.value(&self.distance, &keyed.row).await? {
                 Datum::Float8(distance) => Some(distance),
                 _ => None,
             };
-            self.measured.insert((rank(distance), keyed.key));
+            self.measured.insert((rank(distance), key), value);
         }
         Ok(())
     }

@@ -27,7 +27,7 @@ pub(super) enum Source {
     Points(VecDeque<Key>),
     Spans { scans: SpanScans, skip: Option<Box<SkipScan>> },
     Shards(Box<Merge>),
-    Nearest(Box<Nearest>, VecDeque<Key>),
+    Nearest(Box<Nearest>),
     Vectors(Box<VectorSearch>, VecDeque<Key>),
 }
 
@@ -45,7 +45,7 @@ impl Source {
                 return Ok(Source::Vectors(Box::new(search), VecDeque::new()));
             }
             let nearest = Box::pin(Nearest::open(ctx, node, term)).await?;
-            return Ok(Source::Nearest(Box::new(nearest), VecDeque::new()));
+            return Ok(Source::Nearest(Box::new(nearest)));
         }
         let may_skip = matches!(targets, Targets::Spans(_)) && node.shards_read().is_none();
         let skip = match SkipScan::range_of(node).filter(|_| may_skip) {
@@ -98,7 +98,7 @@ impl Source {
         match self {
             Source::Points(keys) => keys.is_empty(),
             Source::Spans { scans, skip } => scans.has_ended() && skip.as_deref().is_none_or(SkipScan::has_ended),
-            Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => false,
+            Source::Shards(_) | Source::Nearest(_) | Source::Vectors(..) => false,
         }
     }
 
@@ -115,7 +115,7 @@ impl Source {
                 }
                 Ok(is_read)
             }
-            Source::Points(_) | Source::Shards(_) | Source::Nearest(..) | Source::Vectors(..) => Ok(false),
+            Source::Points(_) | Source::Shards(_) | Source::Nearest(_) | Source::Vectors(..) => Ok(false),
         }
     }
 
@@ -123,12 +123,17 @@ impl Source {
     pub async fn next(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Page>> {
         match self {
             Source::Points(keys) => next_points(ctx, request, keys).await,
-            Source::Nearest(nearest, keys) => {
-                if keys.is_empty() {
-                    *keys = Box::pin(nearest.next_keys(ctx, request.rows_wanted().unwrap_or(BATCH_ROWS))).await?;
+            Source::Nearest(nearest) => loop {
+                let entries = Box::pin(nearest.next_entries(ctx, request.rows_wanted().unwrap_or(BATCH_ROWS))).await?;
+                if entries.is_empty() || request.lock_spec(false).is_none() {
+                    return Ok((!entries.is_empty()).then_some(Page { entries, is_pushed: false, is_locked: false }));
                 }
-                next_points(ctx, request, keys).await
-            }
+                if let Some(locked) =
+                    next_points(ctx, request, &mut entries.into_iter().map(|(key, _)| key).collect()).await?
+                {
+                    return Ok(Some(locked));
+                }
+            },
             Source::Vectors(search, keys) => {
                 if keys.is_empty() {
                     *keys = Box::pin(search.next_keys(ctx, request)).await?;

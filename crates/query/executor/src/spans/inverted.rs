@@ -158,7 +158,7 @@ async fn read_spatial(ctx: &Context, list: &mut List<'_>, held: &mut Reservation
     let round: Vec<SpatialSpan> = list.spatial.drain(..count).collect();
     let (pages, mut bytes) = (SpatialSpan::read(ctx, &round).await?, 0);
     for (span, page) in round.into_iter().zip(pages) {
-        let (found, rest) = span.advance(page)?;
+        let (found, rest) = span.advance(page, None)?;
         list.spatial.extend(rest);
         for (entry, _) in found {
             bytes += list.push(&entry)?;

@@ -9,7 +9,7 @@ use keyspace::{Key, Span};
 use sqlstate::SqlResult;
 use txn::{KeyValue, ScanSpec};
 use types::keys::{self, KeyColumn};
-use types::spatial_keys::{Entry, Piece, Region};
+use types::spatial_keys::{Entry, Piece, Region, Target};
 use types::{Datum, SqlType};
 
 use crate::Context;
@@ -26,7 +26,8 @@ const ROUND_ENTRIES: usize = 16_384;
 pub struct SpatialSpan {
     search: Arc<SpatialSearch>,
     pub piece: Piece,
-    pub span: Span,
+    /// The last key that had been read when the piece was made.
+    after: Option<Key>,
     /// The entries of its next page.
     pub limit: usize,
 }
@@ -41,16 +42,15 @@ pub struct SpatialSearch {
 
 impl SpatialSearch {
     pub fn begin(self, piece: Piece) -> SpatialSpan {
-        SpatialSpan { span: self.span_of(&piece), search: Arc::new(self), piece, limit: FIRST_PAGE }
+        SpatialSpan { search: Arc::new(self), piece, after: None, limit: FIRST_PAGE }
     }
 
-    fn span_of(&self, piece: &Piece) -> Span {
-        let [start, end] = piece.bounds().map(|bound| {
-            let mut key = self.prefix.clone();
-            keys::put_ordered(&mut key, &Datum::Bytea([vec![self.part], bound].concat().into()), SqlType::BYTEA);
-            Key::from(key)
-        });
-        Span::new(start, end)
+    /// The term is a `bytea` in the key.
+    fn key_of(&self, bound: &[u8]) -> Key {
+        let mut key = Vec::with_capacity(self.prefix.len() + 2 * bound.len() + 8);
+        key.extend_from_slice(&self.prefix);
+        keys::put_ordered(&mut key, &Datum::Bytea([self.part].iter().chain(bound).copied().collect()), SqlType::BYTEA);
+        Key::from(key)
     }
 
     fn entry_in(&self, key: &Key) -> Option<Entry> {
@@ -61,6 +61,12 @@ impl SpatialSearch {
 }
 
 impl SpatialSpan {
+    /// Its keys. Most spans of a search for neighbours are never read, so they are encoded only now.
+    pub fn span(&self) -> Span {
+        let [start, end] = self.piece.bounds().map(|bound| self.search.key_of(&bound));
+        Span::new(self.after.as_ref().filter(|after| **after >= start).map_or(start, Key::successor), end)
+    }
+
     /// How many of the first spans fit into one request.
     pub fn round_size<'s>(spans: impl Iterator<Item = &'s SpatialSpan>) -> usize {
         let mut entries = 0;
@@ -74,15 +80,18 @@ impl SpatialSpan {
     /// Reads the next page of each span at the statement's snapshot.
     pub async fn read(ctx: &Context, spans: &[SpatialSpan]) -> SqlResult<Vec<Vec<KeyValue>>> {
         ctx.yield_if_due().await?;
-        let mut specs = Vec::with_capacity(spans.len());
-        for SpatialSpan { span, limit, .. } in spans {
-            specs.push(ScanSpec { rows_max: *limit as u64, ..ScanSpec::new(ctx.snapshot(), span.clone()) });
-        }
+        let spec =
+            |it: &SpatialSpan| ScanSpec { rows_max: it.limit as u64, ..ScanSpec::new(ctx.snapshot(), it.span()) };
+        let specs = spans.iter().map(spec).collect();
         Ok(ctx.txn().scan_many(specs).await?)
     }
 
     /// The entries of its page that are in the region, with `None` for NULL, and the spans that remain to be read.
-    pub fn advance(self, page: Vec<KeyValue>) -> SqlResult<(Vec<(KeyValue, Option<Entry>)>, Vec<SpatialSpan>)> {
+    pub fn advance(
+        self,
+        page: Vec<KeyValue>,
+        target: Option<&Target>,
+    ) -> SqlResult<(Vec<(KeyValue, Option<Entry>)>, Vec<SpatialSpan>)> {
         let mut read = Vec::with_capacity(page.len());
         for found in page {
             let entry = self.search.entry_in(&found.key);
@@ -92,32 +101,28 @@ impl SpatialSpan {
             read.push((found, entry));
         }
         let is_wanted = |(_, entry): &(KeyValue, Option<Entry>)| entry.is_none_or(|it| self.search.region.has(&it));
-        let rest = match &read[..] {
-            [(_, first), .., (found, last)] if read.len() >= self.limit => {
-                // A search for neighbours has no region, and must bisect to get near its target.
-                let is_fruitful = self.search.region != Region::ALL
-                    && 2 * read.iter().filter(|it| is_wanted(it)).count() > read.len();
-                self.rest_after(&found.key, first.zip(*last), is_fruitful)
+        let rest = match read.last().filter(|_| read.len() >= self.limit) {
+            Some((last, _)) => {
+                let is_fruitful = target.is_none() && 2 * read.iter().filter(|it| is_wanted(it)).count() > read.len();
+                let entries: Vec<Entry> = read.iter().filter_map(|(_, entry)| *entry).collect();
+                self.rest_after(&last.key, &entries, target, is_fruitful)
             }
-            _ => Vec::new(),
+            None => Vec::new(),
         };
         read.retain(is_wanted);
         Ok((read, rest))
     }
 
-    fn rest_after(&self, key: &Key, ends: Option<(Entry, Entry)>, is_fruitful: bool) -> Vec<SpatialSpan> {
-        let halves = |(first, last): &(Entry, Entry)| {
-            matches!(self.piece, Piece::Groups(_)) || !is_fruitful && !first.shares_cell_with(last)
+    fn rest_after(&self, key: &Key, page: &[Entry], target: Option<&Target>, is_fruitful: bool) -> Vec<SpatialSpan> {
+        let is_spread = page.first().zip(page.last()).is_some_and(|(first, last)| !first.shares_cell_with(last));
+        let pieces = match matches!(self.piece, Piece::Groups(_)) || is_spread && !is_fruitful {
+            true => self.search.region.divide_rest(self.piece, page, target),
+            false => vec![self.piece],
         };
-        let (pieces, limit) = match ends.filter(halves) {
-            Some((first, last)) => (self.search.region.divide_rest(self.piece, &first, &last), FIRST_PAGE),
-            None => (vec![self.piece], (self.limit * PAGE_GROWTH).min(PAGE_MAX)),
-        };
-        let unread = |piece: Piece| {
-            let mut span = self.search.span_of(&piece);
-            span.start = span.start.max(key.successor());
-            (span.start < span.end).then(|| SpatialSpan { search: self.search.clone(), piece, span, limit })
-        };
-        pieces.into_iter().filter_map(unread).collect()
+        let limit = if pieces == [self.piece] { (self.limit * PAGE_GROWTH).min(PAGE_MAX) } else { FIRST_PAGE };
+        pieces
+            .into_iter()
+            .map(|piece| SpatialSpan { search: self.search.clone(), piece, after: Some(key.clone()), limit })
+            .collect()
     }
 }

@@ -50,8 +50,10 @@ impl Entry {
         let (&[dimensions, class], rest) = key.split_first_chunk::<2>().filter(|(group, _)| group[0] < NULL)?;
         let (axes, mut low) = (usize::from(dimensions), Corner::default());
         let (interleaved, rest) = rest.split_at_checked(8 * axes)?;
-        for bit in 0..64 * axes {
-            low[bit % axes] = (low[bit % axes] << 1) | u64::from((interleaved[bit / 8] >> (7 - bit % 8)) & 1);
+        for bytes in interleaved.chunks_exact(axes.max(1)) {
+            let word = bytes.iter().fold(0, |word, byte| (word << 8) | u32::from(*byte));
+            (0..axes)
+                .for_each(|axis| low[axis] = (low[axis] << 8) | u64::from(gather(word >> (axes - 1 - axis), axes)));
         }
         let mut high = low;
         if class > 0 {
@@ -78,13 +80,37 @@ impl Group {
 
     /// The beginning of the keys with this lower corner.
     pub fn key(self, corner: Corner) -> Vec<u8> {
-        let (axes, mut key) = (self.axes().len(), vec![self.dimensions, self.class]);
-        key.resize(2 + 8 * axes, 0);
-        for bit in 0..64 * axes {
-            key[2 + bit / 8] |= (((corner[bit % axes] >> (63 - bit / axes)) & 1) as u8) << (7 - bit % 8);
+        let (axes, mut key) = (self.axes().len(), Vec::with_capacity(2 + 16 * AXES));
+        key.extend([self.dimensions, self.class]);
+        for at in 0..size_of::<u64>() {
+            let word = (0..axes).fold(0, |word, axis| (word << 1) | spread(corner[axis].to_be_bytes()[at], axes));
+            key.extend_from_slice(&word.to_be_bytes()[size_of::<u32>() - axes..]);
         }
         key
     }
+}
+
+/// For each number of axes, where the bits of a byte are after its halves, its quarters and its single bits have moved apart.
+const SPREAD_MASKS: [[u32; 4]; AXES] =
+    [[0xff; 4], [0xff, 0x0f0f, 0x3333, 0x5555], [0xff, 0x00_f00f, 0x0c_30c3, 0x24_9249]];
+
+/// Moves bit `n` to bit `n * axes`.
+fn spread(byte: u8, axes: usize) -> u32 {
+    (0..3).fold(byte.into(), |word, step| {
+        (word | (word << ((axes - 1) * (4 >> step)))) & SPREAD_MASKS[axes - 1][step + 1]
+    })
+}
+
+/// The inverse of [`spread`]. It ignores the bits in between.
+fn gather(word: u32, axes: usize) -> u8 {
+    let masks = SPREAD_MASKS[axes - 1];
+    (0..3).rev().fold(word & masks[3], |word, step| (word | (word >> ((axes - 1) * (4 >> step)))) & masks[step]) as u8
+}
+
+/// How many times the smallest aligned cell with both corners can be halved.
+pub(super) fn level(a: Corner, b: Corner) -> usize {
+    let axis = leading_axis(a, b);
+    (a[axis] ^ b[axis]).checked_ilog2().map_or(0, |bit| AXES * bit as usize + AXES - axis)
 }
 
 /// The axis of the first interleaved bit in which two corners differ.
@@ -95,4 +121,23 @@ pub(super) fn leading_axis(a: Corner, b: Corner) -> usize {
 pub(super) fn z_order(a: Corner, b: Corner) -> Ordering {
     let axis = leading_axis(a, b);
     a[axis].cmp(&b[axis])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_key_interleaves_the_bits_of_its_corner(mut corner: Corner, axes in 0..=AXES) {
+            corner[axes..].fill(0);
+            let group = Group { dimensions: axes as u8, class: 0 };
+            let key = group.key(corner);
+            assert_eq!(key.len(), 2 + 8 * axes);
+            for bit in 0..64 * axes {
+                assert_eq!(u64::from((key[2 + bit / 8] >> (7 - bit % 8)) & 1), (corner[bit % axes] >> (63 - bit / axes)) & 1);
+            }
+            assert_eq!(Entry::of_key(&key), Some(Entry { group, low: corner, high: corner }));
+        }
+    }
 }

@@ -17,6 +17,8 @@
 //!  0  2 |  8 10
 //! ```
 //!
+//! A search for neighbours halves toward its target instead, down to cells that are as dense as the page that it has read.
+//!
 //! A value without a usable box, such as one with a NaN, has no dimensions, and every search finds it. Coordinates are
 //! rounded, and a cube counts only with its first three dimensions, so a search finds a superset. The keys are stored, and
 //! must not change.

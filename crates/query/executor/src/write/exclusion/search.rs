@@ -131,11 +131,11 @@ impl<'s> Search<'s> {
             self.ctx.yield_if_due().await?;
             let count = SpatialSpan::round_size(pending.iter().map(|(_, span)| span));
             let round: Vec<(usize, SpatialSpan)> = pending.drain(..count).collect();
-            let specs: Vec<ScanSpec> = round.iter().map(|(_, it)| self.spec(&it.span, false, it.limit)).collect();
+            let specs: Vec<ScanSpec> = round.iter().map(|(_, it)| self.spec(&it.span(), false, it.limit)).collect();
             let pages = self.ctx.txn().scan_many(specs).await?;
             let (locator, mut suspects) = (self.index.table().locator(format)?, Vec::new());
             for ((at, span), page) in round.into_iter().zip(pages) {
-                let ((entries, rest), probes) = (span.advance(page)?, &self.probes[at..=at]);
+                let ((entries, rest), probes) = (span.advance(page, None)?, &self.probes[at..=at]);
                 pending.extend(rest.into_iter().map(|span| (at, span)));
                 for (found, _) in entries {
                     if self.may_conflict(&probes[0], &found.key, None) {

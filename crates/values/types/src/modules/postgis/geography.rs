@@ -14,6 +14,9 @@ const GEOGRAPHIC_SRIDS: &str = include_str!("../../../data/geographic_srids.tsv"
 /// latitude, so the straight distance between two boxes never exceeds the distance between their shapes.
 const RADIUS_MIN: f64 = 6_300_000.0;
 
+/// The radius of the sphere on which `<->` measures in WGS 84, rounded down.
+const MEAN_RADIUS: f64 = 6_371_008.0;
+
 /// A coordinate that is so little out of range is taken for a rounding error.
 const DEGREES_TOLERANCE: f64 = 1e-10;
 
@@ -63,6 +66,11 @@ impl Geography {
     /// The box around the shape on the unit sphere, which has no seam at the date line or the poles. `None` if it is empty.
     pub fn bounds(&self) -> Option<Bounds<3>> {
         (!self.is_empty()).then(|| sphere::bounds(self.shape()).expanded([self.margin / RADIUS_MIN; 3]))
+    }
+
+    /// A lower bound on the result of `<->`, given the straight distance between two boxes in metres.
+    pub(crate) fn arc_min(srid: i32, chord: f64) -> f64 {
+        2.0 * (chord / RADIUS_MIN / 2.0).min(1.0).asin() * if srid == WGS_84 { MEAN_RADIUS } else { RADIUS_MIN }
     }
 
     /// The same box in metres.
