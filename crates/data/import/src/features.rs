@@ -13,7 +13,7 @@ const WGS_84: u32 = 4326;
 pub(crate) struct Features {
     /// The name of the column with the geometry.
     pub column: String,
-    srid: u32,
+    pub srid: u32,
     /// Each type that occurs, and whether it has heights.
     types: BTreeSet<(String, bool)>,
 }
@@ -145,22 +145,15 @@ pub(crate) fn open_collection(mut lines: Lines) -> Result<Option<(String, Elemen
     Ok(None)
 }
 
-/// Checks what follows the features: other members, and the end of the object.
-pub(crate) fn check_tail(lines: &mut Lines) -> Result<(), Error> {
+/// Reads what follows the features, and returns the reference system if it is named there.
+pub(crate) fn read_tail(lines: &mut Lines) -> Result<Option<u32>, Error> {
     let mut object = "{\"features\":null".to_owned();
     while let Some(letter) = lines.next_char()?.filter(|_| object.len() < crate::source::RECORD_BYTES_MAX) {
         object.push(letter);
     }
-    let unreadable = |problem: &str| Err(Error::Unreadable(problem.to_owned()));
-    match member(object.trim_end(), "crs") {
-        _ if json::validate(&object).is_err() => {
-            unreadable("the FeatureCollection is not closed, or other text follows it")
-        }
-        Some(crs) if srid_of(crs)? != WGS_84 => {
-            unreadable("its member \"crs\" follows the features; move it before them")
-        }
-        _ => Ok(()),
-    }
+    json::validate(&object)
+        .map_err(|_| Error::Unreadable("the FeatureCollection is not closed, or other text follows it".to_owned()))?;
+    member(object.trim_end(), "crs").map(srid_of).transpose()
 }
 
 #[cfg(test)]
@@ -196,7 +189,7 @@ mod tests {
             let read = read(&format!("{crs},"), geometries, "}");
             assert!(read.contains(&format!("geometry {ty}\n")) && read.contains("SRID=3857;"), "{read}");
         }
-        assert!(read("", &[POINT], &format!(", {crs}}}")).contains("\"crs\" follows the features"));
+        assert!(read("", &[POINT], &format!(", {crs}}}")).contains("geometry(Point,3857)\n7|a ] b|SRID=3857;"));
         assert!(read("", &[POINT], "").contains("is not closed"));
     }
 
@@ -207,7 +200,7 @@ mod tests {
             column("name", Kind::Text),
             TableColumn { shape: Shape::Spatial, ..column("at", Kind::Text) },
         ];
-        let read = read_with(feature(POINT).as_bytes(), &Options::default(), Some(&table));
+        let read = read_with(format!("\x1e{}\n", feature(POINT)).as_bytes(), &Options::default(), Some(&table));
         assert!(read.ends_with(&format!("|at text\n7|a ] b|SRID=4326;{POINT}")), "{read}");
     }
 }

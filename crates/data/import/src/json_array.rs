@@ -23,23 +23,32 @@ pub(crate) struct Elements {
     is_closed: bool,
     /// The array is the member `features` of a FeatureCollection.
     is_in_object: bool,
+    /// The reference system that such a collection names after its features.
+    pub late_srid: Option<u32>,
 }
 
 impl Elements {
     /// The file begins with a bracket.
     pub fn new(mut lines: Lines) -> Result<Elements, Error> {
-        next_token(&mut lines).map(|_| Elements { lines, count: 0, is_closed: false, is_in_object: false })
+        next_token(&mut lines).map(|_| Elements {
+            lines,
+            count: 0,
+            is_closed: false,
+            is_in_object: false,
+            late_srid: None,
+        })
     }
 
     /// The bracket has been read.
     pub fn within_object(lines: Lines) -> Elements {
-        Elements { lines, count: 0, is_closed: false, is_in_object: true }
+        Elements { lines, count: 0, is_closed: false, is_in_object: true, late_srid: None }
     }
 
     /// The line and the text of the next element. Where the elements share lines, their position serves as the line.
     pub fn next_element(&mut self) -> Result<Option<(u64, String)>, Error> {
         if self.is_closed && std::mem::take(&mut self.is_in_object) {
-            return crate::features::check_tail(&mut self.lines).map(|()| None);
+            self.late_srid = crate::features::read_tail(&mut self.lines)?;
+            return Ok(None);
         }
         let mut next = next_token(&mut self.lines)?;
         let line = (self.lines.number + 1).max(self.count + 1);

@@ -25,7 +25,7 @@ const KEYS_MAX: usize = 1600;
 pub(crate) struct Keys {
     positions: BTreeMap<String, usize>,
     /// If the objects are the features of GeoJSON.
-    features: Option<Features>,
+    pub features: Option<Features>,
 }
 
 impl Keys {
@@ -125,6 +125,11 @@ pub fn json_line<'a>(object: &str, columns: impl ExactSizeIterator<Item = (&'a S
     }
 }
 
+/// A sequence of JSON texts (RFC 7464) begins each with a record separator.
+pub(crate) fn trimmed(line: &str) -> &str {
+    line.trim().trim_start_matches('\x1e')
+}
+
 /// True for a comment, and for the code fence of Markdown.
 pub(crate) fn is_comment(line: &str) -> bool {
     ["#", "//", "--", "```"].iter().any(|mark| line.starts_with(mark))
@@ -134,9 +139,9 @@ pub(crate) fn is_comment(line: &str) -> bool {
 pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) -> Result<bool, Error> {
     const TITLES_MAX: usize = 20;
     let mut titles = 0;
-    while let Some(line) = lines.next()?.map(str::trim).filter(|_| titles <= TITLES_MAX) {
+    while let Some(line) = lines.next()?.map(trimmed).filter(|_| titles <= TITLES_MAX) {
         if titles == 0 && (matches!(line, "{" | "[") || begins_array(line) && !is_header(line)) {
-            let advice = "it is one JSON document, but no array of objects; extract its rows, as `jq '.rows'` does";
+            let advice = "it is one JSON document, but no array of objects and no FeatureCollection; extract its rows, as `jq '.rows'` does";
             return Err(Error::Unreadable(advice.to_owned()));
         } else if titles == 0 && line.starts_with('{') || json::members(line).is_some_and(|it| !it.is_empty()) {
             return Ok(true);

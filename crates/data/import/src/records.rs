@@ -145,7 +145,7 @@ impl Records {
             }
             Reader::JsonLines { keys, lines, first_comment } => loop {
                 let number = lines.number + 1;
-                match lines.next()?.map(str::trim) {
+                match lines.next()?.map(json_lines::trimmed) {
                     Some("") => {}
                     Some(line) if json_lines::is_comment(line) => *first_comment = first_comment.or(Some(number)),
                     Some(line) => break Some(keys.record(number, line.to_owned())?),
@@ -167,7 +167,8 @@ impl Records {
                 *format = Format::JsonLines(keys);
                 Vec::from_iter(first_comment.map(|line| format!("skipped comments, the first on line {line}")))
             }
-            Reader::JsonArray { keys, .. } => {
+            Reader::JsonArray { mut keys, elements } => {
+                keys.features.iter_mut().zip(elements.late_srid).for_each(|(features, srid)| features.srid = srid);
                 *format = Format::JsonArray(keys);
                 Vec::new()
             }

@@ -200,7 +200,13 @@ impl<'a> Loader<'a> {
 /// The error, if the server has refused a row. The violation of a policy has the code of a missing privilege.
 fn about_a_row(error: &Error) -> Option<&DbError> {
     let is_of_policy = |error: &DbError| error.message().starts_with("new row violates row-level security policy");
-    error.as_db_error().filter(|error| ErrorKind::of(error.code().code()).refuses_row() || is_of_policy(error))
+    // PostGIS gives malformed input no SQLSTATE of its own.
+    let is_of_input = |error: &DbError| {
+        *error.code() == SqlState::INTERNAL_ERROR && error.where_().is_some_and(|it| it.contains(", column "))
+    };
+    error
+        .as_db_error()
+        .filter(|error| ErrorKind::of(error.code().code()).refuses_row() || is_of_policy(error) || is_of_input(error))
 }
 
 /// True for the violation of a foreign key from a table to itself. Only the detail names the referenced table.
