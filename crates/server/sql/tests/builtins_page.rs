@@ -19,11 +19,16 @@ fails with `0A000`.
 
 #[test]
 fn the_page_lists_what_is_implemented() {
+    gis::link();
     let mut groups: BTreeMap<(Option<&str>, &str), BTreeSet<&str>> = BTreeMap::new();
     for entry in coverage::types() {
         groups.entry((entry.extension, "types")).or_default().insert(entry.name);
     }
-    for entry in coverage::functions().filter(|entry| types::operators::by_function(entry.id).is_none()) {
+    for entry in coverage::functions().filter(|entry| {
+        types::operators::by_function(entry.id).is_none()
+            && !entry.name.starts_with("_st_")
+            && !entry.name.starts_with("_postgis")
+    }) {
         groups.entry((entry.extension, "functions")).or_default().insert(entry.name);
     }
     let mut page = INTRODUCTION.to_owned();

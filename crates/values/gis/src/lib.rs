@@ -7,7 +7,7 @@
 //! | `globe` | the same for geographies |
 //! | `linear` | what both do along a line |
 //! | `projection` | reference systems |
-//! | `formats` | GeoJSON, geohashes and vector tiles |
+//! | `formats` | GeoJSON, vector tiles and compact encodings |
 //!
 //! The values and their stored form are in [`types::modules::postgis`].
 //!

@@ -76,13 +76,17 @@ impl System {
         let (before, after) = (angular(self), angular(target));
         shape.change_coords(|coord| {
             interrupt::checkpoint();
-            let mut position = (coord.x * before, coord.y * before, coord.z);
+            // PROJ gives the poles a finite place on Mercator's map, and boxes around the whole world rely on that.
+            let is_pole =
+                self.0.is_latlong() && coord.y.abs() == 90.0 && matches!(target.0.projname(), "merc" | "webmerc");
+            let pole = is_pole.then(|| coord.y.to_radians().tan().asinh() * target.radii().0);
+            let mut position = (coord.x * before, if is_pole { 0.0 } else { coord.y * before }, coord.z);
             match proj4rs::transform::transform(&self.0, &target.0, &mut position) {
                 Ok(()) if self.0.is_geocent() || target.0.is_geocent() => coord.z = position.2,
                 Ok(()) => {}
                 Err(error) => outcome = Err(error),
             }
-            (coord.x, coord.y) = (position.0 / after, position.1 / after);
+            (coord.x, coord.y) = (position.0 / after, pole.unwrap_or(position.1 / after));
         });
         match outcome {
             Ok(()) => Geometry::new(shape, srid, geometry.axes()),

@@ -48,6 +48,15 @@ fn values_survive_dumps_backups_and_files() {
 }
 
 #[test]
+fn a_malformed_shape_is_a_bad_row() {
+    let operator = Operator::new();
+    psql(&operator.node.url, "CREATE EXTENSION postgis; CREATE TABLE spots (id int, at geometry)");
+    operator.fails_with(r"printf 'id,at\n1,POINT(1 2)\n2,POINT(1)\n' > spots.csv; cairn import spots.csv", "line 3");
+    operator.prints("cairn import spots.csv --skip-bad-rows bad.csv; cat bad.csv", "parse error");
+    operator.prints(r"psql -Xc '\copy spots FROM spots.csv (FORMAT csv, HEADER, ON_ERROR ignore)'", "COPY 1");
+}
+
+#[test]
 fn a_subscription_carries_shapes() {
     let [source, target] = [Operator::new(), Operator::new()];
     for node in [&source.node, &target.node] {

@@ -1,5 +1,6 @@
 //! The output formats other than WKB and WKT.
 
+pub mod compact;
 pub mod geohash;
 pub mod geojson;
 pub mod tile_geometry;

@@ -74,6 +74,7 @@ pub fn to_tile(
                 [rings_of(&Shape::collect(members)), window.map_or(Vec::new(), |it| rings_of(&rectangle(it)))];
             let rule = if window.is_some() { OverlayRule::Intersect } else { OverlayRule::Subject };
             members = Operation { operands, rule, fill: FillRule::EvenOdd, keeps_straight_vertices: false }
+                .trimmed()
                 .run_on_integers()?;
             members.iter_mut().for_each(|polygon| measure::orient(polygon, false));
         }

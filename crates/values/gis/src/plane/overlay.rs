@@ -1,16 +1,17 @@
 //! The intersection, union and difference of geometries of any dimensions.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use sqlstate::SqlResult;
-use types::modules::postgis::{Axes, Coord, Geometry, Kind, Shape};
+use types::modules::postgis::{Axes, Coord, Geometry, Kind, Shape, check_points};
 
 use super::distance::nearest_on_edges;
 use super::figure::{Figure, Location, Role};
 use super::noding::{Noding, Piece, Within};
 use super::polygons::{self, Operation, OverlayRule, check_finite};
 use super::segment::{Key, key};
+use super::summary::rectangle;
 
 /// The parts of a result. None lies in a part of a higher dimension.
 #[derive(Default)]
@@ -146,4 +147,36 @@ pub fn difference(a: &Geometry, b: &Geometry, is_symmetric: bool) -> SqlResult<G
         parts.add_outside(Figure::of(&second), Figure::of(&first))?;
     }
     parts.finish(a.shape().dimension().max(if is_symmetric { b.shape().dimension() } else { 0 }), &[a, b])
+}
+
+/// Halves each point, line and polygon along the longer side of its box, until no part has more than `vertices_max`.
+pub fn subdivide(geometry: &Geometry, vertices_max: usize) -> SqlResult<Vec<Geometry>> {
+    /// Where many edges meet in one position, halving does not help.
+    const HALVINGS_MAX: usize = 50;
+    let leaves = |whole: &Geometry, dimension: Option<u8>, depth: usize| -> SqlResult<Vec<(Geometry, usize)>> {
+        let kept =
+            whole.shape().leaves().filter(|leaf| !leaf.is_empty() && dimension.is_none_or(|it| it == leaf.dimension()));
+        kept.map(|leaf| Ok((whole.with(leaf.clone())?, depth))).collect()
+    };
+    let (mut pending, mut parts) = (VecDeque::from(leaves(geometry, None, 0)?), Vec::new());
+    while let Some((part, depth)) = pending.pop_front() {
+        check_points(parts.len() + pending.len())?;
+        let Some(bounds) =
+            part.bounds().filter(|_| part.shape().coords().count() > vertices_max && depth < HALVINGS_MAX)
+        else {
+            parts.push(part);
+            continue;
+        };
+        let [width, height] = [0, 1].map(|axis| bounds.max[axis] - bounds.min[axis]);
+        let (axis, mut halves) = (usize::from(height > width), [bounds.expanded([width.max(height); 2]); 2]);
+        (halves[0].max[axis], halves[1].min[axis]) = (bounds.center()[axis], bounds.center()[axis]);
+        let [lower, upper] = halves.map(|half| Geometry::new(rectangle(half), part.srid, Axes::XY));
+        // A line that runs along the cut belongs to one half only.
+        let (lower, dimension) = (lower?, part.shape().dimension());
+        let rest = if dimension == 2 { intersection(&part, &upper?)? } else { difference(&part, &lower, false)? };
+        for half in [intersection(&part, &lower)?, rest] {
+            pending.extend(leaves(&half, Some(dimension), depth + 1)?);
+        }
+    }
+    Ok(parts)
 }

@@ -62,6 +62,20 @@ impl Operation {
 
     pub fn between(a: &Shape, b: &Shape, rule: OverlayRule) -> Operation {
         Operation { operands: [a, b].map(rings_of), rule, fill: FillRule::NonZero, keeps_straight_vertices: true }
+            .trimmed()
+    }
+
+    /// Removes most vertices of an operand that cannot matter, because they are outside the box of the other.
+    pub fn trimmed(mut self) -> Operation {
+        let [subject, clip] =
+            self.operands.each_ref().map(|rings| Bounds::around(rings.iter().flatten().map(|it| it.xy())));
+        if self.rule == OverlayRule::Intersect {
+            self.operands[0].iter_mut().for_each(|ring| trim(ring, clip));
+        }
+        if matches!(self.rule, OverlayRule::Intersect | OverlayRule::Difference) {
+            self.operands[1].iter_mut().for_each(|ring| trim(ring, subject));
+        }
+        self
     }
 
     /// Valid polygons with clockwise shells.
@@ -142,6 +156,19 @@ impl Operation {
         };
         Ok(shapes.iter().filter_map(polygon).collect())
     }
+}
+
+/// Drops a vertex if it and its neighbours are beyond the same side of the window. No winding number in the window changes.
+fn trim(ring: &mut Vec<Coord>, Bounds { min, max }: Bounds<2>) {
+    let beyond = |at: &Coord| [at.x < min[0], at.y < min[1], at.x > max[0], at.y > max[1]];
+    let mut kept: Vec<Coord> = Vec::new();
+    for (at, vertex) in ring.iter().enumerate() {
+        let neighbours = kept.last().zip(ring.get(at + 1)).map(|(before, after)| [before, vertex, after].map(beyond));
+        if !neighbours.is_some_and(|three| (0..4).any(|side| three.iter().all(|it| it[side]))) {
+            kept.push(*vertex);
+        }
+    }
+    *ring = kept;
 }
 
 /// Fails for NaN, and for ordinates whose products could overflow.

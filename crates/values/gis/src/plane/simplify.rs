@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use rstar::primitives::{GeomWithData, Line};
 use rstar::{AABB, RTree};
-use types::modules::postgis::{Bounds, Coord, Shape};
+use types::modules::postgis::{Bounds, Coord, Kind, Shape};
 
 use super::figure::{Edge, Figure};
 use super::segment::{Meeting, Segment, distance, key};
@@ -61,6 +61,42 @@ pub fn simplify(shape: &Shape, tolerance: f64, keeps_collapsed: bool) -> Option<
         let has_collapsed = thinned.len() == 2 && thinned[0].xy() == thinned[1].xy() && path.len() > 2;
         if has_collapsed && !keeps_collapsed { Vec::new() } else { thinned }
     })
+}
+
+/// Removes each vertex that is within `tolerance` of the one before, but keeps the ends of a path and enough for its kind.
+pub fn without_repetitions(shape: &Shape, tolerance: f64) -> Shape {
+    if let Shape::Multi(kind, members) = shape {
+        let mut kept: Vec<Shape> = members.iter().map(|member| without_repetitions(member, tolerance)).collect();
+        if *kind == Kind::MultiPoint {
+            let figure = Figure::new(shape);
+            let (mut is_dropped, mut numbers) = (vec![false; figure.edges.len()], 0..);
+            kept.retain(|point| {
+                let Some(number) = point.coords().next().and_then(|_| numbers.next()).filter(|at| !is_dropped[*at])
+                else {
+                    return false;
+                };
+                let own = figure.index.boxes()[number];
+                figure.index.for_each_overlapping(&own.expanded([tolerance; 2]), |at| {
+                    is_dropped[at] |= figure.index.boxes()[at].distance(&own) <= tolerance
+                });
+                true
+            });
+        }
+        return Shape::Multi(*kind, kept);
+    }
+    let thinned = rewrite_paths(shape, &mut |path, needed, _| {
+        let mut kept: Vec<Coord> = Vec::new();
+        for (at, vertex) in path.iter().enumerate() {
+            let is_repeated = kept.last().is_some_and(|last| distance(*last, *vertex) <= tolerance)
+                && kept.len() + path.len() - at > needed;
+            if is_repeated && at + 1 == path.len() {
+                kept.pop();
+            }
+            kept.extend((!is_repeated || at + 1 == path.len()).then_some(*vertex));
+        }
+        kept
+    });
+    thinned.unwrap_or_else(|| shape.clone())
 }
 
 /// Simplifies without making a path meet or pass over another, or itself.

@@ -1,5 +1,6 @@
 //! What clients ask about the extension and about the modifiers of columns.
 
+use sqlstate::SqlError;
 use types::modules::postgis::modifier::Modifier;
 use types::{Datum, SqlType};
 
@@ -24,6 +25,11 @@ pub const FUNCTIONS: Table = &[
             r#"POSTGIS="{}" [EXTENSION] GEOS="{GEOS_VERSION}" PROJ="{PROJ_VERSION}" (compatible functions of Cairn)"#,
             version()
         )
+    }),
+    // The functions always are those of the binary.
+    scalar!("postgis_extensions_upgrade", |target: Option<&str>| match target.filter(|target| *target != version()) {
+        Some(other) => Err(SqlError::not_supported(format!("version {other} of postgis"))),
+        None => Ok("Upgrade completed, run SELECT postgis_full_version(); for details"),
     }),
     scalar!("postgis_geos_version", || GEOS_VERSION),
     scalar!("postgis_proj_version", || PROJ_VERSION),

@@ -9,7 +9,7 @@ use super::accessors::line;
 use super::signature::{Geom, refuse, scalar};
 use crate::linear::Surface;
 use crate::plane::polygons::check_finite;
-use crate::plane::simplify::{rewrite_paths, simplify, simplify_preserving_topology};
+use crate::plane::simplify::{rewrite_paths, simplify, simplify_preserving_topology, without_repetitions};
 use crate::plane::{Plane, measure, merge};
 use crate::projection::System;
 
@@ -111,6 +111,7 @@ pub const FUNCTIONS: Table = &[
         true => it.with(Plane.densify(it.shape(), |length| (length / longest).ceil())?),
         false => refuse(format!("ST_Segmentize: invalid max_distance {longest} (must be >= 0)")),
     }),
+    scalar!("st_removerepeatedpoints", |it: Geom, tolerance: f64| it.with(without_repetitions(it.shape(), tolerance))),
     scalar!("st_simplify", |it: Geom, tolerance: f64, keeps_collapsed: Option<bool>| {
         simplify(it.shape(), tolerance, keeps_collapsed.unwrap_or(false)).map(|shape| it.with(shape))
     }),

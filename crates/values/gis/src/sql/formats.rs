@@ -2,14 +2,14 @@
 
 use sqlstate::SqlError;
 use types::modules::postgis::{
-    Box2d, DEFAULT_DIGITS, Geography, Geometry, Kind, WGS_84, geojson, normal_srid, wkb, wkt,
+    Axes, Box2d, DEFAULT_DIGITS, Geography, Geometry, Kind, Shape, WGS_84, geojson, normal_srid, wkb, wkt,
 };
 use types::{Jsonb, RecordValue};
 
 use super::Table;
-use super::signature::{Geom, Spatial, scalar};
+use super::signature::{Geom, Spatial, refuse, scalar};
 use crate::formats::geojson::{Feature, WITH_SHORT_CRS, text as geojson_text};
-use crate::formats::{geohash, tile_geometry};
+use crate::formats::{compact, geohash, tile_geometry};
 
 /// A reader that returns NULL for another kind of shape, from text and from bytes.
 macro_rules! reader_of {
@@ -61,6 +61,27 @@ pub const FUNCTIONS: Table = &[
     }),
     scalar!("json", |it: Geom| geojson_text(&it, DEFAULT_DIGITS, WITH_SHORT_CRS)),
     scalar!("jsonb", |it: Geom| Jsonb::parse(&geojson_text(&it, DEFAULT_DIGITS, WITH_SHORT_CRS)?)),
+    scalar!("st_astwkb", |it: Geom,
+                          xy: Option<i32>,
+                          z: Option<i32>,
+                          m: Option<i32>,
+                          has_sizes: Option<bool>,
+                          has_boxes: Option<bool>| {
+        match has_sizes == Some(true) || has_boxes == Some(true) {
+            true => Err(SqlError::not_supported("TWKB with sizes or boxes")),
+            false => compact::tiny_wkb(&it, [xy, z, m].map(Option::unwrap_or_default)),
+        }
+    }),
+    scalar!("st_asencodedpolyline", |it: Geom, digits: i32| match it.shape().kind() {
+        _ if it.srid != WGS_84 => refuse("Only SRID 4326 is supported."),
+        Kind::LineString | Kind::MultiPoint => Ok(compact::polyline(it.shape().coords(), digits)),
+        other => refuse(format!("lwgeom_to_encoded_polyline: '{}' geometry type not supported", other.name())),
+    }),
+    scalar!("st_linefromencodedpolyline", |text: &str, digits: i32| Geometry::new(
+        Shape::Line(compact::read_polyline(text, digits)?),
+        WGS_84,
+        Axes::XY
+    )),
     scalar!("st_geohash", |it: Spatial, length: i32| {
         it.bounds().map(|bounds| geohash::encode(bounds, usize::try_from(length).ok().filter(|length| *length > 0)))
     }),

@@ -15,6 +15,8 @@ pub const FUNCTIONS: Table = &[
     scalar!("st_area" | "st_area2d", |it: Geom| measure::area(it.shape(), measure::signed_area)),
     scalar!("st_length" | "st_length2d", |it: Geom| Plane.total_length(it.shape(), 1)),
     scalar!("st_perimeter" | "st_perimeter2d", |it: Geom| Plane.total_length(it.shape(), 2)),
+    scalar!("st_3dlength", |it: Geom| length_in_space(&it, 1)),
+    scalar!("st_3dperimeter", |it: Geom| length_in_space(&it, 2)),
     scalar!("st_distance" | "geometry_distance_centroid", |a: Geom, b: Geom| closest("ST_Distance", &a, &b)?
         .map(|(distance, _)| distance)),
     scalar!("st_closestpoint", |a: Geom, b: Geom| {
@@ -37,6 +39,13 @@ pub const FUNCTIONS: Table = &[
     scalar!("st_linelocatepoint", |it: Geom, point: Geom| locate(&Plane, &it, &point)),
     scalar!("st_linesubstring", |it: Geom, from: f64, to: f64| substring(&Plane, &it, from, to)),
 ];
+
+fn length_in_space(geometry: &Geometry, dimension: u8) -> f64 {
+    let paths = geometry.shape().leaves().filter(|leaf| leaf.dimension() == dimension).flat_map(Shape::paths);
+    paths
+        .flat_map(|path| path.windows(2))
+        .fold(0.0, |sum, two| sum + Plane.distance(two[0], two[1]).hypot(two[1].z - two[0].z))
+}
 
 fn closest(function: &str, a: &Geometry, b: &Geometry) -> SqlResult<Option<(f64, [Coord; 2])>> {
     check_srids(function, a, b).map(|()| distance::closest(a, b))

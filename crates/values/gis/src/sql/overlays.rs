@@ -41,6 +41,18 @@ pub const FUNCTIONS: Table = &[
         _ => union(&all, None),
     }),
     scalar!("st_unaryunion", |it: Geom, grid: f64| union(&[&it], Some(grid))),
+    scalar!("st_node", |it: Geom| match it.shape().dimension() {
+        1 => it.with(Shape::Multi(
+            Kind::MultiLineString,
+            overlay::union(&[&it])?
+                .shape()
+                .leaves()
+                .filter(|line| !line.is_empty() && line.dimension() == 1)
+                .cloned()
+                .collect()
+        )),
+        _ => refuse("Noding geometries of dimension != 1 is unsupported"),
+    }),
     scalar!("st_clipbybox2d", |it: Geom, window: &Box2d| match it.bounds() {
         Some(bounds) if !window.0.contains(&bounds) => {
             overlay::intersection(&it, &Geometry::new(summary::rectangle(window.0), it.srid, Axes::XY)?)

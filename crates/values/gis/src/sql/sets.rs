@@ -1,11 +1,12 @@
 //! The functions that return rows.
 
 use functions::library::{Rows, SetFn};
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::{Geometry, Shape};
 use types::{Datum, Row, SqlType};
 
 use super::signature::{Entry, Geom, entry, refuse};
+use crate::plane::overlay;
 use crate::projection;
 
 macro_rules! set {
@@ -40,6 +41,12 @@ pub const FUNCTIONS: &[Entry<SetFn>] = &[
             .zip(leaf.paths())
             .try_for_each(|(at, ring)| emit(&[at], Shape::Polygon(vec![ring.to_vec()])))),
         _ => refuse("Input is not a polygon"),
+    }),
+    set!("st_subdivide", |it: Geom, vertices_max: i32, grid: f64| match usize::try_from(vertices_max) {
+        _ if grid > 0.0 => Err(SqlError::not_supported("an overlay with a grid size")),
+        Ok(count @ 5..) =>
+            Ok(overlay::subdivide(&it, count)?.into_iter().map(|part| vec![Datum::custom(part)]).collect()),
+        _ => refuse("lwgeom_subdivide_prec: cannot subdivide to fewer than 5 vertices per output"),
     }),
     set!("_postgis_reference_systems", || Ok(projection::built_in()
         .map(|(srid, authority, it)| vec![
