@@ -24,7 +24,7 @@ setup: ## install what is missing
 build: ## the release binary, ~/.cache/cairn/target/release/cairn
 	@$(RELEASE) --bin cairn
 
-package: ## a stripped archive and a .deb, in ~/.cache/cairn/target/package; profile-guided unless PGO=off
+package: ## an archive, a .deb and an OCI image, in ~/.cache/cairn/target/package; profile-guided unless PGO=off
 	@$(if $(filter off,$(PGO)),scripts/cargo build --profile dist --bin cairn,scripts/pgo)
 	@CAIRN="$(CARGO_TARGET_DIR)/dist/cairn" scripts/package
 
