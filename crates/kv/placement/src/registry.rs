@@ -223,6 +223,15 @@ impl Registry {
         modes
     }
 
+    /// True for a member that an operator has decommissioned, or whose address another member has taken.
+    pub fn is_leaving(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|member| member.has_lost_address || member.mode == NodeMode::Decommissioning)
+    }
+
+    pub fn expiry(&self) -> Duration {
+        self.expiry
+    }
+
     /// A drain applies to the node's current incarnation. Returns whether it is a change, or `None` for an unknown
     /// node.
     pub fn set_mode(&mut self, node: NodeId, mode: NodeMode) -> Option<bool> {
@@ -432,12 +441,12 @@ impl Registry {
     }
 
     /// Table locks rely on a node that is not `live` having no lease. So a new leader reports every node as live for
-    /// one expiry period, even one that was decommissioned long ago.
+    /// one expiry period, even one that was decommissioned long ago. The silence of a node that was dead before tells it apart.
     pub fn list(&self, now: Mono) -> Vec<NodeInfo> {
         let seen_now = |member: &Member| {
             let live = now.since(member.heard) < self.expiry;
-            // The persisted silence may be stale, so it counts only after the node has had one expiry period to report.
-            let silence = if live { now.since(member.heard) } else { member.silence(now) };
+            let was_replaced = member.recorded_silence_ms == REPLACED;
+            let silence = member.silence(now).max(if was_replaced { self.expiry } else { Duration::ZERO });
             NodeInfo { silent_ms: millis(silence), live, ..member.info.clone() }
         };
         self.nodes.values().map(seen_now).collect()
@@ -526,7 +535,7 @@ mod tests {
         let mut registry = Registry::load(None, EXPIRY, at(0)).unwrap();
         registry.join(NodeId(1), &request(1), at(0));
         registry = next_leader(registry, at(102));
-        assert_eq!(seen(&registry, at(1)), (true, 1), "it may still have a lease");
+        assert_eq!(seen(&registry, at(1)), (true, 101), "it may still have a lease");
         assert_eq!(seen(&registry, at(5)), (false, 105));
         registry = next_leader(next_leader(registry, at(1)), at(100));
         assert_eq!(seen(&registry, at(100)), (false, 300));

@@ -158,7 +158,8 @@ pub struct Situation<'a> {
 impl Situation<'_> {
     /// True if the node's replicas must move, because it is dead or decommissioning.
     fn must_drain(&self, node: &NodeInfo) -> bool {
-        Duration::from_millis(node.silent_ms) >= self.repair_after
+        // A silence from before this leader may be stale, so it counts only once the node has had time to report.
+        !node.live && Duration::from_millis(node.silent_ms) >= self.repair_after
             || self.modes.get(&node.node) == Some(&NodeMode::Decommissioning)
     }
 }

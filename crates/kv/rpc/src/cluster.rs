@@ -292,7 +292,27 @@ pub struct NodeInfo {
     pub http_address: String,
     /// Milliseconds since its last heartbeat, as the system range's leader counts; 0 when not known.
     pub silent_ms: u64,
+    /// It may have a lease. Under a new leader of the system range, that is true of every node for one expiry period.
     pub live: bool,
+}
+
+impl NodeInfo {
+    /// The `silent_ms` of a node that has left the cluster, and is listed only because it counts as `live`.
+    pub const GONE: u64 = i64::MAX as u64;
+
+    /// Whether it has sent a heartbeat within `expiry`, to this leader or an earlier one.
+    pub fn responds(&self, expiry: Duration) -> bool {
+        self.live && u128::from(self.silent_ms) < expiry.as_millis()
+    }
+}
+
+impl ClusterState {
+    /// The state for people and for alerts, in which only the nodes that respond are `live`.
+    pub fn as_observed(mut self, expiry: Duration) -> ClusterState {
+        self.nodes.retain(|info| info.silent_ms != NodeInfo::GONE);
+        self.nodes.iter_mut().for_each(|info| info.live = info.responds(expiry));
+        self
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -29,6 +29,8 @@ pub struct StatusInput<'a> {
     /// Nodes whose disks are nearly full, and the bytes that are free there.
     pub low_disks: &'a [(NodeId, u64)],
     pub slow_nodes: &'a [SlowNode],
+    /// The nodes that use all their cores.
+    pub saturated: &'a [NodeId],
     /// Sentences that name the holders of old row versions.
     pub history: Option<String>,
     /// What the health checks have found, ordered by check.
@@ -128,6 +130,10 @@ impl StatusInput<'_> {
             Some(format!(" {} is {}{stuck}.", info.node, self.mode(info)?))
         };
         let mut modes: String = self.cluster_state.nodes.iter().filter_map(note).collect();
+        if !self.saturated.is_empty() {
+            let nodes = self.saturated.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            modes.push_str(&format!(" All cores of {nodes} are busy, so statements wait."));
+        }
         if self.is_recovered && self.cluster_state.ranges.iter().any(has_no_redundancy) {
             modes.push_str(" Some ranges have had fewer than three voters since the recovery.");
         }
@@ -297,6 +303,7 @@ mod tests {
             must_survive_region: false,
             low_disks: &low_disks,
             slow_nodes: &[],
+            saturated: &[],
             problems: crate::checks::machines::full_disks(&low_disks).as_slice(),
             history: None,
             is_recovered: false,
@@ -325,6 +332,7 @@ mod tests {
             must_survive_region: false,
             low_disks: &[(NodeId(2), 100 << 20)],
             slow_nodes: &[],
+            saturated: &[],
             problems: &[],
             history: None,
             is_recovered: false,
@@ -348,6 +356,17 @@ mod tests {
         let leaving =
             StatusInput { cluster_state: &four, modes: &modes, history: None, not_ready: None, ..input }.summary();
         assert!(leaving.ends_with("n3 is leaving. n4 is decommissioned."), "{leaving}");
+
+        let busy = StatusInput {
+            cluster_state: &four,
+            low_disks: &[],
+            saturated: &[NodeId(2)],
+            history: None,
+            not_ready: None,
+            ..input
+        }
+        .summary();
+        assert!(busy.starts_with("Working.") && busy.contains("All cores of n2 are busy"), "{busy}");
 
         let alone = self::cluster_state(&[true], &[1]);
         let recovered = StatusInput { cluster_state: &alone, low_disks: &[], is_recovered: true, ..input }.summary();

@@ -28,6 +28,15 @@ fn every_check_has_an_alert() {
     }
 }
 
+#[test]
+fn every_alert_links_to_its_section() {
+    let page = include_str!("../../../../docs/operations/on-call.md").to_lowercase();
+    for alert in ALERTS.split("- alert: ").skip(1) {
+        let anchor = alert.lines().find_map(|line| line.trim().strip_prefix("runbook: docs/operations/on-call.md#"));
+        assert!(anchor.is_some_and(|anchor| page.contains(&format!("\n## {}\n", anchor.replace('-', " ")))), "{alert}");
+    }
+}
+
 async fn metric(node: &Node, series: &str) -> u64 {
     node.metrics().await.lines().find_map(|line| line.strip_prefix(series)).unwrap().trim().parse().unwrap()
 }
@@ -183,4 +192,39 @@ async fn the_disk_and_the_clock_of_another_node() {
     for index in [0, 2] {
         is_reported(cluster.node(index), Check::Clock, "The clock of n3 is 20 s ahead.").await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_node_stays_dead_under_a_new_leader_of_the_system_range() {
+    let mut cluster = start(5).await;
+    cluster.until_replicated().await;
+    let leads = |node: &Node| node.placement().cluster_state().is_some();
+    let first = (0..5).find(|at| leads(cluster.node(*at))).unwrap();
+    let system = cluster
+        .node(first)
+        .cluster_state()
+        .ranges
+        .into_iter()
+        .find(|range| range.descriptor.id == keyspace::SYSTEM_RANGE)
+        .unwrap();
+    let is_voter = |at: &usize| system.descriptor.replicas.iter().any(|replica| replica.node == cluster.node(*at).id());
+    let [next, dead] = (0..5).filter(|at| *at != first).filter(is_voter).take(2).collect::<Vec<_>>()[..] else {
+        panic!("{system:?}")
+    };
+    let dead_id = cluster.node(dead).id();
+    cluster.stop(dead).await;
+    sleep(Duration::from_secs(30)).await;
+
+    let client = connect(cluster.node(next)).await;
+    execute(&client, &[&format!("CALL cairn.move_leader(1, {})", cluster.node(next).id().0)]).await;
+    let mut scrapes = 0;
+    for _ in 0..20 {
+        if leads(cluster.node(next)) {
+            assert_eq!(metric(cluster.node(next), "cairn_cluster_nodes{state=\"dead\"}").await, 1);
+            assert!(metric(cluster.node(next), "cairn_cluster_ranges_under_replicated").await > 0);
+            scrapes += 1;
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+    assert!(scrapes > 0, "{dead_id} is dead, and the leader has not moved");
 }

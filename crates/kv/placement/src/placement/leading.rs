@@ -423,15 +423,18 @@ impl Leading {
         Ok((entry.descriptor.clone(), entry.leader.map(|(_, node)| node)))
     }
 
-    /// Omits decommissioned nodes that are silent and have no replicas.
+    /// Omits decommissioned nodes that are silent and have no replicas, as soon as they can have no lease.
     pub fn cluster_state(&self, now: Mono) -> ClusterState {
         let state = self.state.lock();
-        let modes = state.registry.effective_modes(now);
         let mut nodes = state.registry.list(now);
         let holds_something =
             |node| state.directory.entries().any(|entry| entry.descriptor.replicas.iter().any(|r| r.node == node));
-        nodes.retain(|info| {
-            info.live || modes.get(&info.node) != Some(&NodeMode::Decommissioning) || holds_something(info.node)
+        nodes.retain_mut(|info| {
+            let is_gone = !info.responds(state.registry.expiry())
+                && state.registry.is_leaving(info.node)
+                && !holds_something(info.node);
+            info.silent_ms = if is_gone { NodeInfo::GONE } else { info.silent_ms };
+            info.live || !is_gone
         });
         ClusterState { nodes, ranges: state.directory.cluster_state() }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use background::health::{Check, Problem, brief};
 use keyspace::NodeId;
+use monitor::proto::{Gauge, ResourceSample};
 use rpc::disks::SlowNode;
 
 use crate::timeline::Probe;
@@ -75,4 +76,39 @@ pub fn wrong_oracle(offset_ms: i64, probes: &BTreeMap<NodeId, Probe>) -> Option<
     let distance = brief(Duration::from_millis(offset.unsigned_abs()));
     let text = format!("Timestamps are {distance} {} the clocks.", if offset > 0 { "ahead of" } else { "behind" });
     Some(Problem { check: Check::Clock, subject: String::new(), text })
+}
+
+/// How long a node must use how much of its cores to be saturated.
+pub const SATURATION_MS: u64 = 60_000;
+const SATURATED_SHARE: f64 = 0.85;
+
+/// `samples` are those of about the last [`SATURATION_MS`].
+pub fn is_saturated(samples: &[ResourceSample]) -> bool {
+    let (mut measured_ms, mut busy_ms) = (0.0, 0.0);
+    for sample in samples {
+        if let Some(share) = sample.values.get(Gauge::Cpu as usize).filter(|share| share.is_finite()) {
+            let length_ms = sample.end_ms.saturating_sub(sample.start_ms) as f64;
+            (measured_ms, busy_ms) = (measured_ms + length_ms, busy_ms + length_ms * f64::from(*share));
+        }
+    }
+    measured_ms >= SATURATION_MS as f64 && busy_ms >= measured_ms * SATURATED_SHARE
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_saturated_after_a_busy_minute() {
+        let samples = |shares: &[f32]| -> Vec<ResourceSample> {
+            let sample = |(at, share): (u64, &f32)| ResourceSample {
+                start_ms: at * 20_000,
+                end_ms: (at + 1) * 20_000,
+                values: vec![*share],
+            };
+            (0..).zip(shares).map(sample).collect()
+        };
+        assert!(is_saturated(&samples(&[1.0, 0.8, 0.9])));
+        assert!(!is_saturated(&samples(&[1.0, 0.4, 1.0])) && !is_saturated(&samples(&[1.0, 1.0, f32::NAN])));
+    }
 }

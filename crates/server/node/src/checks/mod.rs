@@ -14,7 +14,7 @@ use std::time::Duration;
 use background::health::{BackgroundHealth, Check, Problem, background_health};
 use env::sync::Mutex;
 use futures::future::join;
-use keyspace::Timestamp;
+use keyspace::{NodeId, Timestamp};
 use monitor::proto::EventKind;
 use placement::Peers;
 use rpc::retention::Retention;
@@ -59,6 +59,7 @@ impl Checks {
         let (mut before, mut version) = (Conditions::new(), contact.version());
         loop {
             env.sleep(INTERVAL).await;
+            self.timeline.collect_resources().await;
             if !self.refresh(INTERVAL / 2).await && !contact.is_overdue(env) {
                 self.findings.lock().failed_rounds += 1;
             }
@@ -132,8 +133,20 @@ impl Checks {
         problems
     }
 
+    /// The live nodes that have used all their cores for a minute. That is no failure, so it is not among the problems.
+    pub fn saturated_nodes(&self) -> Vec<NodeId> {
+        let recent = self.timeline.resources(
+            self.history.env.wall_ms().saturating_sub(machines::SATURATION_MS + 2 * INTERVAL.as_millis() as u64),
+        );
+        self.timeline
+            .live_nodes()
+            .into_iter()
+            .filter(|node| recent.get(node).is_some_and(|it| machines::is_saturated(it)))
+            .collect()
+    }
+
     fn conditions(&self) -> Conditions {
-        let dead = self.peers.list().into_iter().filter(|info| !info.live);
+        let dead = self.peers.list().into_iter().filter(|info| !info.responds(self.history.env.knobs().node_expiry));
         let dead = dead.map(|info| (info.node.to_string(), format!("Node {} does not respond.", info.node)));
         let problems = self.problems().into_iter();
         problems.map(|it| (format!("{} {}", it.check.name(), it.subject), it.text)).chain(dead).collect()

@@ -60,7 +60,9 @@ impl Node {
         out.gauge("lock_memory_bytes", "Memory that row locks and foreign key actions hold", pinned);
         self.expose_replicas(&mut out);
         self.expose_health(&mut out);
-        if let Some(cluster_state) = self.0.placement.cluster_state() {
+        if let Some(cluster_state) =
+            self.0.placement.cluster_state().map(|it| it.as_observed(self.0.env.knobs().node_expiry))
+        {
             expose_cluster(&cluster_state, !self.0.store.lost_nodes().is_empty(), &mut out);
             let help = "The largest difference between a node's wall clock and the cluster's time";
             out.gauge("cluster_clock_offset_seconds", help, self.0.placement.clock_offset().as_secs_f64());

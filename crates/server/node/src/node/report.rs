@@ -101,7 +101,7 @@ impl Node {
 
     /// The best known state, in which only nodes that respond now are live.
     async fn checked_cluster_state(&self) -> ClusterState {
-        let mut cluster_state = self.best_cluster_state().await;
+        let mut cluster_state = self.best_cluster_state().await.as_observed(self.0.env.knobs().node_expiry);
         let responses = join_all(cluster_state.nodes.iter().map(|info| self.0.quorums.greet(info.node))).await;
         for (info, response) in cluster_state.nodes.iter_mut().zip(responses) {
             // The view of a leader that has fallen silent is stale.
@@ -147,6 +147,7 @@ impl Node {
             must_survive_region: self.0.sql.survives_region(),
             low_disks: &self.0.contact.low_disks(),
             slow_nodes: &self.0.contact.slow_nodes(self.0.env.now()),
+            saturated: &self.0.checks.saturated_nodes(),
             history,
             problems: &self.0.checks.problems(),
             is_recovered: !self.0.store.lost_nodes().is_empty(),
