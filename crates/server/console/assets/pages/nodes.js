@@ -8,7 +8,7 @@
 import { read } from "../api.js";
 import { chart, firstColumn, latest, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
-import { NONE, bytes, count, duration, percent, plural } from "../format.js";
+import { NONE, bytes, count, duration, percent, plural, time } from "../format.js";
 import { consoleUrl } from "../health.js";
 import { readLoad, shareColumn } from "../load.js";
 import { href } from "../route.js";
@@ -143,7 +143,7 @@ function details(context, node, recent, history) {
     machine
       ? facts([
           ["Build", machine.build],
-          ["Uptime", duration(current?.uptime_ms)],
+          current ? ["Uptime", duration(current.uptime_ms)] : ["Last seen", time(machine.seen_ms)],
           ["Cores", machine.cores],
           ["Memory", bytes(machine.memory_bytes)],
           ["Disk", machine.disk_bytes > 0 ? bytes(machine.disk_bytes) : NONE],

@@ -96,9 +96,13 @@ impl Collector {
         Some(round_trip)
     }
 
-    /// Fetches the new samples of the live nodes, and returns those of all nodes that end after `after_ms`.
-    pub async fn resources(&self, after_ms: u64) -> BTreeMap<NodeId, Vec<ResourceSample>> {
+    /// Fetches the new samples of the live nodes. Every node does that at intervals, so that the samples outlive their node.
+    pub async fn collect_resources(&self) {
         join_all(self.live_nodes().into_iter().map(|node| self.fetch_resources(node))).await;
+    }
+
+    /// The collected samples of all nodes that end after `after_ms`.
+    pub fn resources(&self, after_ms: u64) -> BTreeMap<NodeId, Vec<ResourceSample>> {
         self.resources.lock().iter().map(|(node, history)| (*node, history.after(after_ms).to_vec())).collect()
     }
 

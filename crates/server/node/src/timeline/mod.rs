@@ -6,7 +6,7 @@
 //!   as they occur: events ────────────┘               └─► Collector of the node that serves a page
 //! ```
 //!
-//! A node records only itself. The node that serves a console keeps the samples that it fetches, so the history of a node stays
+//! A node records only itself. Every node fetches and keeps the resources of the others, so the history of a node stays
 //! in the charts after the node has died. Nothing here needs a quorum.
 //!
 //! Replicated time series would fail when the cluster does, and would keep its ranges awake. A node's history is lost

@@ -37,8 +37,8 @@ pub async fn throughput(node: &Node, seconds: u64) -> Value {
 /// The nodes that have ever responded, or the `wanted` one.
 pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
     let (timeline, columns) = (node.timeline(), node.traffic().columns(seconds));
-    let (resources, ()) =
-        tokio::join!(timeline.resources(columns.start_ms), timeline.probe(node.env().knobs().rpc_timeout));
+    tokio::join!(timeline.collect_resources(), timeline.probe(node.env().knobs().rpc_timeout));
+    let resources = timeline.resources(columns.start_ms);
     let probes = timeline.probes().into_iter().filter(|(id, _)| wanted.is_none_or(|wanted| wanted == id.0));
     let rows = probes.map(|(id, probe)| {
         let (vitals, samples) = (probe.vitals, resources.get(&id).map_or(&[][..], Vec::as_slice));
@@ -53,6 +53,7 @@ pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
             "node": id.0,
             "build": vitals.build,
             "uptime_ms": vitals.wall_ms.saturating_sub(vitals.started_ms),
+            "seen_ms": vitals.wall_ms,
             "cores": vitals.cores,
             "memory_bytes": vitals.memory_bytes,
             "sql_memory_bytes": vitals.sql_memory_bytes,
