@@ -5,6 +5,7 @@ import globals from "globals";
 const MARKUP = ["innerHTML", "outerHTML", "insertAdjacentHTML", "setHTMLUnsafe", "createContextualFragment", "write"];
 
 export default [
+  { ignores: ["assets/vendor"] },
   js.configs.recommended,
   {
     languageOptions: { globals: globals.browser },
