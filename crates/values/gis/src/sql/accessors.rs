@@ -4,8 +4,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::{Coord, Geometry, Kind, Shape};
 use types::{Datum, RowType, SqlType};
 
-use super::Table;
-use super::signature::{Geom, Spatial, refuse, scalar};
+use super::signature::{Geom, Spatial, Table, refuse, scalar};
 use crate::plane::{measure, summary, validity};
 
 pub const FUNCTIONS: Table = &[

@@ -4,8 +4,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::modules::geometry::{Point, Rectangle};
 use types::modules::postgis::{Axes, Bounds, Box2d, Box3d, Coord, Geography, Geometry, Shape};
 
-use super::Table;
-use super::signature::{Geom, check_srids, refuse, scalar};
+use super::signature::{Geom, Table, check_srids, refuse, scalar};
 use crate::formats::tile_geometry::tile_bounds;
 use crate::plane::summary::{envelope, rectangle};
 
@@ -51,7 +50,9 @@ pub const FUNCTIONS: Table = &[
     scalar!("geography_overlaps", |a: &Geography, b: &Geography| {
         a.bounds().zip(b.bounds()).is_some_and(|(a, b)| a.rounded().overlaps(&b.rounded()))
     }),
-    scalar!("geometry_overlaps", |a: Geom, b: Geom| compare(&a, &b, Bounds::overlaps)),
+    scalar!("geometry_overlaps", |a: Geom, b: Geom| {
+        a.bounds().zip(b.bounds()).is_some_and(|(a, b)| a.overlaps(&b) || a.rounded().overlaps(&b.rounded()))
+    }),
     scalar!("geometry_contains", |a: Geom, b: Geom| contains(&a, &b)),
     scalar!("geometry_within", |a: Geom, b: Geom| contains(&b, &a)),
     scalar!("geometry_same", |a: Geom, b: Geom| a.bounds().map(Bounds::rounded) == b.bounds().map(Bounds::rounded)),

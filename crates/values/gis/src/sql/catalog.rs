@@ -1,11 +1,10 @@
 //! What clients ask about the extension and about the modifiers of columns.
 
 use sqlstate::SqlError;
-use types::modules::postgis::modifier::Modifier;
+use types::modules::postgis::Modifier;
 use types::{Datum, SqlType};
 
-use super::Table;
-use super::signature::scalar;
+use super::signature::{Table, scalar};
 use crate::projection;
 
 /// The versions of the libraries in the PostGIS with which the results are compared. Clients choose functions by them.

@@ -4,9 +4,8 @@ use sqlstate::SqlResult;
 use types::modules::geometry::{Path, Point, Polygon};
 use types::modules::postgis::{Axes, Coord, Geometry, Kind, Shape, check_points};
 
-use super::Table;
 use super::accessors::line;
-use super::signature::{Geom, check_srids, refuse, scalar};
+use super::signature::{Geom, Table, check_srids, refuse, scalar};
 
 pub const FUNCTIONS: Table = &[
     scalar!("st_makepoint", |x: f64, y: f64, z: Option<f64>, m: Option<f64>| point(x, y, z, m, None)),

@@ -4,9 +4,8 @@ use sqlstate::SqlResult;
 use types::modules::postgis::{Axes, Coord, Geometry, Kind, Shape};
 use types::{Datum, SqlType};
 
-use super::Table;
 use super::accessors::line;
-use super::signature::{Geom, refuse, scalar};
+use super::signature::{Geom, Table, refuse, scalar};
 use crate::linear::Surface;
 use crate::plane::polygons::check_finite;
 use crate::plane::simplify::{rewrite_paths, simplify, simplify_preserving_topology, without_repetitions};

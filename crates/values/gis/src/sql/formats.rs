@@ -6,8 +6,7 @@ use types::modules::postgis::{
 };
 use types::{Jsonb, RecordValue};
 
-use super::Table;
-use super::signature::{Geom, Spatial, refuse, scalar};
+use super::signature::{Geom, Spatial, Table, refuse, scalar};
 use crate::formats::geojson::{Feature, WITH_SHORT_CRS, text as geojson_text};
 use crate::formats::{compact, geohash, tile_geometry};
 

@@ -6,9 +6,8 @@ use sqlstate::SqlResult;
 use types::modules::postgis::{Axes, Coord, Geography, Geometry, Kind, Shape, Spheroid};
 use types::{Datum, EvalContext, SqlType};
 
-use super::Table;
 use super::measures::{interpolate, locate, substring, two_points};
-use super::signature::{Geom, check_srids, refuse, scalar};
+use super::signature::{Geom, Table, check_srids, refuse, scalar};
 use crate::globe::{self, Earth};
 use crate::linear::Surface;
 use crate::plane::buffer::{Style, buffer};

@@ -5,9 +5,8 @@ use std::f64::consts::TAU;
 use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::{Axes, Coord, Geometry, Shape};
 
-use super::Table;
 use super::accessors::line;
-use super::signature::{Geom, check_srids, refuse, scalar};
+use super::signature::{Geom, Table, check_srids, refuse, scalar};
 use crate::linear::Surface;
 use crate::plane::{Plane, distance, measure};
 

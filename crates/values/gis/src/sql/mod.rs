@@ -14,9 +14,8 @@ mod predicates;
 mod sets;
 mod signature;
 
-use functions::ScalarFn;
 use functions::library::Library;
-use signature::Entry;
+use signature::Table;
 
 pub static LIBRARY: Library = Library {
     extension: "postgis",
@@ -24,8 +23,6 @@ pub static LIBRARY: Library = Library {
     set: |function| sets::FUNCTIONS.iter().find_map(|entry| entry.code_of(function)),
     aggregate: aggregates::state_of,
 };
-
-type Table = &'static [Entry<ScalarFn>];
 
 const SCALARS: [Table; 10] = [
     accessors::FUNCTIONS,

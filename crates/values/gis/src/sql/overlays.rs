@@ -3,8 +3,7 @@
 use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::{Axes, Box2d, Coord, Geometry, Kind, Shape};
 
-use super::Table;
-use super::signature::{Geom, refuse, scalar};
+use super::signature::{Geom, Table, refuse, scalar};
 use crate::plane::buffer::{Style, buffer};
 use crate::plane::polygons::check_finite;
 use crate::plane::repair::{Method, repair};

@@ -7,8 +7,7 @@ use sqlstate::SqlResult;
 use types::modules::postgis::Geometry;
 use types::{Datum, SqlType};
 
-use super::Table;
-use super::signature::{Entry, Geom, check_srids, refuse, scalar};
+use super::signature::{Entry, Geom, Table, check_srids, refuse, scalar};
 use crate::plane::distance;
 use crate::plane::relate::{self, Containment, Matrix};
 

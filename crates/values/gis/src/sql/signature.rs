@@ -9,12 +9,14 @@
 
 use std::borrow::Cow;
 
-use functions::{FunctionEntry, FunctionKind};
+use functions::{FunctionEntry, FunctionKind, ScalarFn};
 use sqlstate::{SqlError, SqlResult};
 use types::convert::FromDatum;
 use types::modules::geometry::{Path, Point, Polygon};
 use types::modules::postgis::{Box2d, Box3d, Geography, Geometry, Spheroid};
 use types::{ArrayValue, Datum, Jsonb, Oid, RecordValue, SqlType};
+
+pub type Table = &'static [Entry<ScalarFn>];
 
 pub struct Entry<Code> {
     pub names: &'static [&'static str],

@@ -12,6 +12,7 @@ mod format;
 pub(crate) mod modifier;
 mod range;
 mod record;
+pub(crate) mod spatial;
 mod table;
 mod user;
 

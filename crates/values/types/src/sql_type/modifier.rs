@@ -1,6 +1,6 @@
 //! Type modifiers: the numbers in `numeric(10,2)`, packed as PostgreSQL packs them.
 
-use crate::modules::postgis::modifier::{self as postgis, Modifier};
+use super::spatial::{self, Modifier};
 use crate::{Oid, SqlType};
 use sqlstate::{SqlError, SqlResult};
 
@@ -147,7 +147,7 @@ pub fn typmod_out(oid: Oid, typmod: i32) -> String {
         SqlType::TIME | SqlType::TIMESTAMP => format!("({typmod}) without time zone"),
         SqlType::TIMETZ | SqlType::TIMESTAMPTZ => format!("({typmod}) with time zone"),
         SqlType::INTERVAL => interval_out(typmod),
-        SqlType::GEOMETRY | SqlType::GEOGRAPHY => postgis::text(typmod),
+        SqlType::GEOMETRY | SqlType::GEOGRAPHY => spatial::text(typmod),
         ty if ty.entry().is_some_and(|entry| entry.is_array()) => {
             typmod_out(ty.entry().map_or(oid, |e| e.element), typmod)
         }

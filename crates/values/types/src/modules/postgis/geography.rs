@@ -1,14 +1,10 @@
 //! The type `geography`: a shape on the globe, in degrees of longitude and latitude. Its edges are arcs of great circles.
 
-use sqlstate::{SqlError, SqlResult};
+use sqlstate::SqlResult;
 
-use super::{Bounds, Geometry, modifier, sphere};
+use super::{Bounds, Geometry, WGS_84, modifier, sphere};
+use crate::sql_type::spatial::check_geographic_srid;
 use crate::{CustomValue, Datum, EvalContext, SqlType};
-
-pub const WGS_84: i32 = 4326;
-
-/// The ranges of the SRIDs whose coordinates are longitudes and latitudes, one in each line.
-const GEOGRAPHIC_SRIDS: &str = include_str!("../../../data/geographic_srids.tsv");
 
 /// The metres in one unit of [`Geography::bounds`]. It is below the radius of curvature of every model of the Earth at every
 /// latitude, so the straight distance between two boxes never exceeds the distance between their shapes.
@@ -27,22 +23,11 @@ pub struct Geography {
     margin: f64,
 }
 
-pub(super) fn check_srid(srid: i32) -> SqlResult<()> {
-    let has_srid = |line: &str| {
-        let mut ends = line.split('\t').filter_map(|number| number.parse::<i32>().ok());
-        ends.next().zip(ends.next()).is_some_and(|(first, last)| (first..=last).contains(&srid))
-    };
-    if srid == WGS_84 || GEOGRAPHIC_SRIDS.lines().any(has_srid) {
-        return Ok(());
-    }
-    Err(SqlError::invalid_parameter("Only lon/lat coordinate systems are supported in geography."))
-}
-
 impl Geography {
     /// Gives a geometry without a reference system WGS 84, and wraps coordinates that are out of range, with a notice.
     pub fn of(mut geometry: Geometry, ctx: &EvalContext<'_>) -> SqlResult<Geography> {
         geometry.srid = if geometry.srid == 0 { WGS_84 } else { geometry.srid };
-        check_srid(geometry.srid)?;
+        check_geographic_srid(geometry.srid)?;
         let world = Bounds { min: [-180.0, -90.0], max: [180.0, 90.0] };
         let Some(bounds) = geometry.bounds().filter(|bounds| !world.contains(bounds)) else {
             return Ok(Geography::unchecked(geometry));

@@ -5,13 +5,12 @@ use std::sync::OnceLock;
 
 use sqlstate::{SqlError, SqlResult};
 
-use super::{Axes, Bounds, Coord, Shape, geojson, modifier, wkb, wkt};
+use super::{Axes, Bounds, Coord, Shape, geojson, modifier, normal_srid, wkb, wkt};
 use crate::{CustomValue, Datum, EvalContext, SqlType};
 
 /// The most positions of one value. Each ring and each member counts as one more.
 pub const POINTS_MAX: usize = 4_000_000;
 const DEPTH_MAX: usize = 200;
-const SRID_MAX: i32 = 999_999;
 
 #[derive(Debug)]
 pub struct Geometry {
@@ -40,11 +39,6 @@ pub(super) fn check_depth(depth: usize) -> SqlResult<()> {
         return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
     }
     Ok(())
-}
-
-/// Brings any number into the range of SRIDs, as PostGIS does.
-pub fn normal_srid(srid: i32) -> i32 {
-    if srid > SRID_MAX { 999_000 + srid % 999 } else { srid.max(0) }
 }
 
 fn size_of_shape(shape: &Shape, depth: usize) -> SqlResult<usize> {

@@ -8,7 +8,7 @@ mod boxes;
 mod geography;
 pub mod geojson;
 mod geometry;
-pub mod modifier;
+mod modifier;
 mod number;
 mod shape;
 pub mod sphere;
@@ -19,10 +19,12 @@ pub mod wkt;
 
 pub use bounds::Bounds;
 pub use boxes::{Box2d, Box3d, Spheroid};
-pub use geography::{Geography, WGS_84};
-pub use geometry::{Geometry, POINTS_MAX, check_points, normal_srid};
+pub use geography::Geography;
+pub use geometry::{Geometry, POINTS_MAX, check_points};
 pub use number::{DEFAULT_DIGITS, write_number};
-pub use shape::{Axes, Coord, Kind, Shape};
+pub use shape::{Coord, Shape};
+
+pub use crate::sql_type::spatial::{Axes, Kind, Modifier, WGS_84, normal_srid};
 
 use super::CustomType;
 use crate::{Datum, SqlType};

@@ -1,63 +1,8 @@
-//! The modifier in `geometry(PointZ, 4326)`, packed as PostGIS packs it, because clients unpack it.
+//! Makes a value fit a type such as `geometry(PointZ, 4326)`.
 
 use sqlstate::{SqlError, SqlResult};
 
-use super::{Axes, Geometry, Kind, Shape, WGS_84, geography, normal_srid};
-use crate::convert::FromDatum;
-use crate::{Datum, EvalContext, SqlType};
-
-#[derive(Clone, Copy, Debug)]
-pub struct Modifier {
-    /// `None` allows any.
-    pub kind: Option<Kind>,
-    pub axes: Axes,
-    /// 0 allows any.
-    pub srid: i32,
-}
-
-impl Modifier {
-    /// `None` if the type has no modifier.
-    pub fn of(typmod: i32) -> Option<Modifier> {
-        let kind = Kind::ALL.into_iter().find(|kind| *kind as i32 == (typmod >> 2) & 0x3f);
-        (typmod >= 0).then_some(Modifier {
-            kind,
-            axes: Axes { z: typmod & 2 != 0, m: typmod & 1 != 0 },
-            srid: typmod >> 8,
-        })
-    }
-
-    /// The modifier of `geometry(words)` or `geography(words)`.
-    pub fn pack(ty: SqlType, words: &[&str]) -> SqlResult<i32> {
-        let name = words.first().map_or("", |name| name.trim());
-        let any = name.split_at_checked("geometry".len()).filter(|(head, _)| head.eq_ignore_ascii_case("geometry"));
-        let (kind, axes) = match (Kind::of_name(name)?, any.and_then(|(_, suffix)| Axes::of_suffix(suffix))) {
-            (Some((kind, axes)), _) => (kind as i32, axes),
-            (None, Some(axes)) => (0, axes),
-            (None, None) => return Err(SqlError::invalid_parameter(format!("Invalid geometry type modifier: {name}"))),
-        };
-        let written = Datum::parse(words.get(1).unwrap_or(&"0"), SqlType::INT4, &EvalContext::detached())?;
-        let mut srid = normal_srid(i32::from_datum(&written)?);
-        if ty == SqlType::GEOGRAPHY {
-            srid = if srid == 0 { WGS_84 } else { srid };
-            geography::check_srid(srid)?;
-        }
-        Ok((srid << 8) | (kind << 2) | (i32::from(axes.z) << 1) | i32::from(axes.m))
-    }
-
-    /// Such as `PointZ`.
-    pub fn type_name(self) -> String {
-        [self.kind.map_or("Geometry", Kind::name), self.axes.suffix()].concat()
-    }
-}
-
-/// As it follows the name of the type.
-pub(crate) fn text(typmod: i32) -> String {
-    match Modifier::of(typmod).filter(|_| typmod != 0) {
-        None => String::new(),
-        Some(modifier @ Modifier { srid: 0, .. }) => format!("({})", modifier.type_name()),
-        Some(modifier) => format!("({},{})", modifier.type_name(), modifier.srid),
-    }
-}
+use super::{Geometry, Kind, Modifier, Shape};
 
 /// Checks a value against a modifier. A missing SRID is filled in, and a simple shape becomes a multi-shape if the modifier
 /// needs one. Returns `None` if the value is unchanged.

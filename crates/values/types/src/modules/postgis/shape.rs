@@ -1,6 +1,6 @@
 //! The seven simple shapes.
 
-use sqlstate::{SqlError, SqlResult};
+use super::{Axes, Kind};
 
 /// A position. The ordinates that its geometry lacks are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -9,25 +9,6 @@ pub struct Coord {
     pub y: f64,
     pub z: f64,
     pub m: f64,
-}
-
-/// The axes that a geometry has besides X and Y.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Axes {
-    pub z: bool,
-    pub m: bool,
-}
-
-/// The discriminants are the type codes of WKB.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Point = 1,
-    LineString,
-    Polygon,
-    MultiPoint,
-    MultiLineString,
-    MultiPolygon,
-    GeometryCollection,
 }
 
 /// A line may have any number of points, and a ring need not be closed: PostGIS accepts such values in some formats.
@@ -39,18 +20,6 @@ pub enum Shape {
     Polygon(Vec<Vec<Coord>>),
     Multi(Kind, Vec<Shape>),
 }
-
-/// The shapes of PostGIS with the type codes from 8.
-const UNSUPPORTED: [&str; 8] = [
-    "CircularString",
-    "CompoundCurve",
-    "CurvePolygon",
-    "MultiCurve",
-    "MultiSurface",
-    "PolyhedralSurface",
-    "Tin",
-    "Triangle",
-];
 
 impl Coord {
     pub const fn new(x: f64, y: f64) -> Coord {
@@ -74,26 +43,6 @@ impl Coord {
 }
 
 impl Axes {
-    pub const XY: Axes = Axes { z: false, m: false };
-
-    pub fn count(self) -> usize {
-        2 + usize::from(self.z) + usize::from(self.m)
-    }
-
-    /// The axes of either.
-    pub fn or(self, other: Axes) -> Axes {
-        Axes { z: self.z || other.z, m: self.m || other.m }
-    }
-
-    pub fn suffix(self) -> &'static str {
-        ["", "Z", "M", "ZM"][usize::from(self.z) + 2 * usize::from(self.m)]
-    }
-
-    pub fn of_suffix(suffix: &str) -> Option<Axes> {
-        let all = [(false, false), (true, false), (false, true), (true, true)].map(|(z, m)| Axes { z, m });
-        all.into_iter().find(|axes| axes.suffix().eq_ignore_ascii_case(suffix))
-    }
-
     pub fn ordinates(self, coord: Coord) -> impl Iterator<Item = f64> {
         [Some(coord.x), Some(coord.y), self.z.then_some(coord.z), self.m.then_some(coord.m)].into_iter().flatten()
     }
@@ -103,59 +52,6 @@ impl Axes {
         let (z, m) = if self.z { (third, fourth) } else { (0.0, third) };
         Coord { x, y, z, m: if self.m { m } else { 0.0 } }
     }
-}
-
-impl Kind {
-    pub const ALL: [Kind; 7] = [
-        Kind::Point,
-        Kind::LineString,
-        Kind::Polygon,
-        Kind::MultiPoint,
-        Kind::MultiLineString,
-        Kind::MultiPolygon,
-        Kind::GeometryCollection,
-    ];
-
-    pub fn name(self) -> &'static str {
-        ["Point", "LineString", "Polygon", "MultiPoint", "MultiLineString", "MultiPolygon", "GeometryCollection"]
-            [self as usize - 1]
-    }
-
-    /// Fails with 0A000 for a curve or a surface, and returns `None` for an unknown code.
-    pub fn of_code(code: u32) -> SqlResult<Option<Kind>> {
-        match code {
-            1..=7 => Ok(Some(Kind::ALL[code as usize - 1])),
-            8..=12 => Err(unsupported(UNSUPPORTED[code as usize - 8])),
-            15..=17 => Err(unsupported(UNSUPPORTED[code as usize - 10])),
-            _ => Ok(None),
-        }
-    }
-
-    /// Reads a name with an optional suffix, such as `PointZ`, in any case.
-    pub fn of_name(word: &str) -> SqlResult<Option<(Kind, Axes)>> {
-        let axes_after = |name: &str| {
-            let (head, suffix) = word.split_at_checked(name.len())?;
-            Axes::of_suffix(suffix).filter(|_| head.eq_ignore_ascii_case(name))
-        };
-        match UNSUPPORTED.into_iter().find(|name| axes_after(name).is_some()) {
-            Some(name) => Err(unsupported(name)),
-            None => Ok(Kind::ALL.into_iter().find_map(|kind| Some((kind, axes_after(kind.name())?)))),
-        }
-    }
-
-    /// The kind of the members of a multi-shape.
-    pub fn member(self) -> Option<Kind> {
-        matches!(self as usize, 4..=6).then(|| Kind::ALL[self as usize - 4])
-    }
-
-    /// The kind that holds several shapes of this one.
-    pub fn multi(self) -> Kind {
-        if self as usize <= 3 { Kind::ALL[self as usize + 2] } else { Kind::GeometryCollection }
-    }
-}
-
-fn unsupported(name: &str) -> SqlError {
-    SqlError::not_supported(format!("geometry type {name}"))
 }
 
 impl Shape {
