@@ -102,6 +102,8 @@ fn rows_outside_the_answer_are_not_read() {
     let before = entries();
     insert(20_000, "random() * 350 - 175");
     let after = entries();
+    let plan = psql(&node.url, "EXPLAIN (GENERIC_PLAN) SELECT FROM spots WHERE at && st_expand(st_point($1, 0), 0.5)");
+    assert!(plan.contains("Inverted Index Scan") && plan.contains(" rows=11 "), "{plan}");
     assert!(
         before.iter().zip(after).all(|(before, after)| *before < 1000 && after <= 2 * before),
         "{before:?}, then {after:?}"

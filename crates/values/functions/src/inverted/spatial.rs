@@ -54,6 +54,14 @@ pub fn overlaps_of_distance(call: &Expr) -> Option<[Expr; 2]> {
     }))
 }
 
+/// Whether a condition of PostGIS holds only for shapes that are near each other.
+pub fn is_search_of_map(condition: &Expr) -> bool {
+    let Expr::Call { function, args, .. } = condition else { return false };
+    let is_local = |relation| !matches!(relation, Relation::EndsBefore { .. } | Relation::BeginsAfter { .. });
+    args.first().is_some_and(|arg| arg.ty().is_postgis_shape())
+        && (relation(*function).is_some_and(is_local) || overlaps_of_distance(condition).is_some())
+}
+
 /// The entries for which `function(indexed value, operand)` can be true.
 pub(super) fn query(function: FunctionId, operand: &Datum) -> Query {
     let shape = operand.downcast::<Geometry>().or(operand.downcast::<Geography>().map(|it| &**it));

@@ -7,7 +7,7 @@ use types::{Datum, FunctionId, KeyFidelity, SqlType, operators};
 
 use super::indexes::Candidate;
 use super::sargs::is_scan_constant;
-use super::selectivity::{EQUALITY, Estimator, UNKNOWN_COUNT, table_rows, unprotected_key_statistics};
+use super::selectivity::{EQUALITY, Estimator, NEARBY, UNKNOWN_COUNT, table_rows, unprotected_key_statistics};
 use crate::plan::{Conversion, InvertedSearch, InvertedTerm, Scan};
 use crate::statistics::TermStatistics;
 
@@ -59,6 +59,9 @@ impl Estimator<'_> {
                     false => self.of_value(column, operand.as_ref()),
                 };
                 InvertedSize::of_list(rows * fraction)
+            }
+            _ if scan.statistics.is_some() && term.operand.ty().is_postgis_shape() => {
+                InvertedSize::of_list(rows * NEARBY)
             }
             _ if scan.statistics.is_some() => InvertedSize::of_list(rows * (values * EQUALITY).min(1.0)),
             _ => InvertedSize::of_list(UNANALYSED_ROWS),

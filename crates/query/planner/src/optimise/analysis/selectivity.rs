@@ -21,7 +21,7 @@ mod sources;
 use std::borrow::Borrow;
 
 use catalog::{ColumnId, IndexDescriptor};
-use functions::inverted::{OperatorClass, Query};
+use functions::inverted::{OperatorClass, Query, spatial};
 use functions::{Expr, Quantifier};
 use smallvec::SmallVec;
 use types::range_keys::{self, RangeRelation};
@@ -44,6 +44,8 @@ const CTE_ROWS: f64 = 1000.0;
 pub const EQUALITY: f64 = 0.005;
 const RANGE: f64 = 1.0 / 3.0;
 const OTHER: f64 = 0.25;
+/// A search of a map usually wants a tiny part of it.
+pub const NEARBY: f64 = 0.0005;
 
 /// The fractions of an index within two bounds, beyond one bound, and with NULL. They are low enough for the index to be
 /// chosen: a wrong choice of the index costs a small factor, a wrong choice against it the whole table.
@@ -454,6 +456,7 @@ fn by_shape(condition: &Expr) -> f64 {
         Expr::Const { value, .. } => f64::from(matches!(value, Datum::Bool(true))),
         Expr::InList { list, negated, .. } => negate(*negated, (EQUALITY * list.len() as f64).min(0.5)),
         Expr::IsNull { negated, .. } => negate(*negated, 0.01),
+        _ if spatial::is_search_of_map(condition) => NEARBY,
         Expr::Call { function, .. } => match symbol(*function) {
             Some("=" | "~=" | "@>" | "<@" | "&&" | "@@" | "@?" | "-|-" | "?" | "?|" | "?&") => EQUALITY,
             Some("<>") => 1.0 - EQUALITY,
