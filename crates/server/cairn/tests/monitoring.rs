@@ -72,7 +72,7 @@ fn alter_system_overrides_a_flag_and_survives_a_restart() {
 }
 
 #[test]
-fn a_slow_statement_is_logged_without_its_constants() {
+fn slow_statements_and_errors_are_logged_without_their_values() {
     let [sql, rpc, http] = [(); 3].map(|()| free_address());
     let mut start = command();
     start.args(["start", "--in-memory", "--sql-addr", &sql, "--rpc-addr", &rpc, "--http-addr", &http]);
@@ -82,11 +82,23 @@ fn a_slow_statement_is_logged_without_its_constants() {
     psql(&node.url, "SELECT 'unlogged' AS first");
     psql(&node.url, "ALTER SYSTEM SET log_min_duration_statement = '20ms'");
     psql(&node.url, "SELECT pg_sleep(0.03), 'sesame' AS second");
+    psql(&node.url, "CREATE TABLE guest (name text CONSTRAINT short CHECK (length(name) < 3))");
+    let mut wire = crate::wire::Wire::session(&node.sql);
+    (0..3).for_each(|_| assert_eq!(wire.query("INSERT INTO guest VALUES ('sesame')").state(), "23514"));
+    assert_eq!(
+        wire.query("SET log_min_error_statement = fatal").errors.len() + wire.query("SELECT 1 / 0").errors.len(),
+        1
+    );
     node.stop();
 
     let log = std::io::read_to_string(node.child.stderr.take().unwrap()).unwrap();
     assert!(log.contains("\"statement\":\"SELECT pg_sleep($1), $2 AS second\""), "{log}");
     assert!(!log.contains("sesame") && !log.contains("AS first"), "{log}");
+    let errors: Vec<&str> = log.lines().filter(|line| line.contains("client_error")).collect();
+    assert!(
+        matches!(errors[..], [line] if line.contains("constraint short of public.guest") && line.contains("VALUES ($1)")),
+        "{log}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -94,10 +94,16 @@ impl Server {
         self.errors.lock().clone()
     }
 
-    pub fn count_error(&self, error: &SqlError) {
-        *self.errors.lock().entry(error.state().chars().take(2).collect()).or_default() += 1;
-        let (sqlstate, last_ms) = (error.state().to_owned(), self.config.env.wall_ms());
-        self.period.lock().count_error(ErrorCount { sqlstate, count: 1, last_ms, query_id: None });
+    /// Counts an error of the statement `query_id`. If it is due for a line in the log, returns it with the number of its kind
+    /// that have had none.
+    pub fn count_error(&self, error: &SqlError, query_id: Option<i64>) -> Option<(ErrorCount, u64)> {
+        // An XX000 with which an extension refuses a value must not raise the alert for internal errors.
+        let class = if error.0.is_data_error { sqlstate::DATA_EXCEPTION } else { error.state() };
+        *self.errors.lock().entry(class.chars().take(2).collect()).or_default() += 1;
+        let counted = ErrorCount::of(error, query_id, self.config.env.wall_ms());
+        self.period.lock().count_error(counted.clone());
+        let omitted = self.error_log.lock().admit(&counted)?;
+        Some((counted, omitted))
     }
 
     pub fn events(&self) -> &EventLog {

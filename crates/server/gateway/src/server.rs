@@ -76,6 +76,7 @@ pub struct Server {
     pub usage: Arc<TableUsage>,
     /// By the class of their SQLSTATE.
     pub(crate) errors: Mutex<BTreeMap<String, u64>>,
+    pub(crate) error_log: Mutex<monitor::ErrorLogLimit>,
     /// The slow executions and errors since [`Server::take_period`].
     pub period: Mutex<Period>,
     pub(crate) events: EventLog,
@@ -119,6 +120,7 @@ impl Server {
             statement_statistics: Arc::new(StatementStatistics::new(started_at)),
             usage: Arc::new(TableUsage::new(catalogs.clone())),
             errors: Mutex::default(),
+            error_log: Mutex::default(),
             period: Mutex::default(),
             events: EventLog::new(config.env.clone()),
             settings: ClusterSettings::default(),

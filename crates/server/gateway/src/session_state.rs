@@ -40,6 +40,8 @@ pub struct SessionState {
     pub runs_code_as_owners: AtomicBool,
     /// The objects that a job's statements must find under their present names. Empty for a client.
     pub pinned_names: Mutex<PinnedNames>,
+    /// The query id of a statement that has failed, until its error is sent.
+    pub failed_query: Mutex<Option<i64>>,
     txn: AtomicU64,
     /// See [`SessionState::note_transactional_change`].
     transactional_changes: AtomicU64,
@@ -153,6 +155,7 @@ impl SessionState {
             txn: AtomicU64::new(0),
             transactional_changes: AtomicU64::new(0),
             volatile_operations: AtomicU64::new(0),
+            failed_query: Mutex::default(),
             misses_client: None,
             advisory: Arc::default(),
             cancel: CancelToken::new(),

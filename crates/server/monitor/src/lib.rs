@@ -9,6 +9,7 @@
 
 mod advice;
 mod commits;
+mod errors;
 mod events;
 mod keys;
 mod latency;
@@ -28,6 +29,7 @@ pub use self::sharding::sharding_statements;
 pub use self::statements::StatementStatistics;
 pub use self::totals::{StatementKind, Totals};
 pub use self::usage::TableUsage;
+pub use errors::ErrorLogLimit;
 
 /// The longest prefix of `text` within `bytes_max`.
 pub fn truncated(text: &str, bytes_max: usize) -> &str {

@@ -13,8 +13,8 @@ const STATEMENTS_MAX: usize = 100;
 const SLOW_MAX: usize = 20;
 /// So that one slow statement does not hide all others.
 const SLOW_OF_STATEMENT_MAX: usize = 3;
-/// RAISE can invent any number of codes.
-const SQLSTATES_MAX: usize = 64;
+/// The combinations of a SQLSTATE, an object and a statement.
+const ERRORS_MAX: usize = 64;
 
 impl Period {
     /// Adds the contents of `other`, but leaves the interval as it is.
@@ -31,21 +31,20 @@ impl Period {
         statements.sort_by_key(|statement| Reverse((statement.total_micros, statement.errors)));
         let rest = statements.split_off(statements.len().min(STATEMENTS_MAX));
         let has_failed = |id: i64| self.errors.iter().any(|error| error.query_id == Some(id));
-        statements.extend(rest.into_iter().filter(|statement| has_failed(statement.query_id)).take(SQLSTATES_MAX));
+        statements.extend(rest.into_iter().filter(|statement| has_failed(statement.query_id)).take(ERRORS_MAX));
         statements.shrink_to_fit();
         self.statements = statements;
     }
 
-    /// A new SQLSTATE in a full list replaces the rarest.
+    /// A new kind of error in a full list replaces the rarest.
     pub fn count_error(&mut self, error: ErrorCount) {
-        if let Some(known) = self.errors.iter_mut().find(|known| known.sqlstate == error.sqlstate) {
+        if let Some(known) = self.errors.iter_mut().find(|known| known.is_same_kind(&error)) {
             known.count += error.count;
             known.last_ms = known.last_ms.max(error.last_ms);
-            known.query_id = error.query_id.or(known.query_id);
             return;
         }
         self.errors.sort_by_key(|known| Reverse(known.count));
-        self.errors.truncate(SQLSTATES_MAX - 1);
+        self.errors.truncate(ERRORS_MAX - 1);
         self.errors.push(error);
     }
 
@@ -83,7 +82,8 @@ mod tests {
         let mut sum = Period::default();
         for number in 1..=300_u64 {
             let slow = |query_id, micros| SlowExecution { query_id, micros, ..SlowExecution::default() };
-            let error = |sqlstate: String| ErrorCount { sqlstate, count: 1, last_ms: 0, query_id: Some(1) };
+            let error =
+                |sqlstate: String| ErrorCount { sqlstate, count: 1, query_id: Some(1), ..ErrorCount::default() };
             sum.add(Period {
                 statements: vec![Statement { query_id: number as i64, total_micros: number, ..Statement::default() }],
                 slow: vec![slow(0, 1000 + number), slow(number as i64, number)],
@@ -95,6 +95,6 @@ mod tests {
         assert_eq!(ids, (201..=300).rev().chain([1]).collect::<Vec<i64>>(), "the last one has failed");
         let times: Vec<u64> = sum.slow.iter().map(|execution| execution.micros).collect();
         assert_eq!((times.len(), &times[..5]), (SLOW_MAX, &[1300, 1299, 1298, 300, 299][..]));
-        assert_eq!((sum.errors.len(), sum.errors[0].count), (SQLSTATES_MAX, 300));
+        assert_eq!((sum.errors.len(), sum.errors[0].count), (ERRORS_MAX, 300));
     }
 }

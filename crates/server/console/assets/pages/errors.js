@@ -1,4 +1,4 @@
-// The errors that clients have received, by SQLSTATE.
+// The errors that clients have received, by SQLSTATE, object and statement.
 
 /** @import { ErrorCount, Period } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
@@ -34,7 +34,8 @@ function columns(context, period) {
   return [
     { name: "SQLSTATE", cell: (it) => h("strong", {}, it.sqlstate), order: (it) => it.sqlstate },
     { name: "Condition", look: "optional", cell: (it) => it.name?.replaceAll("_", " ") },
-    { name: "A statement that failed", look: "grow", cell: example },
+    { name: "Object", cell: (it) => it.object || muted(NONE), order: (it) => it.object },
+    { name: "Statement", look: "grow", cell: example },
     { name: "Count", look: "number", cell: (it) => count(it.count), order: (it) => it.count },
     { name: "Last", look: "number optional", cell: (it) => time(it.last), order: (it) => it.last },
   ];

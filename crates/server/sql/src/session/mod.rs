@@ -160,7 +160,7 @@ impl Session {
     /// The last step for an error before the client gets it. `text` is the client's statement.
     fn failed(&self, error: SqlError, text: &str) -> SqlError {
         audit::failure(&self.context, &error, text);
-        self.context.server.count_error(&error);
+        record::error_sent(&self.context.server, &self.context.state, &error, text);
         self.context.state.totals(|totals| {
             totals.errors += 1;
             totals.deadlocks += u64::from(error.state() == sqlstate::DEADLOCK_DETECTED);

@@ -1,15 +1,15 @@
 //! Records the end of a client's statement: in the session's activity and totals, in the statement statistics, and in the
-//! slow-statement log.
+//! logs of slow statements and of errors.
 
 use std::sync::Arc;
 
 use catalog::Catalog;
-use gateway::Phase;
-use monitor::proto::{Commits, ErrorCount, SlowExecution};
+use gateway::{Phase, Server, SessionState};
+use monitor::proto::{Commits, SlowExecution};
 use monitor::statements::{Outcome, Run, RunPlan, StatementKey};
 use monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
-use sqlstate::SqlResult;
-use syntax::ast::Utility;
+use sqlstate::{SqlError, SqlResult};
+use syntax::ast::{JobStatement, Utility};
 
 use crate::statement::{Planned, Prepared, Request, ResultShape, StatementContext};
 
@@ -52,8 +52,8 @@ pub fn statement_end(
         totals.retries += after.retries;
     };
     let tracking = cx.state().end_statement(after.phase, after.block_start, now, count);
-    let is_tracked = tracking.statements
-        && (prepared.is_planned() || is_counted && tracking.utility && !manages_statements(prepared));
+    let is_tracked =
+        tracking.statements && (prepared.is_planned() || is_counted && tracking.utility && !is_plumbing(prepared));
     let is_slow = micros >= tracking.slow_micros;
     if !is_tracked && !is_slow {
         return;
@@ -72,10 +72,9 @@ pub fn statement_end(
     let sqlstate = result.as_ref().err().map(|error| error.state());
     if is_tracked {
         cx.server().statement_statistics.record(&run);
-        if let Some(sqlstate) = sqlstate {
+        if sqlstate.is_some() {
             // The error is counted when it is sent.
-            let cause = ErrorCount { sqlstate: sqlstate.to_owned(), query_id: Some(query_id), ..ErrorCount::default() };
-            cx.server().period.lock().count_error(cause);
+            *cx.state().failed_query.lock() = Some(query_id);
         }
         if is_slow || micros >= SLOW_MICROS {
             let failed = failed_plan.map(|it| RunPlan { id: 0, plan: &it.plan, tables: &it.tables, catalog: &catalog });
@@ -130,8 +129,17 @@ fn executed_statement(cx: &StatementContext, prepared: &Prepared) -> Option<Arc<
     Some(cx.session().statements.get(name.as_str()).ok()?.prepared)
 }
 
-fn manages_statements(prepared: &Prepared) -> bool {
-    matches!(prepared.utility(), Some(Utility::Prepare { .. } | Utility::Execute { .. } | Utility::Deallocate(_)))
+/// Whether it only manages other statements, or carries a request of `cairn backup`.
+fn is_plumbing(prepared: &Prepared) -> bool {
+    matches!(
+        prepared.utility(),
+        Some(
+            Utility::Prepare { .. }
+                | Utility::Execute { .. }
+                | Utility::Deallocate(_)
+                | Utility::Job(JobStatement::BackupProtocol { .. })
+        )
+    )
 }
 
 /// The query id and the plan. Both ids are computed once, and kept with the plan if there is one: texts that share a
@@ -195,4 +203,28 @@ fn log_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
         session = state.id,
         "slow statement"
     );
+}
+
+/// Counts an error that is sent to the client, and logs it without its message, which may quote values.
+#[cold]
+pub fn error_sent(server: &Server, state: &SessionState, error: &SqlError, text: &str) {
+    let query_id = state.failed_query.lock().take();
+    let Some((counted, omitted)) = server.count_error(error, query_id) else { return };
+    let show = |name: &str| state.settings(|settings| settings.show(name)).unwrap_or_default();
+    if !matches!(&*show("log_min_error_statement"), "log" | "fatal" | "panic") {
+        tracing::info!(
+            target: "client_error",
+            sqlstate = error.state(),
+            condition = sqlstate::condition_name(error.state()),
+            object = Some(&*counted.object).filter(|object| !object.is_empty()),
+            statement = truncated(&syntax::normalize(truncated(text, 4 * LOGGED_BYTES_MAX)), LOGGED_BYTES_MAX),
+            queryid = query_id,
+            omitted,
+            user = &*state.user.name,
+            database = &*state.database.name,
+            application = show("application_name"),
+            session = state.id,
+            "a statement failed"
+        );
+    }
 }

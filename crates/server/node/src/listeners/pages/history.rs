@@ -69,7 +69,7 @@ fn execution(catalog: &Catalog, execution: &SlowExecution) -> Value {
 
 fn error(error: &ErrorCount) -> Value {
     let (name, queryid) = (sqlstate::condition_name(&error.sqlstate), error.query_id.map(|id| id.to_string()));
-    json!({ "sqlstate": error.sqlstate, "name": name, "count": error.count, "last": error.last_ms, "queryid": queryid })
+    json!({ "sqlstate": error.sqlstate, "name": name, "object": error.object, "count": error.count, "last": error.last_ms, "queryid": queryid })
 }
 
 fn database_name(catalog: &Catalog, oid: u32) -> String {
