@@ -55,7 +55,7 @@ fn print_tables(status: &Value) {
     }
     if let Some(problems) = status["problems"].as_array().filter(|problems| !problems.is_empty()) {
         println!("\nProblems\n{}", render(problems));
-        println!("`cairn job ls` has the errors of jobs, and docs/operations/monitoring.md says what to do.");
+        println!("`cairn job ls` has the errors of jobs, and the page \"On call\" of the manual says what to do.");
     }
     for (title, list, rows_max) in [("Nodes", &status["nodes"], usize::MAX), ("Ranges", &status["ranges"], RANGES_MAX)]
     {

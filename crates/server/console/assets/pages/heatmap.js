@@ -86,7 +86,7 @@ function grid(context, map, selected) {
       h("span.heat", { style: `background-image: ${gradient(stripe.rates.slice(first), top)}` }),
       h("span.rate", {}, count(currentRate(stripe))),
     );
-    return h("div", {}, isNewIndex && h("h3", {}, indexName(key)), button);
+    return h("div", {}, isNewIndex && h("h3", {}, indexName(key), " ", muted(key.database)), button);
   };
   const legend = Array.from({ length: LEVELS }, (_, level) => top * ((level + 0.5) / LEVELS) ** 2);
   return card(

@@ -32,6 +32,7 @@ impl<'c> KeyLabels<'c> {
         let values: Vec<String> = name.values.iter().map(|(column, value)| format!("{column} = {value}")).collect();
         json!({
             "text": name.to_string(),
+            "database": name.table.and_then(|table| self.catalog.database_by_oid(table.database)).map(|it| &it.name),
             "table_id": name.table.map(|table| table.oid.0),
             "table": name.table.map(|table| &table.name),
             "index": name.index.filter(|index| index.id != IndexId::PRIMARY).map(|index| &index.name),
