@@ -1,17 +1,16 @@
 //! The web console, in a real browser.
 
+mod editor;
+
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
-use crate::browser::Browser;
+use self::editor::run;
+use crate::browser::{Browser, ENTER};
 use crate::certs::{Certs, eventually};
 use crate::process::{Node, psql};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
-
-/// WebDriver's codes of the keys.
-const ENTER: &str = "\u{e007}";
-const CONTROL: &str = "\u{e009}";
 
 /// A psql that has been sent a script and stays connected.
 pub struct Client(Child);
@@ -104,10 +103,6 @@ fn use_the_editor(browser: &Browser) {
     browser.sees(".report", "rolled back");
     run(browser, "TABLE unfinished");
     browser.sees(".report", "ERROR 42P01");
-}
-
-fn run(browser: &Browser, text: &str) {
-    browser.type_in("textarea", &format!("{text}{CONTROL}{ENTER}"));
 }
 
 /// Every page shows its content below `banner`, and no markup of a user.

@@ -26,7 +26,10 @@
  * @typedef {Columns & {statements: Series, errors: Series, p50_ms: Series, p99_ms: Series,
  *   nodes: {node: number, statements: number, sessions: number}[]}} Throughput
  */
-/** @typedef {{text: string, table_id: number | null, table: string | null, index: string | null, values: string | null}} Key */
+/**
+ * @typedef {{text: string, database: string | null, table_id: number | null, table: string | null,
+ *   index: string | null, values: string | null}} Key
+ */
 /** @typedef {{key: Key, ranges: number, range: number | null, leader: number | null}} Place */
 /** @typedef {{place: Place, rates: number[]}} Stripe */
 /** @typedef {{stripe: number | null, place: Place, rate: number}} HotKey */
@@ -50,7 +53,7 @@
  *   node: number, ended: number, duration_ms: number, rows: number, retries: number, sqlstate: string | null,
  *   application: string}} Execution
  */
-/** @typedef {{sqlstate: string, name: string | null, count: number, last: number, queryid: string | null}} ErrorCount */
+/** @typedef {{sqlstate: string, name: string | null, object: string, count: number, last: number, queryid: string | null}} ErrorCount */
 /** @typedef {{nodes: number[], statements: Statement[], slow: Execution[], errors: ErrorCount[]}} Period */
 /** @typedef {{at: number, node: number, kind: string, is_warning: boolean, text: string}} LogEvent */
 /**
@@ -58,7 +61,7 @@
  *   | "memtable_bytes" | "spilled_bytes" | "disk_free_bytes" | "sync_ms" | "write_stall" | "round_trip_ms"} Gauge
  */
 /**
- * @typedef {{node: number, build: string, uptime_ms: number, cores: number, memory_bytes: number,
+ * @typedef {{node: number, build: string, uptime_ms: number, seen_ms: number, cores: number, memory_bytes: number,
  *   sql_memory_bytes: number, lock_memory_bytes: number, cache_bytes: number, disk_bytes: number,
  *   disk_free_bytes: number, round_trips: {peer: number, micros: number | null}[],
  *   lag_ms: number | null, series: Record<Gauge, Series>}} Machine
@@ -97,9 +100,10 @@
  * @typedef {{severity: string, sqlstate: string, message: string, detail: string | null, hint: string | null,
  *   position: number | null}} Report
  */
+/** @typedef {{name: string, is_number: boolean, is_boolean: boolean}} ResultColumn */
 /**
- * @typedef {{tag: string, columns: {name: string, is_number: boolean}[] | null, rows: (string | null)[][],
- *   row_count: number}} Result
+ * @typedef {{tag: string, columns: ResultColumn[] | null, rows: (string | null)[][], row_count: number,
+ *   has_cut_values: boolean}} Result
  */
 /** @typedef {{items: (Result | Report)[], error: Report | null, elapsed_ms: number}} Outcome */
 /**

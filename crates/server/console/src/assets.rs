@@ -29,6 +29,19 @@ const FILES: &[(&str, &str)] = files![
     "chart.js",
     "console.css",
     "dom.js",
+    "editor/catalog.js",
+    "editor/completion.js",
+    "editor/editor.css",
+    "editor/export.js",
+    "editor/history.js",
+    "editor/input.js",
+    "editor/lexer.js",
+    "editor/plan.js",
+    "editor/results.js",
+    "editor/sidebar.js",
+    "editor/tables.js",
+    "editor/theme.js",
+    "editor/workspace.js",
     "format.js",
     "health.js",
     "icon.svg",
@@ -51,6 +64,7 @@ const FILES: &[(&str, &str)] = files![
     "regions.js",
     "route.js",
     "table.js",
+    "vendor/codemirror.js",
     "widgets.js",
 ];
 
@@ -108,15 +122,20 @@ fn gzip(text: &str) -> Vec<u8> {
 mod tests {
     use super::*;
 
+    /// Only the SQL editor loads CodeMirror.
     #[test]
-    fn the_console_is_under_100_kb_compressed() {
-        let bytes: usize = COMPRESSED.iter().map(Vec::len).sum();
-        assert!(bytes < 100_000, "{bytes}");
+    fn the_console_is_under_100_kb_compressed_and_codemirror_under_150() {
+        let bytes = |is_vendored: bool| -> usize {
+            let files = FILES.iter().zip(COMPRESSED.iter());
+            files.filter(|((name, _), _)| name.starts_with("vendor/") == is_vendored).map(|(_, gzip)| gzip.len()).sum()
+        };
+        assert!(bytes(false) < 100_000, "{}", bytes(false));
+        assert!(bytes(true) < 150_000, "{}", bytes(true));
     }
 
     #[test]
     fn every_file_is_served() {
-        for folder in ["", "pages/"] {
+        for folder in ["", "editor/", "pages/"] {
             let entries = std::fs::read_dir(format!("assets/{folder}")).unwrap().map(Result::unwrap);
             for entry in entries.filter(|entry| entry.path().is_file()) {
                 let name = format!("{folder}{}", entry.file_name().display());

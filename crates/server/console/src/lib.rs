@@ -18,7 +18,8 @@
 //! timestamp, and do not appear in the statistics that they show. `/api` is private to the console.
 //!
 //! The front end is plain ES modules, since a framework would be larger than the whole console. Its content security
-//! policy enforces Trusted Types with no policy, so no string can become markup. Only `npm run lint` needs Node.js.
+//! policy enforces Trusted Types with no policy, so no string can become markup. The SQL editor loads CodeMirror,
+//! of which a bundle is committed. Only `npm run lint` and `npm run bundle`, which rebuilds it, need Node.js.
 
 mod access;
 mod api;

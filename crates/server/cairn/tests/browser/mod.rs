@@ -13,6 +13,14 @@ use crate::process::free_address;
 /// The key under which WebDriver returns an element.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
+/// WebDriver's codes of the keys.
+pub const TAB: &str = "\u{e004}";
+pub const ENTER: &str = "\u{e007}";
+pub const CONTROL: &str = "\u{e009}";
+
+/// A folder in the home directory. Chromium does not download into the home directory itself.
+const DOWNLOADS: &str = "Downloads";
+
 /// Chromium resolves no names, so it can reach nothing but the loopback addresses that a test gives it.
 const FLAGS: [&str; 8] = [
     "--headless",
@@ -31,7 +39,8 @@ pub struct Browser {
     client: reqwest::Client,
     /// The URL to which the paths of commands are appended.
     base: String,
-    _profile: tempfile::TempDir,
+    /// The home directory of Chromium.
+    profile: tempfile::TempDir,
 }
 
 impl Browser {
@@ -47,11 +56,12 @@ impl Browser {
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts"),
             client: reqwest::Client::builder().no_proxy().build().expect("a client can be made"),
             base: format!("http://{address}/session"),
-            _profile: profile,
+            profile,
         };
+        let preferences = json!({ "download.default_directory": browser.profile.path().join(DOWNLOADS) });
         let capabilities = json!({ "capabilities": { "alwaysMatch": {
             "acceptInsecureCerts": true,
-            "goog:chromeOptions": { "args": FLAGS },
+            "goog:chromeOptions": { "args": FLAGS, "prefs": preferences },
             "goog:loggingPrefs": { "browser": "SEVERE" },
         }}});
         let session = retry("start Chromium", || browser.send("", &capabilities));
@@ -86,6 +96,32 @@ impl Browser {
         });
     }
 
+    /// Types `keys` into the element that has the focus. [`CONTROL`] stays down until the end.
+    #[track_caller]
+    pub fn press(&self, keys: &str) {
+        let action = |kind: &str, key: &str| json!({ "type": kind, "value": key });
+        let mut actions = Vec::new();
+        for key in keys.chars().map(String::from) {
+            actions.push(action("keyDown", &key));
+            if key != CONTROL {
+                actions.push(action("keyUp", &key));
+            }
+        }
+        actions.push(action("keyUp", CONTROL));
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": actions });
+        self.send("/actions", &json!({ "actions": [keyboard] })).expect("the keys are pressed");
+    }
+
+    /// Waits for a downloaded file, removes it and returns its text.
+    #[track_caller]
+    pub fn take_download(&self, name: &str) -> String {
+        let path = self.profile.path().join(DOWNLOADS).join(name);
+        let read = || std::fs::read_to_string(&path).ok().filter(|text| !text.is_empty()).ok_or_else(String::new);
+        let text = retry(&format!("download {name}"), read);
+        std::fs::remove_file(path).expect("the file can be removed");
+        text
+    }
+
     /// Runs the body of a function in the page, and awaits its result.
     #[track_caller]
     pub fn evaluate(&self, script: &str) -> Value {
@@ -100,11 +136,12 @@ impl Browser {
         assert!(errors.is_empty(), "{errors:#?}");
     }
 
-    /// The error is the text of the page.
+    /// `A >>> B` selects B in the shadow root of A. The error is the text of the page.
     fn find(&self, selector: &str, text: &str) -> Result<String, String> {
-        let script =
-            "return [...document.querySelectorAll(arguments[0])].find((it) => it.innerText.includes(arguments[1]))
-            ?? document.body.innerText";
+        let script = "const [selector, host] = arguments[0].split(' >>> ').reverse();
+            const root = host ? document.querySelector(host)?.shadowRoot : document;
+            return [...root?.querySelectorAll(selector) ?? []].find((it) => it.innerText.includes(arguments[1]))
+                ?? document.body.innerText";
         let found = self.send("/execute/sync", &json!({ "script": script, "args": [selector, text] }))?;
         found[ELEMENT].as_str().map(str::to_owned).ok_or_else(|| found.as_str().unwrap_or_default().to_owned())
     }

@@ -1,120 +1,71 @@
-// The SQL editor. Its text stays in this tab's memory, because it may contain a password, and never comes from a link.
+// The SQL editor's page. Its text stays in this tab's memory, because it may contain a password, and never comes from
+// a link.
 
-/** @import { Outcome, Report, Result } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 
-import { call } from "../api.js";
 import { h, valueOf } from "../dom.js";
-import { count, duration, plural, sentence } from "../format.js";
-import { table } from "../table.js";
-import { card, empty, muted } from "../widgets.js";
+import { results } from "../editor/results.js";
+import { Sidebar } from "../editor/sidebar.js";
+import { Workspace } from "../editor/workspace.js";
+import { duration } from "../format.js";
+import { empty } from "../widgets.js";
 
-/** The state of the editor outlives a visit to another page, but not a change of the user. @param {string} user */
-const initial = (user) => ({
-  user,
-  text: "",
-  database: "cairn",
-  /** @type {AbortController | null} */
-  running: null,
-  /** @type {{text: string, outcome: Outcome} | string | null} a string says why there is no outcome */
-  last: null,
-});
-let state = initial("");
+/**
+ * The state of the editor outlives a visit to another page, but not a change of the user.
+ * @type {{workspace: Workspace, sidebar: Sidebar} | null}
+ */
+let state = null;
+/** The visit for which the catalog has been read. @type {Context | null} */
+let visit = null;
 
 /** @type {Page} */
 export async function editor(context) {
+  // CodeMirror is larger than the rest of the console, so only this page loads it.
+  const { Input } = await import("../editor/input.js").catch(() => {
+    throw new Error("the editor could not be loaded. Reload the page");
+  });
   const { name = "", databases = [] } = context.user ?? {};
-  if (state.user !== name) state = initial(name);
-  if (!databases.includes(state.database)) state.database = databases[0] ?? "";
-  const option = (/** @type {string} */ value) => h("option", { value, selected: value === state.database }, value);
-  const onchange = (/** @type {Event} */ event) => (state.database = valueOf(event));
+  if (state?.workspace.user !== name) {
+    const workspace = new Workspace(name, context.redraw, Input);
+    state = { workspace, sidebar: new Sidebar(workspace) };
+  }
+  const { workspace, sidebar } = state;
+  const database = [workspace.database, "cairn"].find((it) => databases.includes(it)) ?? databases[0] ?? "";
+  if (database !== workspace.database) workspace.use(database);
+  else if (visit !== context) void workspace.loadCatalog();
+  visit = context;
+  const option = (/** @type {string} */ value) => h("option", { value, selected: value === workspace.database }, value);
+  const onchange = (/** @type {Event} */ event) => {
+    workspace.use(valueOf(event));
+    context.redraw();
+  };
   return () => ({
     title: "SQL",
     controls: h("label.inline", {}, "Database", h("select", { onchange }, databases.map(option))),
-    body: [form(context), results()],
+    body: h("div.workspace", {}, h("div.stack", {}, form(workspace), output(workspace)), sidebar.render()),
   });
 }
 
-/** @param {Context} context */
-function form(context) {
-  const attributes = {
-    "aria-label": "SQL statements",
-    placeholder: "SELECT * FROM cairn.nodes;",
-    spellcheck: "false",
-    autocapitalize: "none",
-    oninput: (/** @type {Event} */ event) => (state.text = valueOf(event)),
-    onkeydown: (/** @type {KeyboardEvent} */ event) => {
-      if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
-      event.preventDefault();
-      void run(context);
-    },
-  };
-  const { running, last } = state;
-  const button = running
-    ? h("button", { onclick: () => running.abort() }, "Cancel")
-    : h("button.primary", { onclick: () => run(context) }, "Run");
-  const hint = muted(running ? "Running…" : "Ctrl+Enter runs the text, or its selected part, in a new session.");
-  const elapsed = !running && last && typeof last === "object" && h("b", {}, duration(last.outcome.elapsed_ms));
-  return h("section.card.editor", {}, h("textarea", attributes, state.text), h("footer", {}, button, hint, elapsed));
-}
-
-/** @param {Context} context */
-async function run(context) {
-  const [box, own] = [document.querySelector("textarea"), state];
-  const text = box?.value.slice(box.selectionStart, box.selectionEnd) || own.text;
-  if (own.running || !text.trim()) return;
-  const { signal } = (own.running = new AbortController());
-  context.redraw();
-  own.last = await call("sql", { database: own.database, text }, signal).then(
-    (outcome) => ({ text, outcome }),
-    (error) => {
-      if (error.status !== 0) return sentence(error.message);
-      return `${signal.aborted ? "Canceled" : "The connection was lost"}. The statements may have committed before.`;
-    },
+/** @param {Workspace} workspace */
+function form(workspace) {
+  const { running, last } = workspace;
+  const run = { title: "Runs the text, or its selected part, in a new session", onclick: () => workspace.run() };
+  const explain = (/** @type {string} */ label, /** @type {boolean} */ analyze, /** @type {string} */ title) =>
+    h("button", { title, disabled: running !== null, onclick: () => workspace.explain(analyze) }, label);
+  const footer = h(
+    "footer",
+    {},
+    running ? h("button", { onclick: () => running.abort() }, "Cancel") : h("button.primary", run, "Run"),
+    explain("Explain", false, "Shows the plan of the statement at the cursor (Ctrl+Shift+Enter)"),
+    explain("Explain analyze", true, "Runs the statement at the cursor, shows its measured plan, and rolls it back"),
+    h("span.optional.muted", {}, running ? "Running…" : "Ctrl+Enter runs the text or the selection. Tab completes."),
+    !running && last && typeof last === "object" && h("b", {}, duration(last.outcome.elapsed_ms)),
   );
-  own.running = null;
-  context.redraw();
+  return h("section.card.editor", {}, workspace.input.element(), footer);
 }
 
-function results() {
-  const { last } = state;
-  if (last === null) return null;
+/** @param {Workspace} workspace */
+function output({ last }) {
   if (typeof last === "string") return h("section.card", { role: "alert" }, empty(last));
-  const { items, error } = last.outcome;
-  return [error && report(error, last.text), items.map((item) => ("tag" in item ? result(item) : report(item, "")))];
-}
-
-/** @param {Result} result */
-function result({ tag, columns, rows, row_count }) {
-  if (!columns) return card(tag, null);
-  const cells = columns.map(({ name, is_number }, at) => ({
-    name,
-    look: is_number ? "number" : "",
-    cell: (/** @type {(string | null)[]} */ row) => row[at] ?? h("span.null", {}, "NULL"),
-  }));
-  const note = rows.length < row_count && `The first ${count(rows.length)} are shown`;
-  return card(plural(row_count, "row"), note, h("div.result", {}, table(cells, rows)));
-}
-
-/** @param {Report} report @param {string} text the statements that a position refers to */
-function report({ severity, sqlstate, message, detail, hint, position }, text) {
-  const isError = severity === "ERROR";
-  return h(
-    "section.card.report",
-    { class: isError && "bad", role: isError && "alert" },
-    h("p", {}, h("strong", {}, isError ? `ERROR ${sqlstate}` : severity), " ", message),
-    position !== null && text !== "" && h("pre", {}, pointAt(text, position)),
-    detail && h("p.muted", {}, detail),
-    hint && h("p.muted", {}, `Hint: ${hint}`),
-  );
-}
-
-/** The line of an error with a caret below it. @param {string} text @param {number} position in characters, from 1 */
-function pointAt(text, position) {
-  const lines = [...text]
-    .slice(0, position - 1)
-    .join("")
-    .split("\n");
-  const before = lines.at(-1) ?? "";
-  return `${text.split("\n")[lines.length - 1]}\n${before.replace(/[^\t]/gu, " ")}^`;
+  return last && results(last.outcome, last.text);
 }

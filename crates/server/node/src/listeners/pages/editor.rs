@@ -16,9 +16,10 @@ use types::{Datum, EvalContext, TypeCategory};
 
 use crate::Node;
 
-/// Further rows of a result are counted, but not kept.
-const ROWS_MAX: usize = 1_000;
-/// Likewise once all results together have this much text.
+/// The editor shows this many rows of a result. It uses further rows only for an export.
+const ROWS_SHOWN: usize = 1_000;
+/// Once the shown rows of all results have this size, further ones are counted, but not kept. The other rows have a
+/// budget of the same size, so that a long result does not displace the results after it.
 const BYTES_MAX: usize = 8 << 20;
 /// Longer values and messages are truncated. No limit of the statement covers the response, and JSON can be six times
 /// as long.
@@ -111,7 +112,9 @@ struct Results {
     columns: Option<Vec<Value>>,
     rows: Vec<Vec<Option<String>>>,
     row_count: usize,
-    bytes: usize,
+    has_cut_values: bool,
+    shown_bytes: usize,
+    export_bytes: usize,
 }
 
 impl Results {
@@ -128,8 +131,10 @@ fn no_copy<T>() -> SqlResult<T> {
 
 impl Output for Results {
     fn fields(&mut self, fields: &[Field]) -> SqlResult<()> {
-        let column =
-            |field: &Field| json!({ "name": field.name, "is_number": field.ty.category() == TypeCategory::Numeric });
+        let column = |field: &Field| {
+            let is = |category| field.ty.category() == category;
+            json!({ "name": field.name, "is_number": is(TypeCategory::Numeric), "is_boolean": is(TypeCategory::Boolean) })
+        };
         self.columns = Some(fields.iter().map(column).collect());
         Ok(())
     }
@@ -138,15 +143,18 @@ impl Output for Results {
         self.row_count += rows.len();
         let bytes_max = VALUE_BYTES_MAX.min(BYTES_MAX / fields.len().max(1));
         for row in rows {
-            if self.rows.len() == ROWS_MAX || self.bytes >= BYTES_MAX {
+            let used = if self.rows.len() < ROWS_SHOWN { &mut self.shown_bytes } else { &mut self.export_bytes };
+            if *used >= BYTES_MAX {
                 break;
             }
-            let text = |(field, value): (&Field, &Datum)| {
-                (!value.is_null()).then(|| value.text_form(field.ty, ctx).map(|text| cut(&text, bytes_max))).transpose()
+            let text = |(field, value): (&Field, &Datum)| -> SqlResult<Option<String>> {
+                let text = (!value.is_null()).then(|| value.text_form(field.ty, ctx)).transpose()?;
+                self.has_cut_values |= text.as_ref().is_some_and(|text| text.len() > bytes_max);
+                Ok(text.map(|text| cut(&text, bytes_max)))
             };
             let row: Vec<Option<String>> = fields.iter().zip(row).map(text).collect::<SqlResult<_>>()?;
-            self.bytes +=
-                row.iter().map(|text| size_of_val(text) + text.as_ref().map_or(0, String::len)).sum::<usize>();
+            let size = |text: &Option<String>| size_of_val(text) + text.as_ref().map_or(0, String::len);
+            *used += size_of_val(&row) + row.iter().map(size).sum::<usize>();
             self.rows.push(row);
         }
         Ok(())
@@ -155,7 +163,14 @@ impl Output for Results {
     fn complete(&mut self, tag: &str) -> SqlResult<()> {
         let (columns, rows) = (self.columns.take(), std::mem::take(&mut self.rows));
         let row_count = std::mem::take(&mut self.row_count);
-        self.push(json!({ "tag": tag, "columns": columns, "rows": rows, "row_count": row_count }));
+        let has_cut_values = std::mem::take(&mut self.has_cut_values);
+        self.push(json!({
+            "tag": tag,
+            "columns": columns,
+            "rows": rows,
+            "row_count": row_count,
+            "has_cut_values": has_cut_values,
+        }));
         Ok(())
     }
 
@@ -171,7 +186,7 @@ impl Output for Results {
 
     fn rewind(&mut self, mark: Mark) -> bool {
         self.items.truncate(mark.waiting);
-        (self.columns, self.rows, self.row_count) = (None, Vec::new(), 0);
+        (self.columns, self.rows, self.row_count, self.has_cut_values) = (None, Vec::new(), 0, false);
         true
     }
 
