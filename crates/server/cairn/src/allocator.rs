@@ -20,7 +20,8 @@ static ALLOCATOR: MeteredAllocator<std::alloc::System> = MeteredAllocator(std::a
 #[unsafe(export_name = "malloc_conf")]
 pub static MALLOC_CONF: &[u8; 68] = b"dirty_decay_ms:1000,tcache_gc_incr_bytes:1048576,narenas_ratio:0.25\0";
 
-/// Whether free pages go back to the system without [`release_free_pages`]. glibc keeps all that lie below a block in use.
+/// Whether the allocator returns free pages to the system without [`release_free_pages`]. By itself, glibc only trims the top
+/// of its heap.
 pub const RELEASES_FREE_PAGES: bool = cfg!(feature = "jemalloc");
 
 /// Makes glibc's allocator return freed memory too. By default it keeps up to 64 MiB for each thread that has run a large statement.

@@ -13,7 +13,7 @@ use super::polygons::{self, Operation, OverlayRule, check_finite};
 use super::segment::{Key, key};
 use super::summary::rectangle;
 
-/// The parts of a result. None lies in a part of a higher dimension.
+/// The result of an overlay, by dimension. Points and lines that a higher-dimensional part covers are omitted.
 #[derive(Default)]
 pub struct Parts {
     pub polygons: Vec<Shape>,
