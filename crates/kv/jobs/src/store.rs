@@ -13,7 +13,7 @@ use keyspace::{Key, NodeId, Span};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
-use txn::{LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions};
+use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 
 use crate::history::{HISTORY_MAX, still_reported};
 use crate::job::{Job, JobState, Lease, NewJob, abridged};
@@ -108,7 +108,9 @@ impl Jobs {
         let txn = self.client.begin(TxnOptions::default()).await?;
         let last = lock(&txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?;
         if new.subject.is_some() {
-            for row in txn.scan_span(Index::Active.span()).await? {
+            // The lock keeps other jobs from being created. A tracked scan would conflict with every renewal of a lease.
+            let active = ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), Index::Active.span()) };
+            for row in txn.scan_to_end(active).await? {
                 let job: Job = decode(row.value)?;
                 if job.kind == new.kind && job.subject == new.subject {
                     return Ok(job);
@@ -344,7 +346,7 @@ impl Jobs {
     }
 
     /// Creates paused jobs in the caller's transaction, and returns their ids. No other job can be created until it ends.
-    /// It does not look for jobs with the same subjects, because that read would conflict with every renewal of a lease.
+    /// It does not look for jobs with the same subjects.
     pub async fn create_paused_in(txn: &Transaction, jobs: &[NewJob]) -> SqlResult<RangeInclusive<u64>> {
         let last = txn.get_latest(txn.snapshot(), &[Index::LastId.key(0)], Some(LOCK)).await?.pop().flatten();
         let last = last.map(decode::<u64>).transpose()?.unwrap_or(0);

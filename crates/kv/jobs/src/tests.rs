@@ -27,7 +27,7 @@ const CONFLICTS: &str = "conflicts";
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
     jobs: Jobs,
-    oracle: Arc<fake::FakeOracle>,
+    cluster: Arc<fake::Fake>,
     log: Mutex<Vec<String>>,
 }
 
@@ -74,11 +74,7 @@ impl Counter {
                 clock.sleep(Duration::from_millis(100)).await;
             }
         });
-        Arc::new(Counter {
-            jobs: Jobs::new(env, cluster.client(NodeId(1))),
-            oracle: cluster.oracle(),
-            log: Mutex::default(),
-        })
+        Arc::new(Counter { jobs: Jobs::new(env, cluster.client(NodeId(1))), cluster, log: Mutex::default() })
     }
 
     /// The node stops when the result is dropped.
@@ -195,7 +191,7 @@ async fn a_client_can_renew_its_lease_after_a_jump_of_the_oracle() {
     let _node = counter.start_node(1);
     let job = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await;
     counter.sleep(3_000).await;
-    counter.oracle.advance_to(Timestamp::new(3_600_000, 0));
+    counter.cluster.oracle().advance_to(Timestamp::new(3_600_000, 0));
     counter.sleep(4_000).await;
     assert_eq!(counter.jobs.update(job.lease(), |_| {}).await.unwrap().state(), JobState::Running);
 }
@@ -335,4 +331,18 @@ async fn open_failures_and_last_backups_outlast_the_history() {
     assert!(jobs.dismiss(failed_feed).await.unwrap());
     run("count", "", JobState::Succeeded).await;
     assert_eq!(outdated().await, [last_of_a, last_of_b, failed_backup]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_job_is_created_for_a_subject_while_other_jobs_keep_changing() {
+    let counter = Counter::new();
+    for _ in 0..8 {
+        let lease = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await.lease();
+        let jobs = counter.handle();
+        counter.jobs.env.spawn("renewals", async move { while jobs.update(lease, |_| {}).await.is_ok() {} });
+    }
+    counter.cluster.set_latency(Duration::from_millis(50));
+    let create = || counter.create(NewJob { subject: Some(7), ..NewJob::default() });
+    let (first, second) = tokio::join!(create(), create());
+    assert_eq!((first.id, second.id), (9, 9));
 }
