@@ -5,6 +5,8 @@ mod editor;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
+use serde_json::json;
+
 use self::editor::run;
 use crate::browser::{Browser, ENTER};
 use crate::certs::{Certs, eventually};
@@ -127,6 +129,40 @@ fn visit_pages(browser: &Browser, jobs: &str, banner: &str) {
         browser.sees("main", banner);
         assert_eq!(browser.evaluate("return document.querySelectorAll('main img').length"), 0, "{page}");
     }
+}
+
+#[test]
+fn the_pages_show_what_a_backup_holds_and_leave_out_the_work_of_cairn() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::start(&folder.path().join("data"), &["--external-dir", folder.path().to_str().unwrap()]);
+    psql(&node.url, "CREATE TABLE kept (id int PRIMARY KEY); CREATE TABLE gone AS SELECT 1; TABLE gone");
+    psql(&node.url, "BACKUP TO 'file:backups'");
+    psql(&node.url, "DROP TABLE gone");
+    psql(&node.url, "CREATE TABLE last (id int PRIMARY KEY)");
+    let _load = Client::start(&node, r"TABLE kept UNION ALL TABLE last \watch 0.1");
+
+    let browser = Browser::start();
+    browser.open(&format!("http://{}/#/heatmap", node.http));
+    browser.sees(".heatmap h3", "kept cairn");
+    browser.sees(".heatmap h3", "last cairn");
+    let texts = |selector: &str| {
+        browser.evaluate(&format!("return [...document.querySelectorAll('{selector}')].map((it) => it.textContent)"))
+    };
+    assert_eq!(texts(".heatmap :is(h3, code)"), json!(["kept cairn", "all rows", "last cairn", "all rows"]));
+
+    browser.click("nav a", "SQL");
+    browser.sees("main", "kept");
+    browser.open(&format!("http://{}/#/statements?period=all", node.http));
+    browser.sees("td", "DROP TABLE gone");
+    assert_eq!(psql(&node.url, "SELECT count(*) > 0 FROM cairn.statements WHERE query ~ 'pg_get_keywords'"), "t\n");
+    assert!(!texts("td").to_string().contains("pg_get_keywords"));
+
+    browser.click("nav a", "Jobs");
+    browser.sees("td", "keeps old row versions until");
+    browser.click("td button", "Release");
+    browser.click("dialog button", "Yes, release");
+    eventually("the hold ends", || psql(&node.url, "SELECT count(protected_until) FROM cairn.jobs").trim() == "0");
+    browser.assert_no_errors();
 }
 
 #[test]

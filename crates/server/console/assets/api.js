@@ -93,7 +93,7 @@
 /**
  * @typedef {{job_id: string, kind: string, description: string, state: string, progress: number | null,
  *   node_id: string | null, created: number, finished: number | null, next_run: number | null, result: string | null,
- *   error: string | null}} Job
+ *   protected_until: number | null, error: string | null}} Job
  */
 /** @typedef {{decided: number, range_id: string, action: string, reason: string, failure: string | null}} Move */
 /**

@@ -228,3 +228,14 @@ async fn a_dead_node_stays_dead_under_a_new_leader_of_the_system_range() {
     }
     assert!(scrapes > 0, "{dead_id} is dead, and the leader has not moved");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_charts_of_a_node_outlive_it_although_no_page_was_open() {
+    let mut cluster = start(3).await;
+    sleep(Duration::from_secs(60)).await;
+    let (dead, end_ms) = (cluster.node(2).id(), cluster.node(0).env().wall_ms());
+    cluster.stop(2).await;
+    sleep(Duration::from_secs(600)).await;
+    let last_ms = cluster.node(0).resource_samples(0)[&dead].last().unwrap().end_ms;
+    assert!(last_ms + 20_000 >= end_ms, "the charts end {} ms before the node", end_ms - last_ms);
+}

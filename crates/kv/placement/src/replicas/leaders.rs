@@ -93,7 +93,7 @@ impl<'a> NodeModel<'a> {
                 let entry = std::iter::from_fn(|| entries.pop_front()).find(|entry| {
                     !moved.contains(&entry.descriptor.id) && !self.loads.would_undo(entry, Shift::led_by(to))
                 })?;
-                Some(Move { entry, from, to, why: format!("{from} leads {most} ranges and {to} {fewest}") })
+                Some(Move { entry, from, to, why: format!("{from} leads {most} ranges, and {to} leads {fewest}") })
             });
             let Some(next) = next else { return };
             moved.insert(next.entry.descriptor.id);

@@ -76,13 +76,16 @@ function grid(context, map, selected) {
   const first = firstColumn(stripes.map(({ rates }) => rates.map((rate) => rate || null)));
   const top = topOfScale(stripes);
   const row = (/** @type {Stripe} */ stripe, /** @type {number} */ at) => {
-    const [{ key }, previous] = [stripe.place, stripes[at - 1]?.place.key];
-    const isNewIndex = !previous || previous.table_id !== key.table_id || previous.index !== key.index;
+    const { key } = stripe.place;
+    const isOtherIndex = (/** @type {Stripe | undefined} */ other) =>
+      other?.place.key.table_id !== key.table_id || other.place.key.index !== key.index;
+    const isNewIndex = isOtherIndex(stripes[at - 1]);
+    const start = isOtherIndex(stripes[at + 1]) ? "all rows" : "from the start";
     const onclick = () => setParam(context, "stripe", stripeId(stripe));
     const button = h(
       "button.stripe",
       { "aria-pressed": String(stripe === selected?.stripe), title: key.text, onclick },
-      h("code", {}, key.values ? `from ${key.values}` : "from the start"),
+      h("code", {}, key.values ? `from ${key.values}` : isNewIndex ? start : "further rows"),
       h("span.heat", { style: `background-image: ${gradient(stripe.rates.slice(first), top)}` }),
       h("span.rate", {}, count(currentRate(stripe))),
     );

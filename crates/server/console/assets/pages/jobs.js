@@ -76,6 +76,7 @@ function columns(context) {
   const about = (/** @type {Job} */ job) => [
     h("span.excerpt", {}, `${job.kind} ${job.description}`),
     h("span.detail", {}, muted(`job ${job.job_id}`, job.result && ` · ${job.result}`)),
+    holdsRows(job) && h("span.detail", {}, muted(`keeps old row versions until ${time(job.protected_until)}`)),
     job.error && h("span.problem", {}, job.error),
   ];
   const progress = (/** @type {Job} */ { state, progress, next_run }) => {
@@ -88,8 +89,19 @@ function columns(context) {
     { name: "Progress", look: "number optional", cell: progress },
     { name: "Created", look: "number optional", cell: (job) => time(job.created), order: (job) => job.created },
     { name: "Finished", look: "number optional", cell: (job) => time(job.finished), order: (job) => job.finished ?? 0 },
-    { name: "", cell: (job) => job.finished === null && actions(context, job) },
+    { name: "", cell: (job) => (holdsRows(job) ? release(context, job) : !job.finished && actions(context, job)) },
   ];
+}
+
+/** True for a finished backup that keeps the history for the next incremental one. @param {Job} job */
+function holdsRows({ finished, protected_until }) {
+  return finished !== null && protected_until !== null;
+}
+
+/** @param {Context} context @param {Job} job */
+function release(context, { job_id }) {
+  const question = "Release the old row versions? The next backup may then have to be a full one.";
+  return h("div.buttons", { "data-key": job_id }, action(context, "Release", question, `CANCEL JOB ${BigInt(job_id)}`));
 }
 
 /** @param {Context} context @param {Job} job */

@@ -1,19 +1,19 @@
 // The first page: is the cluster up, how busy is it, and what deserves a look.
 
-/** @import { Cluster, ClusterNode, HotKeys, Load, Machines, Move, Placement, Session, Statement, Throughput } from "../api.js" */
+/** @import { Cluster, ClusterNode, HotKeys, Load, Machines, Placement, Session, Statement, Throughput } from "../api.js" */
 /** @import { Child } from "../dom.js" */
 /** @import { Context, Page } from "../route.js" */
 
 import { now, read, view } from "../api.js";
 import { chart, firstColumn, period, periodChoice } from "../chart.js";
 import { h } from "../dom.js";
-import { NONE, bytes, count, duration, time } from "../format.js";
+import { NONE, bytes, count, duration } from "../format.js";
 import { healthBanner } from "../health.js";
 import { ascendingKey, readLoad, shareColumn } from "../load.js";
 import { regions } from "../regions.js";
 import { href } from "../route.js";
 import { table } from "../table.js";
-import { badge, card, empty, facts, link, meter, muted, nodeLink, rangeLink, sqlExcerpt } from "../widgets.js";
+import { badge, card, empty, facts, link, meter, muted, nodeLink, sqlExcerpt } from "../widgets.js";
 import { hotKeyList } from "./heatmap.js";
 import { readRecent, stateBadges } from "./nodes.js";
 import { statementList } from "./statements.js";
@@ -26,7 +26,7 @@ const LONG_MS = 1000;
 export async function overview(context) {
   /** @type {<T>(load: () => Promise<T>) => Promise<T | null> | null} */
   const optional = (load) => context.user && load().catch(() => null);
-  const [cluster, throughput, recent, load, statements, sessions, keys, moves] = await Promise.all([
+  const [cluster, throughput, recent, load, statements, sessions, keys] = await Promise.all([
     read("cluster"),
     read("throughput", period(context)),
     readRecent().catch(() => null),
@@ -34,7 +34,6 @@ export async function overview(context) {
     optional(() => view("statements")),
     optional(() => view("sessions")),
     optional(() => read("hot_keys")),
-    optional(() => view("placement_log")),
   ]);
   return () => ({
     title: "Overview",
@@ -45,7 +44,7 @@ export async function overview(context) {
       regions(cluster, recent),
       nodes(cluster, throughput, recent, load),
       load?.ascending.map(ascendingKey),
-      context.user && [h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)), changes(moves)],
+      context.user && h("div.thirds", {}, topStatements(statements), waits(sessions), hotKeys(keys)),
     ],
   });
 }
@@ -165,22 +164,4 @@ function waits(sessions) {
     return h("ul.list", {}, long.slice(0, LIST_LENGTH).map(item));
   };
   return summary("Blocked and long-running", "sessions", sessions && list(sessions));
-}
-
-/** @param {Move[] | null} moves */
-function changes(moves) {
-  if (!moves?.length) return null;
-  return card(
-    "Recent changes to ranges",
-    link(href("ranges"), "View ranges"),
-    table(
-      [
-        { name: "Time", cell: (move) => muted(time(move.decided)) },
-        { name: "Range", cell: (move) => rangeLink(Number(move.range_id)) },
-        { name: "Change", cell: (move) => [move.action, move.failure && [" ", badge("warn", "failed")]] },
-        { name: "Reason", look: "grow optional", cell: (move) => muted(move.failure ?? move.reason) },
-      ],
-      moves.slice(-5).reverse(),
-    ),
-  );
 }

@@ -1,21 +1,41 @@
 // The ranges in key order, a page at a time.
 
-/** @import { Range, Ranges } from "../api.js" */
+/** @import { Move, Range, Ranges } from "../api.js" */
 /** @import { Context, Page } from "../route.js" */
 
-import { read } from "../api.js";
+import { read, view } from "../api.js";
 import { h } from "../dom.js";
-import { NONE, bytes, count, plural } from "../format.js";
+import { NONE, bytes, count, plural, time } from "../format.js";
 import { href, setParam } from "../route.js";
 import { table } from "../table.js";
-import { badge, card, empty, keyLabel, link, muted } from "../widgets.js";
+import { badge, card, empty, keyLabel, link, muted, rangeLink } from "../widgets.js";
+
+const CHANGES_SHOWN = 10;
 
 /** @type {Page} */
 export async function ranges(context) {
   const id = idParam(context, "id");
-  const found = await readRanges(context, { range: id });
+  const [found, moves] = await Promise.all([readRanges(context, { range: id }), view("placement_log").catch(() => [])]);
+  const recent = moves.filter((move) => id === null || Number(move.range_id) === id).slice(-CHANGES_SHOWN);
   const titles = id === null ? { title: "Ranges" } : { parent: "Ranges", title: `r${id}` };
-  return () => ({ ...titles, body: rangeList(context, found) });
+  return () => ({ ...titles, body: [rangeList(context, found), recent.length > 0 && changes(recent)] });
+}
+
+/** @param {Move[]} moves */
+function changes(moves) {
+  return card(
+    "Recent changes",
+    null,
+    table(
+      [
+        { name: "Time", cell: (move) => muted(time(move.decided)) },
+        { name: "Range", cell: (move) => rangeLink(Number(move.range_id)) },
+        { name: "Change", cell: (move) => [move.action, move.failure && [" ", badge("warn", "failed")]] },
+        { name: "Reason", look: "grow optional", cell: (move) => muted(move.failure ?? move.reason) },
+      ],
+      moves.toReversed(),
+    ),
+  );
 }
 
 /** A parameter that must be a whole number. @param {Context} context @param {string} name */

@@ -1,9 +1,11 @@
 //! The state of the cluster as this node knows it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::{join_all, join4};
-use keyspace::Timestamp;
+use keyspace::{NodeId, Timestamp};
+use monitor::proto::ResourceSample;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
 use serde_json::Value;
 use types::Oid;
@@ -59,6 +61,11 @@ impl Node {
             return None;
         }
         crate::status::loads::fetch(&self.0.env, &self.0.placement, self.cluster_version()).await
+    }
+
+    /// What this node has collected of the processors, memory and disks of all nodes, including the dead ones.
+    pub fn resource_samples(&self, after_ms: u64) -> BTreeMap<NodeId, Vec<ResourceSample>> {
+        self.0.timeline.resources(after_ms)
     }
 
     pub(crate) fn timeline(&self) -> &Collector {

@@ -26,6 +26,10 @@ impl<'c> KeyLabels<'c> {
         self.names.table(key).map(|table| table.name.as_str())
     }
 
+    pub fn is_in_index(&self, key: &Key) -> bool {
+        self.names.name(key).index.is_some()
+    }
+
     /// `index` is null for the primary index, and `values` for a key that has none or must not show them.
     pub fn json(&self, key: &Key) -> Value {
         let name = self.name(key);

@@ -26,5 +26,5 @@ mod traffic;
 pub use self::collector::{Collector, FORMAT, Probe};
 pub use self::recorder::Recorder;
 pub use self::resources::{Meters, gauges};
-pub use self::series::Totals;
+pub use self::series::{Heatmap, Totals};
 pub use self::traffic::Traffic;

@@ -8,7 +8,7 @@ use super::login::Viewer;
 use super::tables::RangesBySpan;
 use crate::Node;
 use crate::status::key_labels::KeyLabels;
-use crate::timeline::{Totals, gauges};
+use crate::timeline::{Heatmap, Totals, gauges};
 
 /// The time over which the rates of hot keys are averaged.
 const HOT_KEYS_SECONDS: u64 = 20;
@@ -38,7 +38,7 @@ pub async fn throughput(node: &Node, seconds: u64) -> Value {
 pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
     let (timeline, columns) = (node.timeline(), node.traffic().columns(seconds));
     tokio::join!(timeline.collect_resources(), timeline.probe(node.env().knobs().rpc_timeout));
-    let resources = timeline.resources(columns.start_ms);
+    let resources = node.resource_samples(columns.start_ms);
     let probes = timeline.probes().into_iter().filter(|(id, _)| wanted.is_none_or(|wanted| wanted == id.0));
     let rows = probes.map(|(id, probe)| {
         let (vitals, samples) = (probe.vitals, resources.get(&id).map_or(&[][..], Vec::as_slice));
@@ -72,8 +72,8 @@ pub async fn nodes(node: &Node, seconds: u64, wanted: Option<u64>) -> Value {
 pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
     let (traffic, cluster_state) = tokio::join!(node.cluster_traffic(), node.best_cluster_state());
     let columns = traffic.columns(seconds);
-    let heatmap = traffic.heatmap(columns);
     let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
+    let heatmap = of_indexes(traffic.heatmap(columns), &labels);
     let by_span = RangesBySpan::of(&cluster_state.ranges);
     let locate = |span: &Span| {
         let ranges = by_span.overlapping(span);
@@ -104,11 +104,18 @@ pub async fn heatmap(node: &Node, viewer: &Viewer, seconds: u64) -> Value {
 /// Unlike [`heatmap`] it does not fetch the list of all ranges.
 pub async fn hot_keys(node: &Node, viewer: &Viewer) -> Value {
     let traffic = node.cluster_traffic().await;
-    let heatmap = traffic.heatmap(traffic.columns(HOT_KEYS_SECONDS));
     let labels = KeyLabels::new(&viewer.catalog, Some(viewer.role));
+    let heatmap = of_indexes(traffic.heatmap(traffic.columns(HOT_KEYS_SECONDS)), &labels);
     let keys = heatmap.hot_keys.iter();
     let keys = keys.map(|(key, rate)| json!({ "place": { "key": labels.json(key) }, "rate": rounded(*rate) }));
     json!({ "hot_keys": keys.collect::<Vec<_>>(), "recent_rate": rounded(heatmap.recent_rate) })
+}
+
+/// Leaves out dropped tables, and the requests with which backups and branches read whole tables.
+fn of_indexes(mut heatmap: Heatmap, labels: &KeyLabels<'_>) -> Heatmap {
+    heatmap.stripes.retain(|stripe| labels.is_in_index(&stripe.span.start));
+    heatmap.hot_keys.retain(|(key, _)| labels.is_in_index(key));
+    heatmap
 }
 
 fn rounded(number: f64) -> f64 {
