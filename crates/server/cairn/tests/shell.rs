@@ -232,6 +232,7 @@ fn objects_are_listed_described_and_completed() {
     {
         assert!(described.contains(part), "{part}: {described}");
     }
+    assert!(described.contains("Indexes:\n    \"It's_pkey\" PRIMARY KEY, btree (id)\n"), "{described}");
 
     let mut terminal = Terminal::run(process::command().args(["sql", &node.url]).env_remove("HOME"));
     terminal.wait_for("cairn=> ");

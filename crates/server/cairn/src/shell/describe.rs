@@ -152,7 +152,13 @@ const SECTIONS: [(&str, &str); 8] = [
     ("Partitions", "SELECT inhrelid::pg_catalog.regclass::text FROM pg_catalog.pg_inherits WHERE inhparent = $oid"),
     (
         "Indexes",
-        "SELECT pg_catalog.pg_get_indexdef(indexrelid) FROM pg_catalog.pg_index WHERE $oid IN (indrelid, indexrelid)",
+        "SELECT pg_catalog.quote_ident(c.relname)
+            || CASE WHEN i.indisprimary THEN ' PRIMARY KEY,' WHEN i.indisunique THEN ' UNIQUE,' ELSE '' END
+            || substr(d, strpos(d, ' USING ' || a.amname || ' (') + length(' USING'))
+            || CASE WHEN i.indisvalid THEN '' ELSE ' INVALID' END
+        FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid
+        JOIN pg_catalog.pg_am a ON a.oid = c.relam, pg_catalog.pg_get_indexdef(i.indexrelid) d
+        WHERE $oid IN (i.indrelid, i.indexrelid)",
     ),
     (
         "Constraints",
