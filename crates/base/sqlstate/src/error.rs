@@ -263,7 +263,7 @@ impl std::error::Error for SqlError {}
 
 /// The hint of 57P03 for an unavailable range.
 pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
-    If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.";
+    If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\".";
 
 /// PostgreSQL's hint for 40001.
 pub const TRY_AGAIN: &str = "The transaction might succeed if retried.";

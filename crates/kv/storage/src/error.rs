@@ -29,4 +29,4 @@ impl Error {
 }
 
 /// The pointer to the manual that is added to errors about a damaged store.
-pub(crate) const WHAT_TO_DO: &str = "See docs/operations/recovery.md, under \"Disks\"";
+pub(crate) const WHAT_TO_DO: &str = "See \"Disks\" in the manual, under \"Recovery\"";

@@ -234,7 +234,7 @@ fn damage_to_synced_writes_is_detected() {
             };
             assert!(matches!(&error, Error::Corrupt(_)), "format {format}, {what}: {error}");
             let (text, name) = (error.to_string(), file.file_name().unwrap().to_str().unwrap());
-            assert!(text.contains(name) && text.contains("docs/operations/recovery.md"), "{what}: {text}");
+            assert!(text.contains(name) && text.contains("\"Disks\" in the manual"), "{what}: {text}");
             assert!(fs::read(&file).unwrap() == bytes, "format {format}, {what}: the file is left as it is");
         };
         // The segmented log's own tests flip every byte. In RocksDB's, one bit of a record's type makes it loop endlessly.

@@ -288,7 +288,9 @@ async fn await_node(
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return if wait.timeout == 0 { Ok(()) } else { Err(Failure::new(format!("not done in time: {line}"))) };
+            let undo = if progress.state == "draining" { "undrain" } else { "recommission" };
+            let message = format!("not done in time: {line}. It continues until `cairn node {undo} {node}`.");
+            return if wait.timeout == 0 { Ok(()) } else { Err(Failure::new(message)) };
         }
         last = Some(line);
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -110,7 +110,7 @@ impl StatusInput<'_> {
                 false => String::new(),
             };
             return format!(
-                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on.{cut_off} If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md.",
+                "Unavailable{part}: no answer from {missing}, and {lost} of {all} ranges have lost their quorum. Start {} of these nodes to go on.{cut_off} If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\".",
                 -fewest
             );
         }
@@ -403,7 +403,7 @@ mod tests {
         );
         assert_eq!(
             summary(&[true, false, false], &[1, 2, 3], 0),
-            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are running, n1 is cut off from them: ask one of them. If they are permanently lost, read \"Loss of a majority\" in docs/operations/recovery.md."
+            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are running, n1 is cut off from them: ask one of them. If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\"."
         );
         assert_eq!(
             summary(&[true; 3], &[1, 2, 3], 7000),

@@ -101,7 +101,7 @@ impl Lifecycle {
         let why = error.to_string();
         self.fatal = Some(match error {
             storage::Error::Corrupt(what) => storage::Error::Corrupt(format!(
-                "no replica of {range} can be made in these files (see docs/operations/recovery.md, \"Disks\"): {what}"
+                "no replica of {range} can be made in these files (see \"Disks\" in the manual, under \"Recovery\"): {what}"
             )),
             other => other,
         });

@@ -13,6 +13,9 @@ const GRACE: Duration = Duration::from_secs(30);
 /// For jobs that follow the stream of changes.
 const LAG_MAX: Duration = Duration::from_secs(600);
 
+/// The health sentence needs no login, so it cannot contain a job's destination or its error message.
+const DETAILS: &str = "`cairn job ls` shows its target and the reason.";
+
 /// The due jobs that no node runs, by id and epoch, with the time at which that was first seen.
 pub(super) type Unclaimed = BTreeMap<(u64, u64), u64>;
 
@@ -77,6 +80,7 @@ impl JobChecks<'_> {
             _ => return None,
         };
         let text = format!("The {} job {} {trouble}.", job.kind, job.id);
+        let text = if error.is_some() { format!("{text} {DETAILS}") } else { text };
         Some(Problem { check: check_of(job), subject: job.id.to_string(), text })
     }
 
@@ -96,10 +100,11 @@ impl JobChecks<'_> {
 /// `job` is the last of `count` failures in a row.
 fn failure(job: &Job, count: usize) -> Option<Problem> {
     let (Job { id, kind, description, .. }, sqlstate) = (job, &job.error.as_ref()?.sqlstate);
-    let text = match count {
-        1 => format!("The {kind} job {id} has failed with error {sqlstate}."),
-        _ => format!("{count} {kind} jobs in a row have failed, most recently job {id} with error {sqlstate}."),
+    let what = match count {
+        1 => format!("The {kind} job {id} has failed"),
+        _ => format!("{count} {kind} jobs in a row have failed, most recently job {id}"),
     };
+    let text = format!("{what} with error {sqlstate}. {DETAILS}");
     Some(Problem { check: check_of(job), subject: format!("{kind} {description}"), text })
 }
 
@@ -144,7 +149,7 @@ mod tests {
     #[test]
     fn a_failure_lasts_until_it_is_mended_dismissed_or_old() {
         let mut backups = series(BACKUP, &[Failed, Succeeded, Failed, Canceled, Failed, Running]);
-        let expected = "2 backup jobs in a row have failed, most recently job 5 with error 58030.";
+        let expected = format!("2 backup jobs in a row have failed, most recently job 5 with error 58030. {DETAILS}");
         assert_eq!(text(&at(&backups, GRACE)), expected);
         assert_eq!(text(&at(&backups[..2], GRACE)), "");
         assert_eq!(text(&at(&backups, Duration::from_secs(7 * 24 * 3600))), "");

@@ -168,18 +168,18 @@ impl Pages {
         let mut warnings = self.security.warnings();
         let catalog = self.node.get().and_then(|node| node.sql().catalogs().newest());
         if let count @ 1.. = catalog.as_ref().map_or(0, |catalog| catalog.legacy_objects().count()) {
-            let advice = "see docs/operations/upgrading.md#objects-of-earlier-releases";
+            let advice = "see \"Upgrading\" in the manual";
             warnings.push(format!("Objects of an earlier release that are open to every role: {count}; {advice}."));
         }
         for object in catalog.iter().flat_map(|catalog| catalog::upgrade::changed_objects(catalog)) {
-            let advice = "check it and define it again, see docs/operations/upgrading.md";
+            let advice = "check it and define it again, see \"Upgrading\" in the manual";
             warnings.push(format!("The upgrade may have changed the meaning of {object}; {advice}."));
         }
         if let Some(node) = self.node.get()
             && node.cluster_version() < placement::version::VERSIONS.max
             && node.sql().cluster_version_max().is_some_and(|limit| limit <= node.cluster_version())
         {
-            let advice = "to finish the upgrade, see docs/operations/upgrading.md";
+            let advice = "to finish the upgrade, see \"Upgrading\" in the manual";
             warnings.push(format!("The cluster version is held at {}; {advice}.", node.cluster_version()));
         }
         warnings
