@@ -40,7 +40,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use crate::exit::{end, exit_quietly_when_output_closes};
 use crate::verb::Failure;
 
-/// The version and the commit, as in `0.1.0 (aaf1604012ab)`. `build.rs` finds the commit.
+/// The version and the commit, as in `0.2.0 (aaf1604012ab)`. `build.rs` finds the commit.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("CAIRN_COMMIT"), ")");
 
 /// A distributed, PostgreSQL-compatible SQL database.
