@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::results::{Measurement, Results, Series};
 use super::tables::{Row, Table};
 use crate::error::{Error, Result};
-use crate::report::{Origin, Role, median, number, quantity};
+use crate::report::{Origin, RATIO, Role, median, number, quantity};
 
 const END: &str = "<!-- end -->\n";
 
@@ -75,8 +75,12 @@ fn cells(&(_, _, row, columns): &Row, measurement: &Measurement) -> Vec<String> 
     columns.iter().map(|column| column.and_then(find).map(cell).unwrap_or_default()).collect()
 }
 
-/// The median, and the lowest and the highest value if they differ.
-fn cell(Series { unit, values, .. }: &Series) -> String {
+/// The median, and the lowest and the highest value if they differ. A ratio counts only if every round differs from 1 by
+/// more than a twentieth, in the same direction.
+fn cell(Series { column, unit, values, .. }: &Series) -> String {
+    if column.starts_with(RATIO) && !values.iter().all(|it| *it < 0.95) && !values.iter().all(|it| *it > 1.05) {
+        return "no difference".to_owned();
+    }
     // Further digits of a ratio or a count would be noise.
     let write = |value: f64| match value {
         _ if !unit.is_empty() => number(value),
@@ -158,6 +162,15 @@ mod tests {
             assert!(text.contains(part), "{part}: {text}");
         }
         assert!(failures(&results).contains("failed a check: pgbench.\n"));
+    }
+
+    #[test]
+    fn a_ratio_within_the_noise_is_no_difference() {
+        let ratio = |values: [f64; 3]| {
+            cell(&Series { row: String::new(), column: RATIO.into(), unit: String::new(), values: values.into() })
+        };
+        assert_eq!([ratio([0.8, 1.2, 1.3]), ratio([0.9, 0.9, 0.97])], ["no difference"; 2]);
+        assert_eq!(ratio([0.7, 0.9, 0.8]), "0.80 (0.70–0.90)");
     }
 
     #[test]

@@ -60,7 +60,7 @@ impl Runner<'_> {
         for name in variables_that_change_scenarios() {
             command.env_remove(name);
         }
-        command.args(group.arguments.split(' ')).envs(group.variable);
+        command.args(group.arguments.split(' '));
         command
     }
 }

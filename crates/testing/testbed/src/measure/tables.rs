@@ -1,6 +1,6 @@
 //! The generated tables of the docs, and the stored figures that each one shows.
 
-use crate::report::{CAIRN, CONTEXT_SWITCHES, ENTRIES, PACKETS, POSTGRES, RATIO, RESULT, SYNCS};
+use crate::report::{CAIRN, CONTEXT_SWITCHES, ENTRIES, PACKETS, POSTGRES, RATIO, SYNCS};
 
 pub struct Table {
     /// Names the table in the marker of its page.
@@ -25,12 +25,10 @@ pub const PERFORMANCE: &str = "operations/performance.md";
 const COMPARISON: &[&str] = &["workload", "PostgreSQL", "Cairn", "ratio"];
 const BOTH: Columns = &[Some(POSTGRES), Some(CAIRN), Some(RATIO)];
 const FIRST_RUNS: Columns = &[None, None, Some("ratio of the first runs")];
-const CAIRN_ONLY: Columns = &[None, Some(RESULT), None];
 
 const COST: Columns = &[Some(ENTRIES), Some(PACKETS), Some(SYNCS), Some(CONTEXT_SWITCHES), Some("CPU time in Cairn")];
 
-const SIZES: Columns =
-    &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7"), Some("cluster of 9")];
+const SIZES: Columns = &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7")];
 
 const MAIN_RATES: Table = Table {
     name: "rates",
@@ -47,7 +45,7 @@ const MAIN_RATES: Table = Table {
 
 const MAIN_CAPACITY: Table = Table {
     name: "capacity",
-    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes", "9 nodes"],
+    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes"],
     rows: &[
         ("reads", "capacity", "select-prepared, capacity", SIZES),
         ("simple-update", "capacity", "simple-update, capacity", SIZES),
@@ -61,14 +59,10 @@ const RATES: Table = Table {
     rows: &[
         ("pgbench, prepared reads", "pgbench", "select-prepared", BOTH),
         ("pgbench, TPC-B", "pgbench", "tpcb", BOTH),
-        ("sysbench, reads and writes", "sysbench", "sysbench-read_write", BOTH),
-        ("a job queue", "queue", "queue", BOTH),
-        ("loading a million rows", "bulk", "load", BOTH),
-        ("a large DELETE with a secondary index", "bulk-scattered", "scattered-delete", BOTH),
-        ("a repeated aggregate over a million rows", "scan", "scan-filter-aggregate", BOTH),
+        ("loading a million rows", "pgbench", "load", BOTH),
         ("TPC-H at scale 1, geometric mean of first runs", "tpch", "tpch-geometric-mean", FIRST_RUNS),
         ("the same for repeated runs", "tpch", "tpch-geometric-mean", BOTH),
-        ("a sort that exceeds memory and cache", "spill", "spill-sort", BOTH),
+        ("the worst ratio of a repeated run", "tpch", "tpch-worst", BOTH),
         ("three nodes, one range: prepared reads", "pgbench-3", "select-prepared", BOTH),
         ("three nodes, one range: simple-update", "pgbench-3", "simple-update", BOTH),
         ("three nodes, one range: TPC-B", "pgbench-3", "tpcb", BOTH),
@@ -77,10 +71,6 @@ const RATES: Table = Table {
         ("three nodes, several ranges: TPC-B", "spread-3", "spread-tpcb", BOTH),
         ("three nodes, several ranges: INSERT", "spread-3", "spread-insert", BOTH),
         ("three nodes: loading a million rows", "pgbench-3", "load", BOTH),
-        ("three nodes: write outage after a leader is killed", "outage", "kill-leader, median of 7", CAIRN_ONLY),
-        ("two nodes join five under TPC-C: time until balanced", "join", "time until balanced", CAIRN_ONLY),
-        ("lag of an incremental view under TPC-B, p99", "views", "scale 20, lag, p99", CAIRN_ONLY),
-        ("creating a branch of 8.5 million rows", "branch", "creating the branch", CAIRN_ONLY),
     ],
 };
 
@@ -100,19 +90,14 @@ const COSTS: Table = Table {
 
 const CAPACITY: Table = Table {
     name: "capacity",
-    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes", "9 nodes"],
+    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes"],
     rows: &[
         ("prepared read: time of all nodes", "capacity", "select-prepared, all nodes", SIZES),
-        ("prepared read: time of the busiest", "capacity", "select-prepared, busiest node", SIZES),
         ("prepared read: **capacity**", "capacity", "select-prepared, capacity", SIZES),
         ("simple-update: time of all nodes", "capacity", "simple-update, all nodes", SIZES),
-        ("simple-update: time of the busiest", "capacity", "simple-update, busiest node", SIZES),
-        ("simple-update: commits in one range", "capacity", "simple-update, commits in one range", SIZES),
         ("simple-update: **capacity**", "capacity", "simple-update, capacity", SIZES),
         ("TPC-C: time of all nodes", "capacity", "tpcc, all nodes", SIZES),
-        ("TPC-C: time of the busiest", "capacity", "tpcc, busiest node", SIZES),
         ("TPC-C: commits in one range", "capacity", "tpcc, commits in one range", SIZES),
-        ("TPC-C: intents", "capacity", "tpcc, intents", SIZES),
         ("TPC-C: **capacity**", "capacity", "tpcc, capacity", SIZES),
     ],
 };
