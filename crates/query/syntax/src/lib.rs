@@ -29,7 +29,7 @@ pub use self::fingerprint::{Fingerprint, Literal, LiteralKind, fingerprint, lite
 pub use self::grammar::DEPTH_MAX;
 use self::grammar::Parser;
 use self::lexer::TokenKind;
-pub use self::normalize::{normalize, statement_id};
+pub use self::normalize::{leading_keywords, normalize, statement_id};
 pub use self::position::position;
 pub use self::redact::{QUOTED_BYTES_MAX, abridge, is_sensitive, redact};
 

@@ -51,6 +51,13 @@ pub fn normalize(source: &str) -> String {
     text
 }
 
+/// The first two keywords, as in `ALTER USER`. The rest of a text with a syntax error may have constants outside their quotes.
+pub fn leading_keywords(source: &str) -> String {
+    let mut lexer = Lexer::new(source);
+    let keyword = || lexer.next_token().ok().filter(|token| matches!(token.kind, TokenKind::Keyword(_)));
+    std::iter::from_fn(keyword).take(2).map(|token| token.text(source)).collect::<Vec<_>>().join(" ")
+}
+
 /// A hash that ignores comments, spacing, the case of unquoted words, constants and the numbers of parameters. It is the
 /// same on every node, and never zero.
 pub fn statement_id(source: &str) -> i64 {

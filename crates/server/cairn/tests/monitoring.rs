@@ -85,6 +85,7 @@ fn slow_statements_and_errors_are_logged_without_their_values() {
     psql(&node.url, "CREATE TABLE guest (name text CONSTRAINT short CHECK (length(name) < 3))");
     let mut wire = crate::wire::Wire::session(&node.sql);
     (0..3).for_each(|_| assert_eq!(wire.query("INSERT INTO guest VALUES ('sesame')").state(), "23514"));
+    assert_eq!(wire.query("ALTER USER root PASSWORD 'it's sesame'").state(), "42601");
     assert_eq!(
         wire.query("SET log_min_error_statement = fatal").errors.len() + wire.query("SELECT 1 / 0").errors.len(),
         1
@@ -95,10 +96,9 @@ fn slow_statements_and_errors_are_logged_without_their_values() {
     assert!(log.contains("\"statement\":\"SELECT pg_sleep($1), $2 AS second\""), "{log}");
     assert!(!log.contains("sesame") && !log.contains("AS first"), "{log}");
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("client_error")).collect();
-    assert!(
-        matches!(errors[..], [line] if line.contains("constraint short of public.guest") && line.contains("VALUES ($1)")),
-        "{log}"
-    );
+    let [violation, malformed] = errors[..] else { panic!("{log}") };
+    assert!(violation.contains("constraint short of public.guest") && violation.contains("VALUES ($1)"), "{log}");
+    assert!(malformed.contains(r#""statement":"ALTER USER""#), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -212,12 +212,14 @@ pub fn error_sent(server: &Server, state: &SessionState, error: &SqlError, text:
     let Some((counted, omitted)) = server.count_error(error, query_id) else { return };
     let show = |name: &str| state.settings(|settings| settings.show(name)).unwrap_or_default();
     if !matches!(&*show("log_min_error_statement"), "log" | "fatal" | "panic") {
+        let is_malformed = error.state() == sqlstate::SYNTAX_ERROR && query_id.is_none();
+        let without_constants = if is_malformed { syntax::leading_keywords } else { syntax::normalize };
         tracing::info!(
             target: "client_error",
             sqlstate = error.state(),
             condition = sqlstate::condition_name(error.state()),
             object = Some(&*counted.object).filter(|object| !object.is_empty()),
-            statement = truncated(&syntax::normalize(truncated(text, 4 * LOGGED_BYTES_MAX)), LOGGED_BYTES_MAX),
+            statement = truncated(&without_constants(truncated(text, 4 * LOGGED_BYTES_MAX)), LOGGED_BYTES_MAX),
             queryid = query_id,
             omitted,
             user = &*state.user.name,
