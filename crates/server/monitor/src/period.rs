@@ -36,16 +36,30 @@ impl Period {
         self.statements = statements;
     }
 
-    /// A new kind of error in a full list replaces the rarest.
+    /// In a full list, the rarest kind is counted only by its SQLSTATE, so that the totals stay right.
     pub fn count_error(&mut self, error: ErrorCount) {
-        if let Some(known) = self.errors.iter_mut().find(|known| known.is_same_kind(&error)) {
-            known.count += error.count;
-            known.last_ms = known.last_ms.max(error.last_ms);
-            return;
+        self.add_error(error);
+        while self.errors.len() > ERRORS_MAX {
+            self.errors.sort_by_key(|known| Reverse(known.count));
+            match self.errors.iter().rposition(|known| known.query_id.is_some() || !known.object.is_empty()) {
+                Some(at) => {
+                    let rarest = self.errors.remove(at);
+                    self.add_error(ErrorCount { query_id: None, object: String::new(), ..rarest });
+                }
+                None => self.errors.truncate(ERRORS_MAX),
+            }
         }
-        self.errors.sort_by_key(|known| Reverse(known.count));
-        self.errors.truncate(ERRORS_MAX - 1);
-        self.errors.push(error);
+    }
+
+    fn add_error(&mut self, error: ErrorCount) {
+        match self.errors.iter_mut().find(|known| known.is_same_kind(&error)) {
+            Some(known) => {
+                known.count += error.count;
+                known.last_ms = known.last_ms.max(error.last_ms);
+            }
+            // Among equally rare kinds, the oldest gives way.
+            None => self.errors.insert(0, error),
+        }
     }
 
     /// Whether [`Period::add_slow`] would keep such an execution, whose texts are costly to make.
@@ -87,7 +101,10 @@ mod tests {
             sum.add(Period {
                 statements: vec![Statement { query_id: number as i64, total_micros: number, ..Statement::default() }],
                 slow: vec![slow(0, 1000 + number), slow(number as i64, number)],
-                errors: vec![error("40001".to_owned()), error(number.to_string())],
+                errors: vec![
+                    error("40001".to_owned()),
+                    ErrorCount { object: number.to_string(), ..error("23505".to_owned()) },
+                ],
                 ..Period::default()
             });
         }
@@ -96,5 +113,7 @@ mod tests {
         let times: Vec<u64> = sum.slow.iter().map(|execution| execution.micros).collect();
         assert_eq!((times.len(), &times[..5]), (SLOW_MAX, &[1300, 1299, 1298, 300, 299][..]));
         assert_eq!((sum.errors.len(), sum.errors[0].count), (ERRORS_MAX, 300));
+        assert_eq!(sum.errors.iter().map(|error| error.count).sum::<u64>(), 600);
+        assert!(sum.errors.iter().any(|error| error.object == "300"), "the newest kind is kept");
     }
 }
