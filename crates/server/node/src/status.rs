@@ -193,13 +193,14 @@ impl StatusInput<'_> {
 
     /// The state of a live node that an operator has taken out of service.
     fn mode(&self, info: &NodeInfo) -> Option<&'static str> {
-        let status = self.modes.iter().find(|status| info.live && status.node == info.node)?;
+        let status = self.modes.iter().find(|status| status.node == info.node)?;
         let leads = || self.cluster_state.ranges.iter().any(|range| range.leader == Some(info.node));
         match status.mode {
+            NodeMode::Draining { .. } if !info.live => None,
             NodeMode::Draining { .. } if status.sessions == Some(0) && !leads() => Some("drained"),
             NodeMode::Active => None,
             NodeMode::Draining { .. } => Some("draining"),
-            NodeMode::Decommissioning if self.replicas_on(info.node) == 0 => Some("decommissioned"),
+            NodeMode::Decommissioning if self.replicas_on(info.node) == 0 => info.live.then_some("decommissioned"),
             NodeMode::Decommissioning => Some("leaving"),
         }
     }
@@ -356,6 +357,10 @@ mod tests {
         let leaving =
             StatusInput { cluster_state: &four, modes: &modes, history: None, not_ready: None, ..input }.summary();
         assert!(leaving.ends_with("n3 is leaving. n4 is decommissioned."), "{leaving}");
+        let with_dead = self::cluster_state(&[true, true, false, false], &[1, 2, 3]);
+        let leaving =
+            StatusInput { cluster_state: &with_dead, modes: &modes, history: None, not_ready: None, ..input }.summary();
+        assert!(leaving.ends_with("n3 is leaving."), "{leaving}");
 
         let busy = StatusInput {
             cluster_state: &four,
