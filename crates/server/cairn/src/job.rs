@@ -4,10 +4,9 @@ use serde_json::{Map, Value};
 use tokio_postgres::SimpleQueryMessage;
 
 use crate::connect::{self, Target};
-use crate::table;
+use crate::listing;
 use crate::verb::Failure;
 
-/// The columns that fit a terminal.
 const BRIEF: [&str; 8] = ["job_id", "kind", "description", "state", "percent", "created", "protected_until", "outcome"];
 const LIST: &str = "SELECT job_id, kind, description, state, (progress * 100)::int, date_trunc('second', created), \
     date_trunc('second', protected_until), coalesce(error, result) FROM cairn.jobs ORDER BY job_id";
@@ -64,7 +63,7 @@ impl Format {
         };
         let object = |row: &Cells| header.iter().cloned().zip(row.iter().map(value)).collect::<Map<_, _>>();
         match self {
-            Format::Table => print!("{}", table::render(&header, rows)),
+            Format::Table => print!("{}", listing::render(&header, rows)),
             Format::Json => println!("{:#}", rows.iter().map(object).collect::<Value>()),
         }
     }

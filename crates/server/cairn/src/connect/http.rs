@@ -95,8 +95,8 @@ impl HttpTarget {
 
 /// Asks for the HTTP addresses in SQL. If that fails, or the SQL ports are the default, assumes the default layout.
 async fn look_up_addresses(mut config: Config) -> Vec<String> {
-    const QUERY: &str =
-        "SELECT http_address FROM cairn.nodes WHERE state <> 'dead' ORDER BY sql_address <> ALL ($1), node_id";
+    const QUERY: &str = "SELECT http_address AS cairn_internal FROM cairn.nodes WHERE state <> 'dead' \
+        ORDER BY sql_address <> ALL ($1), node_id";
     if config.endpoints.iter().any(|endpoint| endpoint.port.to_string() != DEFAULT_PORT) {
         config.options.connect_timeout(LOOKUP_TIMEOUT);
         let given: Vec<String> = config.endpoints.iter().map(Endpoint::to_string).collect();

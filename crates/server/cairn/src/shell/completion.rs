@@ -8,7 +8,7 @@ use rustyline::completion::{Completer, FilenameCompleter};
 use super::output::Row;
 
 /// The second column is true for keywords. The alias keeps the query out of the console's lists of statements.
-pub const NAMES: &str = "SELECT word AS cairn_completion, true FROM pg_catalog.pg_get_keywords()
+pub const NAMES: &str = "SELECT word AS cairn_internal, true FROM pg_catalog.pg_get_keywords()
     UNION ALL SELECT pg_catalog.quote_ident(name), false FROM (
         SELECT unnest(ARRAY[n.nspname::text, c.relname::text, a.attname::text]) AS name
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace

@@ -72,6 +72,10 @@ export class Workspace {
     const statement = statementAt(tokens, cursor);
     if (statement.length === 0) return;
     const text = source.slice(statement[0]?.from, statement.at(-1)?.to);
+    if (/^explain\b/i.test(text)) {
+      this.last = "Remove EXPLAIN from the statement, or run it as it is.";
+      return this.redraw();
+    }
     this.history.add(text, this.database);
     const explain = `EXPLAIN (FORMAT JSON${analyze ? ", ANALYZE" : ""})`;
     void this.send(`BEGIN; ${explain}\n${text}\n; ROLLBACK`, ["BEGIN", "ROLLBACK"]);

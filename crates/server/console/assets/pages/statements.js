@@ -33,7 +33,7 @@ export async function statements(context) {
   const all = period?.statements ?? (await view("statements"));
   return () => {
     const isShown = (/** @type {Statement | Execution} */ it) =>
-      !isCompletion(it) && matches(context, it.query, it.user_name, it.database_name);
+      !isInternal(it) && matches(context, it.query, it.user_name, it.database_name);
     const rows = all.filter(isShown);
     const list = sortedTable(context, columns(context, all), rows, "Total time", "No statement matches.");
     const scope = period
@@ -50,9 +50,9 @@ export async function statements(context) {
   };
 }
 
-/** The shell and the editor give this alias to their queries for completion. @param {Statement | Execution} it */
-function isCompletion({ query }) {
-  return query.includes("AS cairn_completion");
+/** The commands and the editor give this alias to their own queries. @param {Statement | Execution} it */
+function isInternal({ query }) {
+  return query.includes("AS cairn_internal");
 }
 
 /** @param {Context} context */
@@ -111,7 +111,7 @@ function execution(it) {
 
 /** The statements with the most total time. @param {Statement[]} all @param {number} length */
 export function statementList(all, length) {
-  const top = all.filter((it) => !isCompletion(it)).sort((a, b) => b.total_ms - a.total_ms).slice(0, length);
+  const top = all.filter((it) => !isInternal(it)).sort((a, b) => b.total_ms - a.total_ms).slice(0, length);
   const item = (/** @type {Statement} */ it) => {
     const share = meter(it.total_ms / (top[0]?.total_ms ?? 1));
     const detail = h("span.detail", {}, share, muted(`${count(it.calls)} × ${duration(it.mean_ms)}`));
