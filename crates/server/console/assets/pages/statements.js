@@ -111,7 +111,10 @@ function execution(it) {
 
 /** The statements with the most total time. @param {Statement[]} all @param {number} length */
 export function statementList(all, length) {
-  const top = all.filter((it) => !isInternal(it)).sort((a, b) => b.total_ms - a.total_ms).slice(0, length);
+  const top = all
+    .filter((it) => !isInternal(it))
+    .sort((a, b) => b.total_ms - a.total_ms)
+    .slice(0, length);
   const item = (/** @type {Statement} */ it) => {
     const share = meter(it.total_ms / (top[0]?.total_ms ?? 1));
     const detail = h("span.detail", {}, share, muted(`${count(it.calls)} × ${duration(it.mean_ms)}`));
