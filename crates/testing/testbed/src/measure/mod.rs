@@ -32,7 +32,7 @@ use crate::system::{build_cache, job, wait};
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    /// By default all, which takes about half an hour a round
+    /// By default all, which takes about 20 minutes a round
     #[arg(value_name = "GROUP", value_parser = PossibleValuesParser::new(GROUPS.iter().map(|group| group.name)))]
     groups: Vec<String>,
     /// Runs of each group. With fewer than 3, the median does not hide an outlier
