@@ -13,7 +13,7 @@ use keyspace::{Key, NodeId, Span};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::Notify;
-use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
+use txn::{LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::history::{HISTORY_MAX, still_reported};
 use crate::job::{Job, JobState, Lease, NewJob, abridged};
@@ -105,8 +105,7 @@ impl Jobs {
     }
 
     async fn try_create(&self, new: &NewJob) -> SqlResult<Job> {
-        let txn = self.client.begin(TxnOptions::default()).await?;
-        let last = lock(&txn, Index::LastId.key(0)).await?.map(decode::<u64>).transpose()?;
+        let (txn, last) = self.begin_locked::<u64>(Index::LastId.key(0)).await?;
         if new.subject.is_some() {
             // The lock keeps other jobs from being created. A tracked scan would conflict with every renewal of a lease.
             let active = ScanSpec { untracked: true, ..ScanSpec::new(txn.snapshot(), Index::Active.span()) };
@@ -250,8 +249,7 @@ impl Jobs {
     }
 
     async fn try_dismiss(&self, id: u64) -> SqlResult<bool> {
-        let txn = self.client.begin(TxnOptions::default()).await?;
-        let job = lock(&txn, Index::Finished.key(id)).await?.map(decode::<Job>).transpose()?;
+        let (txn, job) = self.begin_locked::<Job>(Index::Finished.key(id)).await?;
         let Some(job) = job.filter(|job| job.needs_attention) else {
             return Ok(false);
         };
@@ -375,9 +373,21 @@ impl Jobs {
 
     /// `None` if the job has finished or never existed.
     pub(crate) async fn lock(&self, id: u64) -> SqlResult<Option<JobUpdate>> {
-        let txn = self.client.begin(TxnOptions::default()).await?;
-        let job = lock(&txn, Index::Active.key(id)).await?.map(decode).transpose()?;
+        let (txn, job) = self.begin_locked(Index::Active.key(id)).await?;
         Ok(job.map(|job| JobUpdate { txn, job, wake: self.wake.clone() }))
+    }
+
+    /// Begins a transaction by locking a row. If the row changes during the wait, the transaction keeps the lock and moves to a
+    /// later snapshot. A retry would instead wait again, and could lose to the renewals of a lease without end.
+    async fn begin_locked<M: Message + Default>(&self, key: Key) -> SqlResult<(Transaction, Option<M>)> {
+        let txn = self.client.begin(TxnOptions::default()).await?;
+        txn.begin_statement().await?;
+        loop {
+            match lock(&txn, key.clone()).await {
+                Err(TxnError::StatementRestart { .. }) => txn.restart_statement().await?,
+                row => return Ok((txn, row?.map(decode).transpose()?)),
+            }
+        }
     }
 
     async fn begin_read(&self) -> SqlResult<Transaction> {
@@ -476,7 +486,7 @@ fn wrong_state(job: &Job) -> SqlError {
     SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
 }
 
-async fn lock(txn: &Transaction, key: Key) -> SqlResult<Option<Bytes>> {
+async fn lock(txn: &Transaction, key: Key) -> TxnResult<Option<Bytes>> {
     Ok(txn.get(txn.snapshot(), &[key], Some(LOCK)).await?.pop().flatten())
 }
 

@@ -346,3 +346,21 @@ async fn one_job_is_created_for_a_subject_while_other_jobs_keep_changing() {
     let (first, second) = tokio::join!(create(), create());
     assert_eq!((first.id, second.id), (9, 9));
 }
+
+/// A retry would queue behind the next renewal, which on a slow link has always begun by then.
+#[tokio::test(start_paused = true)]
+async fn an_update_that_has_waited_for_another_continues_from_its_result() {
+    let counter = Counter::new();
+    let lease = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await.lease();
+    let mut first = counter.jobs.begin_update(lease).await.unwrap();
+    first.job.checkpoint = "first".into();
+    let commit_later = async {
+        counter.sleep(100).await;
+        first.commit().await.unwrap()
+    };
+    let (second, _) = tokio::join!(counter.jobs.begin_update(lease), commit_later);
+    let mut second = second.unwrap();
+    assert_eq!(second.job.checkpoint, "first");
+    second.succeed("done");
+    assert_eq!(second.commit().await.unwrap().state(), JobState::Succeeded);
+}
