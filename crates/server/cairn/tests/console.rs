@@ -62,9 +62,21 @@ fn trouble_is_found_in_two_clicks_and_the_pages_outlive_the_quorum() {
 
     drop(others);
     visit_pages(&browser, "cannot be read without a quorum", "What to do");
+    for (dead_minutes, seconds) in [(1, 300), (10, 3600), (59, 86400), (2000, 86400)] {
+        assert_eq!(
+            default_period(&browser, dead_minutes),
+            seconds,
+            "the charts of a node reach back to its last minutes"
+        );
+    }
     drop(first);
     browser.sees(".health", "This node does not respond");
     browser.assert_no_errors();
+}
+
+fn default_period(browser: &Browser, dead_minutes: u64) -> serde_json::Value {
+    let call = format!("period({{ params: new URLSearchParams() }}, {dead_minutes} * 60000)");
+    browser.evaluate(&format!("return (await import('/assets/chart.js')).{call}.seconds"))
 }
 
 fn find_the_hot_key(browser: &Browser) {

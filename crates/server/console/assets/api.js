@@ -4,7 +4,7 @@
 /** @typedef {{name: string, may_monitor: boolean, is_superuser: boolean, databases: string[]}} User */
 /**
  * @typedef {{node: number, state: string, replicas: number, leaders: number, sql: string, http: string,
- *   locality: string | null, disk: string | null, size_bytes: number}} ClusterNode
+ *   locality: string | null, disk: string | null, size_bytes: number, silent_ms: number}} ClusterNode
  */
 /**
  * @typedef {{range: number, leader: number | null, voters: number[], learners: number[],

@@ -11,23 +11,37 @@ import { choice } from "./widgets.js";
 
 /** A cluster that has just started shows at least this many columns. */
 const COLUMNS_MIN = 30;
-const DEFAULT_SECONDS = 300;
+
+/** The periods to choose from, in seconds. @type {[number, string][]} */
+const PERIODS = [
+  [300, "5 min"],
+  [3600, "1 hour"],
+  [86400, "24 hours"],
+];
+
+/** The default period shows at least this many seconds before the last measurement. */
+const SHOWN_SECONDS_MIN = 120;
 
 /** The moment that the user points at. @type {number | null} */
 let pointedMs = null;
 
-/** @param {Context} context */
-export function periodChoice(context) {
-  return choice(context, "period", [
-    ["", "5 min"],
-    ["3600", "1 hour"],
-    ["86400", "24 hours"],
-  ]);
+/** @param {Context} context @param {number} [ageMs] The time since the last measurement. */
+export function periodChoice(context, ageMs = 0) {
+  const value = (/** @type {number} */ seconds) => (seconds === defaultSeconds(ageMs) ? "" : String(seconds));
+  /** @type {[string, string][]} */
+  const options = PERIODS.map(([seconds, label]) => [value(seconds), label]);
+  return choice(context, "period", options);
 }
 
-/** @param {Context} context */
-export function period(context) {
-  return { seconds: Math.abs(Number.parseInt(context.params.get("period") ?? "", 10)) || DEFAULT_SECONDS };
+/** @param {Context} context @param {number} [ageMs] The time since the last measurement. */
+export function period(context, ageMs = 0) {
+  return { seconds: Math.abs(Number.parseInt(context.params.get("period") ?? "", 10)) || defaultSeconds(ageMs) };
+}
+
+/** @param {number} ageMs */
+function defaultSeconds(ageMs) {
+  const lengths = PERIODS.map(([seconds]) => seconds);
+  return lengths.find((seconds) => seconds >= ageMs / 1000 + SHOWN_SECONDS_MIN) ?? Math.max(...lengths);
 }
 
 /** The newest value, if one of the last columns has one. @param {Series} values */

@@ -54,18 +54,18 @@ const SYMPTOMS = [
 /** @type {Page} */
 export async function nodes(context) {
   const id = idParam(context, "id");
-  const [cluster, recent, load, history] = await Promise.all([
-    read("cluster"),
+  const cluster = await read("cluster");
+  const node = cluster.nodes.find((it) => it.node === id);
+  const [recent, load, history] = await Promise.all([
     readRecent(),
     id === null ? readLoad() : null,
-    id === null ? null : read("nodes", { ...period(context), node: id }),
+    id === null ? null : read("nodes", { ...period(context, node?.silent_ms), node: id }),
   ]);
   if (!history) return () => ({ title: "Nodes", body: list(cluster, recent, load) });
-  const node = cluster.nodes.find((it) => it.node === id);
   return () => ({
     parent: "Nodes",
     title: `n${id}`,
-    controls: periodChoice(context),
+    controls: periodChoice(context, node?.silent_ms),
     body: node ? details(context, node, recent, history) : h("section.card", {}, empty("This node does not exist.")),
   });
 }
