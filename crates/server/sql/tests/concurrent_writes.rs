@@ -128,6 +128,26 @@ async fn a_statement_in_a_routine_uses_the_schema_of_its_own_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn ddl_in_a_routine_sees_what_was_committed_since_the_routine_began() {
+    for (other, own, indexes) in [
+        ("CREATE INDEX newer ON note (topic)", "DROP INDEX newer", "older"),
+        ("CREATE INDEX newer ON note (topic)", "DROP INDEX IF EXISTS newer", "older"),
+        ("DROP INDEX older", "CREATE INDEX older ON note (id)", "older"),
+        ("CREATE TABLE memo (id int)", "CREATE INDEX newer ON memo (id)", "newer,older"),
+    ] {
+        let (mut one, mut two) =
+            sessions("CREATE TABLE note (id int, topic int); CREATE INDEX older ON note (topic)").await;
+        let text = format!(
+            "DO 'BEGIN PERFORM pg_sleep(2); {own}; END';
+             SELECT string_agg(indexname, ',' ORDER BY indexname) FROM pg_indexes WHERE schemaname = 'public'"
+        );
+        let steps = [other];
+        let (found, ()) = tokio::join!(last_value(&mut one, &text), later(&mut two, &steps));
+        assert_eq!(found, indexes, "{own}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_an_update_that_changes_a_key_blocks_key_share() {
     let setup = "CREATE TABLE team (id int PRIMARY KEY, code int UNIQUE, n int); INSERT INTO team VALUES (1, 10, 0);
         CREATE TABLE club (id int PRIMARY KEY, n int) PARTITION BY LIST (id);

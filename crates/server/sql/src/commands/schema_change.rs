@@ -183,6 +183,11 @@ async fn apply(cx: &StatementContext, mut snapshot: StatementSnapshot, work: Wor
         snapshot.catalog = cx.guard(cx.session().catalog.reset_to(open.txn.timestamp())).await?;
         snapshot.reads = open.txn.snapshot();
     }
+    // Under READ COMMITTED a nested statement's snapshot may have a newer catalog than the transaction, whose catalog DDL edits.
+    let is_behind = statement.is_some() && open.txn.catalog_timestamp_of(snapshot.reads).is_some();
+    if is_behind && cx.guard(open.txn.try_advance()).await? {
+        snapshot::reload(cx, &mut snapshot).await?;
+    }
     let mut attempt = Execute { work, first: None };
     if let Some(statement) = statement {
         attempt.authorize(cx, &snapshot)?;
