@@ -50,13 +50,14 @@ fn long_computations_are_cancelled_or_refused() {
             .errors
             .is_empty()
         );
+        // Each call needs at least ten times as long. A wide buffer would not, because it merges the teeth.
         assert!(wire.query("SET statement_timeout = 100").errors.is_empty());
         for call in [
             "st_intersection(a, b)",
             "st_union(a, b)",
             "st_relate(a, b)",
             "st_makevalid(st_collect(a, b))",
-            "st_buffer(st_collect(a, b), 3)",
+            "st_buffer(st_collect(a, b), 0.1)",
         ] {
             assert_eq!(
                 wire.query(&format!("SELECT {call} IS NULL FROM c")).state(),
