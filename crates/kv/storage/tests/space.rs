@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "a test is its own host")]
 
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use storage::{Batch, Durability, Engine, Family, Identity, RocksEngine, RocksOptions, Stats, StoreDirectory};
@@ -122,8 +123,20 @@ fn a_few_large_intents_are_reclaimed_automatically() {
     }));
 }
 
+/// Runs in a process of its own, because other tests start RocksDB's shared pool without an engine.
 #[test]
 fn only_compactions_run_at_a_lower_priority() {
+    const CHILD: &str = "CAIRN_TEST_IS_ALONE";
+    if std::env::var_os(CHILD).is_none() {
+        let output = Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", "space::only_compactions_run_at_a_lower_priority"])
+            .env(CHILD, "1")
+            .output()
+            .unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("ok. 1 passed"), "{report}");
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     // The second engine needs a larger pool than the first.
     let mut directory = StoreDirectory::open(folder.path()).unwrap();
