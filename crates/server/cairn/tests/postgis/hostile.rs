@@ -50,7 +50,7 @@ fn long_computations_are_cancelled_or_refused() {
             .errors
             .is_empty()
         );
-        // Each call needs at least ten times as long. A wide buffer would not, because it merges the teeth.
+        // The buffer is narrow, because a wide one merges the teeth and can end before the timeout.
         assert!(wire.query("SET statement_timeout = 100").errors.is_empty());
         for call in [
             "st_intersection(a, b)",
