@@ -6,7 +6,7 @@
 //!
 //! A node holds the version by [offering](offer) fewer versions than its build supports.
 
-use keyspace::cluster_version::{FLOOR, V9};
+use keyspace::cluster_version::{FLOOR, V10};
 use rpc::cluster::Versions;
 
 /// The cluster versions that this build supports. A format change adds a version, and is used only once that is active:
@@ -14,8 +14,9 @@ use rpc::cluster::Versions;
 /// | version | adds |
 /// | --- | --- |
 /// | 8 | all that release 0173976 writes and sends |
-/// | 9 | all that the next release adds |
-pub const VERSIONS: Versions = Versions { min: FLOOR, max: V9 };
+/// | 9 | all that release 0.2.0 adds |
+/// | 10 | all that the next release adds |
+pub const VERSIONS: Versions = Versions { min: FLOOR, max: V10 };
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";
