@@ -8,7 +8,7 @@ use rpc::range::{LockMode, RangeBody, RangeReply};
 
 use crate::error::unexpected;
 use crate::state::Reread;
-use crate::{Isolation, Transaction, TxnClient, TxnOptions, TxnResult};
+use crate::{Isolation, Transaction, TxnClient, TxnOptions, TxnResult, UnusedTimestamp};
 
 /// After this time a waiter may have asked this node about the transaction, before it was known here, and released the lock.
 const TRUSTED_DELAY_MAX: Duration = Duration::from_millis(200);
@@ -41,7 +41,7 @@ impl TxnClient {
                         };
                     shared.metrics.timestamps.inc();
                     options.fast_paths.count(FastPath::BeginWithLock);
-                    let txn = self.begin_at(timestamp, options)?;
+                    let txn = self.begin_at(UnusedTimestamp::issued(timestamp), options)?;
                     let mut state = txn.core().state.lock();
                     state.locks.ask(Span::point(key.clone()));
                     txn.core().may_lock(&mut state);

@@ -25,7 +25,7 @@ use crate::route::{Directory, Router, Sent};
 use crate::scratch::Scratch;
 use crate::shared::Client;
 use crate::state::Core;
-use crate::{Transaction, TxnError, TxnResult};
+use crate::{Transaction, TxnError, TxnResult, UnusedTimestamp};
 
 /// A node's entry point to transactions. It is cheap to clone.
 #[derive(Clone)]
@@ -123,7 +123,7 @@ impl TxnClient {
     }
 
     pub async fn begin(&self, options: TxnOptions) -> TxnResult<Transaction> {
-        self.begin_at(self.shared.fresh().await?, options)
+        self.begin_at(self.unused_timestamp().await?, options)
     }
 
     /// Begins a client's transaction block. Under heavy contention it may first queue behind other blocks.
@@ -142,9 +142,10 @@ impl TxnClient {
         self.shared.load_control.running()
     }
 
-    /// Begins a transaction at a timestamp from [`TxnClient::timestamp`], which becomes its id. The timestamp must have been
-    /// fetched after the client asked for the transaction, and must not be used for another one.
-    pub fn begin_at(&self, fresh: CatalogTimestamp, options: TxnOptions) -> TxnResult<Transaction> {
+    /// Begins a transaction at a timestamp, which becomes its id. The timestamp must have been fetched after the client asked
+    /// for the transaction.
+    pub fn begin_at(&self, unused: UnusedTimestamp, options: TxnOptions) -> TxnResult<Transaction> {
+        let fresh = unused.get();
         let timestamp = match options.as_of {
             None => fresh,
             Some(at) if at < fresh.at => CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true },
@@ -216,14 +217,19 @@ impl TxnClient {
         *self.shared.router.space_holders.write() = holders;
     }
 
-    /// Fetches a fresh timestamp, for [`TxnClient::read_one`] or [`TxnClient::begin_at`].
+    /// Fetches a fresh timestamp, for reads.
     pub async fn timestamp(&self) -> TxnResult<CatalogTimestamp> {
         self.shared.fresh().await
     }
 
+    /// Fetches a fresh timestamp, for [`TxnClient::begin_at`].
+    pub async fn unused_timestamp(&self) -> TxnResult<UnusedTimestamp> {
+        self.shared.fresh().await.map(UnusedTimestamp::issued)
+    }
+
     /// A fresh timestamp, if the oracle is on this node.
-    pub fn local_timestamp(&self) -> Option<CatalogTimestamp> {
-        self.shared.try_fresh()
+    pub fn local_timestamp(&self) -> Option<UnusedTimestamp> {
+        self.shared.try_fresh().map(UnusedTimestamp::issued)
     }
 
     /// Reads the newest version of one key with one request, to its leader (protocol.md, rules 45 and 63).

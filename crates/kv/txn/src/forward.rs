@@ -26,7 +26,11 @@ use rpc::range::{CheckKeysReply, CheckKeysRequest, ExportRequest, RangeBody, Ran
 
 use crate::error::unexpected;
 use crate::forwarded_ids::SpareId;
-use crate::{CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use crate::unused_timestamp::UnusedId;
+use crate::{
+    CatalogTimestamp, Footprint, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult,
+    UnusedTimestamp,
+};
 
 /// From the request to its deadline. It is less than a failover takes, which therefore hides the wait after a lost response.
 const WINDOW: Duration = Duration::from_millis(500);
@@ -86,8 +90,15 @@ pub struct Forwarding<'a> {
 pub struct ProxyTicket {
     id: TxnId,
     deadline: Timestamp,
-    pub timestamp: CatalogTimestamp,
+    /// The transaction reads at it, and makes its hidden row ids from it, so that they follow those of earlier statements.
+    start: UnusedTimestamp,
     pub anchor: Vec<Span>,
+}
+
+impl ProxyTicket {
+    pub fn timestamp(&self) -> CatalogTimestamp {
+        self.start.get()
+    }
 }
 
 impl TxnClient {
@@ -111,29 +122,31 @@ impl TxnClient {
         keys.chain([Key::MIN]).map(|key| self.shared.router.saved_by(proxy, &key)).sum()
     }
 
-    /// Chooses the id and the deadline. `unused` is a timestamp that was just fetched, and is no transaction's id.
-    pub async fn prepare_forwarding(&self, unused: Option<CatalogTimestamp>) -> TxnResult<Forwarding<'_>> {
+    /// Chooses the id and the deadline. `unused` was just fetched.
+    pub async fn prepare_forwarding(&self, unused: Option<UnusedTimestamp>) -> TxnResult<Forwarding<'_>> {
         let (spare, protection) = self.take_id(unused, |_| true).await?;
-        Ok(Forwarding::new(self, spare, WINDOW, protection))
+        Ok(Forwarding::new(self, &spare, WINDOW, protection))
     }
 
-    /// `unused` or a spare id, if it is usable, and otherwise a fresh timestamp.
+    /// `unused`, or else a spare id that is usable, or else a fresh timestamp.
     pub(crate) async fn take_id(
         &self,
-        unused: Option<CatalogTimestamp>,
+        unused: Option<UnusedTimestamp>,
         is_usable: impl Fn(CatalogTimestamp) -> bool,
     ) -> TxnResult<(SpareId, ReadProtection)> {
         let (shared, requested) = (&self.shared, self.shared.env.now());
         let spare = shared.spare_ids.take(requested);
-        let spare = unused.map(|timestamp| SpareId { timestamp, requested }).or(spare);
-        if let Some(spare) = spare.filter(|spare| is_usable(spare.timestamp)) {
-            let protection = self.protect_reads(spare.timestamp.at);
-            if shared.router.readers.has_covered(spare.timestamp.at) {
+        let spare = spare.filter(|spare| is_usable(spare.id.timestamp()));
+        if let Some(spare) = unused.map(|unused| SpareId { id: unused.into(), requested }).or(spare) {
+            let at = spare.id.timestamp().at;
+            let protection = self.protect_reads(at);
+            if shared.router.readers.has_covered(at) {
                 return Ok((spare, protection));
             }
         }
-        let timestamp = shared.fresh().await?;
-        Ok((SpareId { timestamp, requested }, self.protect_reads(timestamp.at)))
+        let unused = self.unused_timestamp().await?;
+        let protection = self.protect_reads(unused.get().at);
+        Ok((SpareId { id: unused.into(), requested }, protection))
     }
 
     /// Lets this node act as a proxy. `incarnation` was fetched after its process had started.
@@ -148,8 +161,9 @@ impl TxnClient {
         run: impl FnOnce(ProxyTicket) -> BoxFuture<'a, ProxyReply>,
     ) -> ForwardResponse {
         let (id, deadline) = (TxnId(request.txn), Timestamp(request.deadline));
-        let Ok(timestamp) = self.shared.fresh().await else { return ForwardResponse::default() };
-        if !self.shared.received_ids.admit(id, deadline, timestamp.at) {
+        let Ok(unused) = self.unused_timestamp().await else { return ForwardResponse::default() };
+        let (start, spare) = unused.with_spare();
+        if !self.shared.received_ids.admit(id, deadline, start.get().at) {
             probe!("forwarded_write_not_admitted");
             return ForwardResponse::default();
         }
@@ -158,7 +172,7 @@ impl TxnClient {
             [] => vec![Span::point(Key::new(request.anchor.clone()))],
             spans => spans.iter().map(span).collect(),
         };
-        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, timestamp, anchor }).await;
+        let ProxyReply { outcome, generated, footprint } = run(ProxyTicket { id, deadline, start, anchor }).await;
         let (status, mut rows) = match outcome {
             Some(Forwarded::Written(rows)) => (Status::Written, rows),
             Some(Forwarded::Unchanged) => (Status::Unchanged, Vec::new()),
@@ -170,11 +184,12 @@ impl TxnClient {
         let writes = rows.into_iter().map(|row| AnchorWrite { key: row.key.to_bytes(), value: row.value }).collect();
         let leader = self.shared.router.cached_leader(&request.anchor).map_or(0, |leader| leader.0);
         let (ranges, nodes) = footprint.map_or((0, 0), |it| (it.ranges, it.nodes));
+        let spare = spare.timestamp();
         ForwardResponse {
             status: status.into(),
             value,
-            spare_id: timestamp.at.0,
-            spare_catalog: if timestamp.unsettled { 0 } else { timestamp.catalog.0 },
+            spare_id: spare.at.0,
+            spare_catalog: if spare.unsettled { 0 } else { spare.catalog.0 },
             leader,
             writes,
             generated,
@@ -184,7 +199,7 @@ impl TxnClient {
     }
 
     pub fn begin_forwarded(&self, ticket: ProxyTicket, options: TxnOptions) -> Transaction {
-        let txn = self.open(ticket.id, ticket.timestamp, None, options);
+        let txn = self.open(ticket.id, ticket.start.get(), None, options);
         txn.core().state.lock().timestamps.set_commit_deadline(ticket.deadline);
         txn
     }
@@ -209,11 +224,11 @@ impl Transaction {
 
 impl<'c> Forwarding<'c> {
     /// The deadline is `window` ahead of the oracle's estimated time.
-    pub(crate) fn new(client: &'c TxnClient, spare: SpareId, window: Duration, _protection: ReadProtection) -> Self {
+    pub(crate) fn new(client: &'c TxnClient, spare: &SpareId, window: Duration, _protection: ReadProtection) -> Self {
         let began = client.shared.env.now();
         let ahead_ms = (began.since(spare.requested) + window).as_millis() as u64;
-        let deadline = Timestamp::new(spare.timestamp.at.unix_ms() + ahead_ms, 0);
-        Forwarding { client, id: spare.id(), began, deadline, _protection }
+        let deadline = Timestamp::new(spare.id.timestamp().at.unix_ms() + ahead_ms, 0);
+        Forwarding { client, id: spare.id.get(), began, deadline, _protection }
     }
 
     /// The timestamps at which the transaction can begin and commit.
@@ -244,8 +259,8 @@ impl<'c> Forwarding<'c> {
             let response = shared.router.forward(&route, leader, request).await;
             if response.spare_id != 0 {
                 let (at, catalog) = (Timestamp(response.spare_id), Timestamp(response.spare_catalog));
-                let timestamp = CatalogTimestamp { at, catalog, unsettled: catalog == Timestamp::ZERO };
-                shared.spare_ids.put(SpareId { timestamp, requested: self.began }, shared.env.now());
+                let id = UnusedId::received(CatalogTimestamp { at, catalog, unsettled: catalog == Timestamp::ZERO });
+                shared.spare_ids.put(SpareId { id, requested: self.began }, shared.env.now());
             }
             let row = |write: AnchorWrite| WrittenRow { key: Key::new(write.key), value: write.value };
             let outcome = match response.status() {

@@ -7,23 +7,16 @@ use env::Mono;
 use env::sync::Mutex;
 use keyspace::{Timestamp, TxnId};
 
-use crate::CatalogTimestamp;
+use crate::unused_timestamp::UnusedId;
 
 /// The age up to which an id is used. The estimate of the oracle's time gets worse with it.
 const AGE_MAX: Duration = Duration::from_secs(10);
 
 /// A timestamp that no transaction has as its id.
-#[derive(Clone, Copy)]
 pub(crate) struct SpareId {
-    pub timestamp: CatalogTimestamp,
+    pub id: UnusedId,
     /// The oracle issued it after this moment.
     pub requested: Mono,
-}
-
-impl SpareId {
-    pub fn id(self) -> TxnId {
-        self.timestamp.at.into()
-    }
 }
 
 /// In ascending order.
@@ -52,7 +45,7 @@ impl SpareIds {
     pub fn put(&self, spare: SpareId, now: Mono) {
         let mut ids = self.0.lock();
         while ids.pop_front_if(|oldest| now.since(oldest.requested) >= AGE_MAX).is_some() {}
-        let position = ids.partition_point(|other| other.id() < spare.id());
+        let position = ids.partition_point(|other| other.id.get() < spare.id.get());
         ids.insert(position, spare);
     }
 }

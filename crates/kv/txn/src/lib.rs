@@ -81,6 +81,7 @@ mod announcer;
 mod load_control;
 mod oracle;
 mod route;
+mod unused_timestamp;
 
 mod buffer;
 mod bulk;
@@ -173,3 +174,4 @@ pub use snapshot_reads::SnapshotReads;
 pub use staleness::StaleSnapshot;
 pub use touched_ranges::Footprint;
 pub use transaction::{ReadsNow, Savepoint, Transaction};
+pub use unused_timestamp::UnusedTimestamp;

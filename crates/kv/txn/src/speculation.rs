@@ -30,7 +30,7 @@ use rpc::range::SequenceOptions;
 use crate::forwarded_ids::SpareId;
 use crate::observations::Observations;
 use crate::state::Phase;
-use crate::{CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use crate::{CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, UnusedTimestamp};
 
 /// The ids that [`TxnClient::restock_ids`] adds. Each response of a proxy brings another one.
 const RESTOCKED_IDS: usize = 32;
@@ -53,7 +53,7 @@ impl TxnClient {
         let (shared, requested) = (&self.shared, self.shared.env.now());
         let protection = shared.router.readers.protect_future();
         for timestamp in try_join_all((0..RESTOCKED_IDS).map(|_| shared.oracle.fresh())).await? {
-            shared.spare_ids.put(SpareId { timestamp, requested }, shared.env.now());
+            shared.spare_ids.put(SpareId { id: UnusedTimestamp::issued(timestamp).into(), requested }, shared.env.now());
         }
         Ok(protection)
     }
@@ -62,16 +62,16 @@ impl TxnClient {
     /// version `latest`.
     pub async fn begin_speculative(
         &self,
-        unused: Option<CatalogTimestamp>,
+        unused: Option<UnusedTimestamp>,
         latest: Option<Timestamp>,
         options: TxnOptions,
     ) -> TxnResult<Transaction> {
         assert!(options.as_of.is_none(), "a historical read needs no validation");
         let is_usable = |it: CatalogTimestamp| {
-            Some(it.catalog) == latest && !it.unsettled && self.shared.lease.covers(it.at) || Some(it) == unused
+            Some(it.catalog) == latest && !it.unsettled && self.shared.lease.covers(it.at)
         };
         let (spare, protection) = self.take_id(unused, is_usable).await?;
-        let core = self.core(spare.id(), spare.timestamp, options, |core| {
+        let core = self.core(spare.id.get(), spare.id.timestamp(), options, |core| {
             *core.is_speculative.get_mut() = true;
             core.state.get_mut().observations = Some(Box::new(Observations::new(spare)));
         });

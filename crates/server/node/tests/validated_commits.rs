@@ -85,6 +85,30 @@ async fn a_statement_or_a_message_takes_one_round_trip() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_insert_into_a_table_without_a_key_keeps_its_row() {
+    let (_cluster, near, far) = start().await;
+    let create = "CREATE TABLE event (n int); CREATE INDEX ON event (n); GRANT ALL ON event TO app;
+        CREATE FUNCTION log(int) RETURNS void LANGUAGE sql AS 'INSERT INTO event VALUES ($1)'";
+    near.batch_execute(create).await.unwrap();
+    // An insert is forwarded only if that saves the request for a timestamp.
+    for range in run(&near, "SELECT range_id FROM cairn.ranges").await.split(' ') {
+        near.batch_execute(&format!("CALL cairn.move_leader({range}, 2)")).await.unwrap();
+    }
+    sleep(Duration::from_secs(2)).await;
+    let speculative = ["BEGIN; INSERT INTO event VALUES (@); COMMIT", "INSERT INTO event SELECT @", "SELECT log(@)"];
+    let inserts = speculative.into_iter().flat_map(|insert| ["INSERT INTO event VALUES (@)", insert]);
+    for (n, insert) in (1..=30).zip(inserts.cycle()) {
+        far.batch_execute(&insert.replace('@', &n.to_string())).await.unwrap();
+    }
+    for path in ["forwarded write", "validated commit"] {
+        let uses = run(&far, &format!("SELECT uses FROM cairn.fast_paths WHERE name = '{path}'")).await;
+        assert!(uses.parse::<u32>().unwrap() >= 10, "{path}: {uses}");
+    }
+    assert_eq!(run(&near, "SELECT count(DISTINCT n) FROM event").await, "30");
+    near.batch_execute("CHECK TABLE event").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_node_stays_ready() {
     let (_cluster, _near, far) = start().await;
     let query = ["SELECT count(*) FROM stock"];

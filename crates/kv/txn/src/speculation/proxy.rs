@@ -68,10 +68,11 @@ impl Transaction {
             let forwarding = {
                 // From now on a session that locks one of its tables waits for the outcome.
                 let state = &mut *core.state.lock();
-                let id = state.observations.as_ref().filter(|_| state.is_self_contained()).map(|it| it.id);
-                let Some(id) = id else { return Ok(false) };
+                let Some(observations) = state.observations.as_ref().filter(|_| state.is_self_contained()) else {
+                    return Ok(false);
+                };
                 state.phase = Phase::Committing;
-                Forwarding::new(&client, id, WINDOW, client.protect_reads(id.timestamp.at))
+                Forwarding::new(&client, &observations.id, WINDOW, client.protect_reads(core.id.start()))
             };
             let reply = forwarding.send(&anchor, to_statement(speculation.encode_to_vec().into())).await;
             let outcome = match reply.outcome {

@@ -14,7 +14,7 @@ use types::Datum;
 use super::encoded::{Encoded, EncodedEntry, Extent};
 use super::latest;
 use super::plan::WritePlan;
-use super::row_ids::row_id;
+use super::row_ids::{checks_row_ids, row_id};
 use super::stages::{Stage, Stages};
 use super::writer::Writer;
 use crate::batch::COMPUTED_BYTES;
@@ -158,9 +158,10 @@ impl EncodedRows {
         if !claims.is_empty() && !txn.may_insert_unlocked(&claims).await? {
             return Ok(Some(rows));
         }
-        let writes = list.iter().map(|entry| {
+        let checked_row_ids = if plan.width > plan.visible && checks_row_ids(ctx) { count } else { 0 };
+        let writes = list.iter().enumerate().map(|(position, entry)| {
             let (key, write) = bytes.insertion(entry);
-            (key, PackedWrite { must_be_absent: is_insert && entry.is_unique, ..write })
+            (key, PackedWrite { must_be_absent: is_insert && (entry.is_unique || position < checked_row_ids), ..write })
         });
         txn.put_checked_batch(writer.snapshot, writes)?;
         txn.spill_in_parallel(false).await?;

@@ -39,6 +39,13 @@ impl<'t> NamedKey<'t> {
         Some(NamedKey { table, index, values: values.map(|values| values.join(", ")) })
     }
 
+    /// True for the key of a row in a table without a primary key.
+    pub fn is_hidden_row_id(&self) -> bool {
+        let is_hidden = |part: &IndexColumn| self.table.column(part.column).is_some_and(|column| column.hidden);
+        self.table.primary().is_some_and(|primary| primary.id == self.index.id)
+            && self.index.columns.iter().all(is_hidden)
+    }
+
     /// 23505, for a key that a commit found to exist.
     pub fn duplicate(&self, catalog: &Catalog) -> SqlError {
         let (names, values) = (key_names(catalog, self.table, self.index), self.values.as_deref().unwrap_or_default());

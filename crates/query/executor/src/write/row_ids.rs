@@ -16,6 +16,11 @@ pub fn row_id(txn: TxnId, counter: u64) -> Datum {
     Datum::Uuid((u128::from(txn.0) << 64 | u128::from(counter)).to_be_bytes())
 }
 
+/// True if the commit must check that new hidden row ids are absent. They are unique by construction, so only checked builds do.
+pub(super) fn checks_row_ids(ctx: &Context) -> bool {
+    ctx.shared.env.knobs().checks_invariants
+}
+
 /// Fills in the hidden row id of a new row, if its table has one.
 #[inline]
 pub(super) fn assign_row_id(ctx: &Context, Change { plan, old, new, .. }: &mut Change) {

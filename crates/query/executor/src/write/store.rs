@@ -21,6 +21,7 @@ use super::encoded::{Encoded, EncodedEntries, EncodedEntry, Extent, trim};
 use super::latest::{self, CLAIM, FEW_KEYS, row_lock};
 use super::named_key::NamedKey;
 use super::plan::IndexPlan;
+use super::row_ids::checks_row_ids;
 use super::stages::Stage;
 use crate::Context;
 use crate::large_values::{OldRow, ValueWriter};
@@ -46,6 +47,8 @@ struct Write {
     changes_key: bool,
     /// The key must be locked first. If the write adds an entry, the key must also be free.
     is_unique: bool,
+    /// It stores a new row under a hidden row id.
+    has_new_row_id: bool,
     /// Positions in the batch and in the table's indexes.
     change: usize,
     index: usize,
@@ -55,7 +58,7 @@ impl Write {
     #[inline]
     fn of_entry(entry: &EncodedEntry, change: usize, index: usize) -> Write {
         let (key, value) = (entry.key.clone(), Some(entry.value.clone()));
-        Write { key, value, changes_key: false, is_unique: entry.is_unique, change, index }
+        Write { key, value, changes_key: false, is_unique: entry.is_unique, has_new_row_id: false, change, index }
     }
 }
 
@@ -291,7 +294,7 @@ impl Writes {
     fn buffer(&self, ctx: &Context, snapshot: Snapshot, is_checked_at_commit: bool) -> SqlResult<()> {
         let packed = self.removed.iter().chain(&self.written).map(|write| {
             let value = write.value.as_ref().map(|value| self.bytes.get(value));
-            let must_be_absent = is_checked_at_commit && write.is_unique;
+            let must_be_absent = is_checked_at_commit && write.is_unique || write.has_new_row_id && checks_row_ids(ctx);
             (self.key(write), PackedWrite { value, changes_key: write.changes_key, must_be_absent, is_locked: false })
         });
         Ok(ctx.txn().put_batch(snapshot, packed)?)
@@ -410,7 +413,9 @@ impl Writes {
         let moves = old_key.as_ref().map(|key| self.bytes.get(key)) != new_key.as_ref().map(|key| self.bytes.get(key));
         // A hidden row id is unique by construction.
         let is_unique = moves && plan.width == plan.visible;
-        let write = |key, value| Write { key, value, changes_key: false, is_unique, change: number, index: 0 };
+        let has_new_row_id = change.old.is_none() && plan.width > plan.visible;
+        let write =
+            |key, value| Write { key, value, changes_key: false, is_unique, has_new_row_id, change: number, index: 0 };
         if let Some(key) = old_key.filter(|_| moves) {
             if change.is_move {
                 self.upgrades.push(self.bytes.get(&key).into());

@@ -28,7 +28,7 @@ fn run_forwarded<'a>(
 ) -> BoxFuture<'a, ProxyReply> {
     Box::pin(async move {
         let Ok(mut statement) = ForwardedStatement::decode(statement) else { return Forwarded::Declined.into() };
-        let timestamp = ticket.timestamp;
+        let timestamp = ticket.timestamp();
         // Under another catalog the parameters may not even have their types. A speculative transaction goes on at its gateway,
         // which can tell whether the change concerns it.
         if timestamp.unsettled || timestamp.catalog.0 != statement.catalog {
@@ -40,7 +40,7 @@ fn run_forwarded<'a>(
             return Forwarded::Declined.into();
         };
         let session = Arc::new(SessionContext::new(server.clone(), taken.state.clone(), catalog, &Dispatcher));
-        session.transaction().prefetched = Some(Prefetched { timestamp, table_lock_ends });
+        session.transaction().prefetched = Some(Prefetched { timestamp: None, table_lock_ends });
         let reply = proxy::run(&session, ticket, statement).await;
         session.state.cancel.clear_deadline();
         taken.is_reusable = matches!(reply.outcome, Some(Forwarded::Written(_) | Forwarded::Unchanged));

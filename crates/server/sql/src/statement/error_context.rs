@@ -14,7 +14,10 @@ use super::{SessionContext, privileges};
 /// A key that turns out to exist at commit is reported as the statement that wrote it would have reported it.
 pub(super) fn commit_error(session: &SessionContext, error: TxnError) -> SqlError {
     let duplicate = match &error {
-        TxnError::KeyExists { key } => with_key(session, key, |catalog, named| named.duplicate(catalog)),
+        TxnError::KeyExists { key } => with_key(session, key, |catalog, named| {
+            assert!(!named.is_hidden_row_id(), "an insert would have replaced a row of {}", named.table.name);
+            named.duplicate(catalog)
+        }),
         _ => None,
     };
     duplicate.unwrap_or_else(|| name_location(session, error.into()))

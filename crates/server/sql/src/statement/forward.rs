@@ -92,7 +92,7 @@ impl Expected {
             return Ok(None);
         }
         let Some(statement) = self.encode(cx, request) else { return Ok(None) };
-        let unused = cx.session.transaction().prefetched.take().map(|prefetched| prefetched.timestamp);
+        let unused = cx.session.transaction().prefetched.take().and_then(|prefetched| prefetched.timestamp);
         let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(unused)).await?;
         if let Some(row_ids) = self.write().insertion().and_then(|it| it.row_ids(forwarding.lifetime())) {
             self.anchor.spans = vec![row_ids];

@@ -56,8 +56,9 @@ pub async fn planning_timestamp(
         return Ok(CatalogTimestamp { at: version, catalog: version, unsettled: false });
     }
     let table_lock_ends = cx.server().locks.tables.ends();
-    let timestamp = cx.guard(cx.server().config.txn.timestamp()).await?;
-    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp, table_lock_ends });
+    let unused = cx.guard(cx.server().config.txn.unused_timestamp()).await?;
+    let timestamp = unused.get();
+    cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp: Some(unused), table_lock_ends });
     Ok(timestamp)
 }
 

@@ -16,7 +16,7 @@ use notifications::Listener;
 use session_functions::{EvalScope, Functions};
 use statement_cache::PlanSettings;
 use tokio::sync::Semaphore;
-use txn::{CatalogTimestamp, Footprint, Waits};
+use txn::{Footprint, UnusedTimestamp, Waits};
 
 use super::Dispatch;
 use super::block::{Block, BlockMark, Open};
@@ -135,9 +135,9 @@ pub(super) enum Beginning {
 }
 
 /// A timestamp that Parse has fetched, and that also serves the Execute which had already arrived.
-#[derive(Clone, Copy)]
 pub struct Prefetched {
-    pub timestamp: CatalogTimestamp,
+    /// `None` in a proxy session, whose ticket owns the timestamp.
+    pub timestamp: Option<UnusedTimestamp>,
     /// [`TableLocks::ends`](gateway::table_locks::TableLocks::ends) before the timestamp was fetched.
     pub table_lock_ends: u64,
 }

@@ -35,7 +35,7 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
     let (is_restarted, follows_locks) = {
         let state = &mut *session.transaction();
         if let Some(block) = state.block.as_mut().filter(|block| block.may_advance() && !state.retries.is_restarted) {
-            block.ends_seen = state.prefetched.map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
+            block.ends_seen = state.prefetched.as_ref().map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
         }
         (std::mem::take(&mut state.retries.is_restarted), state.block.as_ref().is_some_and(|it| it.has_only_locked))
     };
@@ -103,7 +103,7 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
         (
             options,
             block.explicit,
-            state.prefetched.take(),
+            state.prefetched.take().and_then(|prefetched| prefetched.timestamp),
             state.beginning.take(),
             stale,
             std::mem::take(&mut state.spares),
@@ -128,9 +128,9 @@ pub async fn open_transaction(cx: &StatementContext) -> SqlResult<Open> {
             }
             (Some(stale), ..) => client.begin_stale(stale, options),
             (_, prefetched, Some(Beginning::Speculative)) if options.as_of.is_none() => {
-                Box::pin(speculation::begin(cx, prefetched.map(|it| it.timestamp), options)).await?
+                Box::pin(speculation::begin(cx, prefetched, options)).await?
             }
-            (_, Some(prefetched), _) => client.begin_at(prefetched.timestamp, options)?,
+            (_, Some(prefetched), _) => client.begin_at(prefetched, options)?,
             (_, _, Some(Beginning::WithLock(key))) => {
                 Box::pin(cx.guard(client.begin_with_lock(key, LockMode::NoKeyUpdate, options))).await?
             }

@@ -10,7 +10,7 @@ use keyspace::Timestamp;
 use settings::{SettingId, Value};
 use sqlstate::SqlResult;
 use syntax::ast::Utility;
-use txn::{CatalogTimestamp, Isolation, Transaction, TxnError, TxnOptions};
+use txn::{Isolation, Transaction, TxnError, TxnOptions, UnusedTimestamp};
 
 use super::session_context::Beginning;
 use super::{Planned, Prepared, Request, SessionContext, StatementContext};
@@ -96,7 +96,7 @@ pub(super) fn latest_version(cx: &StatementContext) -> Option<Timestamp> {
 
 pub(super) async fn begin(
     cx: &StatementContext,
-    unused: Option<CatalogTimestamp>,
+    unused: Option<UnusedTimestamp>,
     options: TxnOptions,
 ) -> SqlResult<Transaction> {
     cx.state().sequences(|sequences| sequences.predictions.abandon());

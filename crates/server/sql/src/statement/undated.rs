@@ -33,7 +33,7 @@ pub fn applies(cx: &StatementContext, request: Request<'_>) -> bool {
     let Some(timestamp) = cx.server().config.txn.local_timestamp() else {
         return !cx.state().is_job && !locks.are_announced();
     };
-    cx.session.transaction().prefetched = Some(Prefetched { timestamp, table_lock_ends });
+    cx.session.transaction().prefetched = Some(Prefetched { timestamp: Some(timestamp), table_lock_ends });
     false
 }
 
