@@ -525,8 +525,11 @@ impl Transaction {
     }
 
     /// Fails with `Serialization` if another transaction has written a key whose lock this one has lost.
-    /// Call it before reporting corruption: the own writes hide that version, but not its index entries or large values.
+    /// Call it before reporting an error, which that transaction may have caused.
     pub async fn check_locked_rows(&self) -> TxnResult<()> {
+        if self.core.state.lock().locks.counting(&Key::MIN).all(|lock| lock.mode == LockMode::KeyShare) {
+            return Ok(());
+        }
         let now = self.core.client.fresh().await?;
         self.core.refresh_locks(now.at).await
     }

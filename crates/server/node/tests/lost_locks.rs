@@ -68,6 +68,44 @@ async fn a_row_that_changes_under_a_lost_lock_is_not_reported_as_corruption() {
     other.batch_execute("CHECK TABLE t").await.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_error_that_a_lost_lock_may_have_caused_is_a_serialization_failure() {
+    let (cluster, other) = led_by_first_node().await;
+    // Each fails once another session has run it. The last one stands for an error in Parse.
+    let cases = [
+        "ALTER TABLE child ADD COLUMN note text",
+        "CREATE TABLE added (id int)",
+        "INSERT INTO t VALUES (100, 0, 100)",
+        "DROP TABLE old",
+        "SELECT",
+    ];
+    other.batch_execute("CREATE TABLE old ()").await.unwrap();
+    other.batch_execute("CREATE TABLE migration (id int PRIMARY KEY)").await.unwrap();
+    for range in run(&other, "SELECT range_id FROM cairn.ranges").await.split(' ') {
+        other.batch_execute(&format!("CALL cairn.move_leader({range}, 1)")).await.unwrap();
+    }
+    let begin = |id: usize| format!("BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO migration VALUES ({id})");
+    let mut holders = Vec::new();
+    for id in 0..cases.len() {
+        holders.push(connect(cluster.node(1)).await);
+        holders[id].batch_execute(&begin(id)).await.unwrap();
+    }
+    let unrivalled = connect(cluster.node(1)).await;
+    unrivalled.batch_execute(&begin(cases.len())).await.unwrap();
+    cluster.network().isolate(&[cluster.address(0)]);
+    sleep(Duration::from_secs(30)).await;
+    for (id, (holder, migration)) in holders.iter().zip(cases).enumerate() {
+        other.batch_execute(&format!("{}; {migration}; COMMIT", begin(id))).await.unwrap();
+        let error = match migration {
+            "SELECT" => holder.prepare("SELECT missing FROM t").await.unwrap_err(),
+            _ => holder.batch_execute(migration).await.unwrap_err(),
+        };
+        assert_eq!(error.code().unwrap().code(), "40001", "{migration}");
+        holder.batch_execute("ROLLBACK").await.unwrap();
+    }
+    assert_eq!(run(&unrivalled, "SELECT 1 / 0").await, "22012");
+}
+
 /// An update reads its row twice if that has large values. The lock is lost in between.
 #[tokio::test(start_paused = true)]
 async fn an_update_does_not_take_the_large_values_of_a_later_version() {

@@ -19,7 +19,7 @@ use crate::statement::describe::refresh_labels;
 use crate::statement::execution::Consumer;
 use crate::statement::named::NamedStatement;
 use crate::statement::portal::{Portal, Progress};
-use crate::statement::retry::{Attempt, Unit, retry};
+use crate::statement::retry::{Attempt, Unit, retry, unless_lock_was_lost};
 use crate::statement::{
     BoundParameters, Execution, Placement, Planned, Prepared, Request, ResultShape, ResultWriter, StatementContext,
     commit, runner, transaction,
@@ -55,7 +55,10 @@ impl Session {
         self.check_block(&prepared)?;
         self.context.statements.check_unused(name)?;
         let cx = self.statement_context(Placement::default());
-        let mut statement = NamedStatement::new(&cx, prepared, self.execute_follows).await?;
+        let mut statement = match NamedStatement::new(&cx, prepared, self.execute_follows).await {
+            Ok(statement) => statement,
+            Err(error) => return Err(Box::pin(unless_lock_was_lost(&cx, error)).await),
+        };
         // Drivers parse the unnamed statement for each execution, which must not cost a copy of it.
         if !(name.is_empty() && self.execute_follows) {
             statement = statement.fixing_literals();

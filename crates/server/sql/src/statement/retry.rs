@@ -90,8 +90,6 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         let is_new_duplicate = error.state() == sqlstate::UNIQUE_VIOLATION && duplicate.as_ref() != Some(&error);
         let error = if unit == Unit::Statement && is_new_duplicate {
             Box::pin(as_conflict(cx, duplicate.insert(error))).await
-        } else if [sqlstate::DATA_CORRUPTED, sqlstate::INDEX_CORRUPTED].contains(&error.state()) {
-            Box::pin(unless_lock_was_lost(cx, error)).await
         } else if error.state() == sqlstate::INVALID_BINARY_REPRESENTATION
             && cx.session.open().is_some_and(|open| open.txn.is_writer())
         {
@@ -99,7 +97,7 @@ pub async fn retry<A: Attempt>(cx: &StatementContext, unit: Unit, attempt: &mut 
         } else {
             error
         };
-        let error = latest_schema::conflict_if_outdated(cx, error);
+        let error = Box::pin(unless_lock_was_lost(cx, latest_schema::conflict_if_outdated(cx, error))).await;
         let open = cx.session.open().filter(|_| cx.session.transaction().retries.restarts < RETRIES_MAX);
         recovered = match (error.0.retry, open) {
             (Retry::No, _) => return Err(error),
@@ -200,11 +198,13 @@ async fn as_conflict(cx: &StatementContext, violation: &SqlError) -> SqlError {
     }
 }
 
-/// A transaction that has lost a row lock may see indexes that disagree with its own writes. Corruption is reported only once
-/// that has been ruled out.
-async fn unless_lock_was_lost(cx: &StatementContext, corruption: SqlError) -> SqlError {
-    let Some(open) = cx.session.open().filter(|open| open.txn.is_writer()) else { return corruption };
-    cx.guard(open.txn.check_locked_rows()).await.err().unwrap_or(corruption)
+/// Replaces an error that no client would retry by a serialization failure, if another transaction has written under a lock that
+/// this one has lost (rule 19). That may have caused any error, even a mismatch of its own writes and an index.
+pub async fn unless_lock_was_lost(cx: &StatementContext, error: SqlError) -> SqlError {
+    // The errors of a proxy reach no client.
+    let is_final = error.0.retry == Retry::No && !error.kind().is_interruption() && !cx.state().is_proxy();
+    let Some(open) = cx.session.open().filter(|open| is_final && open.txn.is_writer()) else { return error };
+    cx.guard(open.txn.check_locked_rows()).await.err().unwrap_or(error)
 }
 
 /// Aborts the transaction, keeps the client's block if it has one, and backs off.
