@@ -84,6 +84,8 @@ pub enum Conflict {
     DeclaredDead,
     #[error("The transaction ran on this node's replicas, and its reads could not be validated.")]
     Outdated,
+    #[error("An optimistic transaction cannot report its id. The session's next transactions are ordinary ones.")]
+    SpareId,
 }
 
 impl TxnError {

@@ -119,11 +119,21 @@ pub struct TxnSummary {
 }
 
 impl LockHandle {
-    /// Notes that the client has learned the transaction's id.
-    pub fn reveal_id(&self) {
-        if let Some(core) = self.0.upgrade() {
-            core.state.lock().locker.is_id_revealed = true;
+    /// Notes that the client learns the transaction's id. Fails if the id may be below that of a transaction which had committed
+    /// before this one began.
+    pub fn reveal_id(&self) -> TxnResult<()> {
+        let Some(core) = self.0.upgrade() else { return Ok(()) };
+        if core.has_spare_id {
+            return Err(TxnError::serialization(Conflict::SpareId, None, None));
         }
+        core.state.lock().locker.is_id_revealed = true;
+        Ok(())
+    }
+
+    /// See [`Transaction::forbid_speculation`].
+    pub fn forbid_speculation(&self) -> TxnResult<()> {
+        let is_speculating = |core: &Core| core.is_speculative() && core.state.lock().phase == Phase::Open;
+        if self.0.upgrade().is_some_and(|core| is_speculating(&core)) { Err(TxnError::NeedsTimestamp) } else { Ok(()) }
     }
 
     /// Describes the transaction, and lists its locks in `listed`. `None` if it has ended.

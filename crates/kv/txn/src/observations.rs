@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use keyspace::{Key, Span, TableId, encoding, table_span};
 use rpc::forward::{ObservedKey, ObservedSpan, PredictedValues, Speculation};
-use rpc::range::{KeyValue, LockMode, SequenceOptions};
+use rpc::range::{KeyValue, LockMode, LockWait, SequenceOptions};
 use sha2::{Digest, Sha256};
 
 use crate::forwarded_ids::SpareId;
@@ -17,6 +17,8 @@ const BYTES_MAX: usize = 8 << 20;
 
 pub(crate) struct Observations {
     pub id: SpareId,
+    /// How the transaction waits if it takes the noted locks itself. No lock waits longer than its statement allowed.
+    wait: LockWait,
     /// A key that was read twice has two entries, so that different results fail the validation.
     keys: Vec<ObservedKey>,
     spans: Vec<ObservedSpan>,
@@ -44,9 +46,10 @@ pub(crate) fn digest_of_rows<'r>(rows: impl Iterator<Item = &'r KeyValue>) -> By
 }
 
 impl Observations {
-    pub fn new(id: SpareId) -> Observations {
+    pub fn new(id: SpareId, wait: LockWait) -> Observations {
         Observations {
             id,
+            wait,
             keys: Vec::new(),
             spans: Vec::new(),
             sequences: Vec::new(),
@@ -54,6 +57,23 @@ impl Observations {
             rows: 0,
             bytes: 0,
         }
+    }
+
+    pub fn wait(&self) -> LockWait {
+        self.wait
+    }
+
+    /// Precedes a lock with this policy. Fails if that lock cannot be taken later.
+    pub fn add_wait(&mut self, wanted: LockWait) -> TxnResult<()> {
+        self.wait = match (self.wait, wanted) {
+            (LockWait::NoWait, LockWait::NoWait | LockWait::Block { .. }) => LockWait::NoWait,
+            (LockWait::Block { timeout: known }, LockWait::Block { timeout }) => {
+                LockWait::Block { timeout: known.into_iter().chain(timeout).min() }
+            }
+            // The result of the statement depends on the locks of others.
+            _ => return Err(TxnError::NeedsTimestamp),
+        };
+        Ok(())
     }
 
     pub fn set_restart_point(&mut self) {

@@ -11,8 +11,8 @@
 //! ```
 //!
 //! The replicas of different ranges lag differently, so the reads need not be a snapshot. They count only once an ordinary
-//! transaction has had the same results. Whatever else needs a timestamp fails with [`TxnError::NeedsTimestamp`]. The statement
-//! then restarts, the transaction repeats its reads itself, and it goes on as an ordinary one.
+//! transaction has had the same results. Whatever else needs a timestamp fails with [`TxnError::NeedsTimestamp`]. If the client
+//! has seen nothing, the transaction is then retried as an ordinary one. An interactive one repeats its reads itself, and goes on.
 
 mod proxy;
 mod read;
@@ -25,12 +25,14 @@ use env::{BoxFuture, FastPath};
 use futures::future::try_join_all;
 use keyspace::cluster_version::V9;
 use keyspace::{Key, TableId, Timestamp};
-use rpc::range::SequenceOptions;
+use rpc::range::{LockWait, SequenceOptions};
 
 use crate::forwarded_ids::SpareId;
 use crate::observations::Observations;
 use crate::state::Phase;
-use crate::{CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, UnusedTimestamp};
+use crate::{
+    CatalogTimestamp, ReadProtection, Transaction, TxnClient, TxnError, TxnOptions, TxnResult, UnusedTimestamp,
+};
 
 /// The ids that [`TxnClient::restock_ids`] adds. Each response of a proxy brings another one.
 const RESTOCKED_IDS: usize = 32;
@@ -53,27 +55,30 @@ impl TxnClient {
         let (shared, requested) = (&self.shared, self.shared.env.now());
         let protection = shared.router.readers.protect_future();
         for timestamp in try_join_all((0..RESTOCKED_IDS).map(|_| shared.oracle.fresh())).await? {
-            shared.spare_ids.put(SpareId { id: UnusedTimestamp::issued(timestamp).into(), requested }, shared.env.now());
+            shared
+                .spare_ids
+                .put(SpareId { id: UnusedTimestamp::issued(timestamp).into(), requested }, shared.env.now());
         }
         Ok(protection)
     }
 
     /// Begins a speculative transaction. It takes no request if `unused` has just been fetched, or if a spare id has the catalog
-    /// version `latest`.
+    /// version `latest`. Unless it `is_interactive`, the caller can retry it, so it never waits for a lock that it has only noted.
     pub async fn begin_speculative(
         &self,
         unused: Option<UnusedTimestamp>,
         latest: Option<Timestamp>,
+        is_interactive: bool,
         options: TxnOptions,
     ) -> TxnResult<Transaction> {
         assert!(options.as_of.is_none(), "a historical read needs no validation");
-        let is_usable = |it: CatalogTimestamp| {
-            Some(it.catalog) == latest && !it.unsettled && self.shared.lease.covers(it.at)
-        };
+        let is_usable =
+            |it: CatalogTimestamp| Some(it.catalog) == latest && !it.unsettled && self.shared.lease.covers(it.at);
         let (spare, protection) = self.take_id(unused, is_usable).await?;
         let core = self.core(spare.id.get(), spare.id.timestamp(), options, |core| {
-            *core.is_speculative.get_mut() = true;
-            core.state.get_mut().observations = Some(Box::new(Observations::new(spare)));
+            (*core.is_speculative.get_mut(), core.has_spare_id) = (true, true);
+            let wait = if is_interactive { LockWait::Block { timeout: None } } else { LockWait::NoWait };
+            core.state.get_mut().observations = Some(Box::new(Observations::new(spare, wait)));
         });
         Ok(Transaction::new(core, Some(protection)))
     }
@@ -105,10 +110,11 @@ impl Transaction {
             if !core.is_speculative.swap(false, Relaxed) {
                 return Ok(());
             }
-            let observed = core.state.lock().observations.as_ref().map(|it| it.to_message()).unwrap_or_default();
+            let observed = core.state.lock().observations.as_ref().map(|it| (it.to_message(), it.wait()));
+            let (observed, wait) = observed.expect("speculative reads are noted");
             let timestamp = core.fresh_timestamp().await?;
             core.state.lock().timestamps.move_to(timestamp);
-            self.replay(&observed).await?;
+            self.replay(&observed, wait).await?;
             let state = &mut *core.state.lock();
             // The reads and locks stand for those of all earlier statements, so no restart or rollback may discard them.
             state.reads.begin_statement();
@@ -132,8 +138,8 @@ impl Transaction {
             return false;
         }
         state.phase = Phase::Over;
-        // No other node has seen the id.
-        if let Some(observations) = state.observations.take().filter(|_| !state.locker.is_id_revealed) {
+        // Neither the client nor another node has seen the id.
+        if let Some(observations) = state.observations.take() {
             core.client.spare_ids.put(observations.id, core.client.env.now());
         }
         core.is_speculative.store(false, Relaxed);

@@ -51,6 +51,8 @@ pub(crate) struct Core {
     pub is_undated: bool,
     /// See [`Transaction::is_speculative`](crate::Transaction::is_speculative).
     pub is_speculative: AtomicBool,
+    /// True if it began as a speculative transaction, whose id may have been fetched seconds earlier.
+    pub has_spare_id: bool,
     /// Set if the read timestamp is old enough for follower reads: the timestamp up to which a follower may ask to close.
     pub settled: Option<Timestamp>,
     /// The transaction on whose behalf these reads are made, if it is another one.
@@ -213,6 +215,7 @@ impl Core {
             historic: false,
             is_undated: false,
             is_speculative: AtomicBool::new(false),
+            has_spare_id: false,
             settled: None,
             reads_for: None,
             fast_paths: FastPaths::ALWAYS_ON,
@@ -232,7 +235,7 @@ impl Core {
         state.buffer.set_fast_paths(&fast_paths);
         (self.id, self.began_at) = (id, id.start().max(timestamp.at));
         self.modes = Modes::new(isolation, read_only || as_of.is_some());
-        (self.historic, self.is_undated, self.settled) = (as_of.is_some(), false, None);
+        (self.historic, self.is_undated, self.has_spare_id, self.settled) = (as_of.is_some(), false, false, None);
         (self.reads_for, self.fast_paths, *self.is_speculative.get_mut()) = (reads_for, fast_paths, false);
     }
 

@@ -33,7 +33,7 @@ async fn nothing_is_left_of_the_previous_transaction() {
         first.own(Span::prefix("new".into()), None);
         first.pin(Span::prefix("c".into()));
         first.require_later_commit();
-        first.lock_handle().reveal_id();
+        first.lock_handle().reveal_id().unwrap();
         let id = first.id();
         if commits {
             first.commit().await.unwrap();

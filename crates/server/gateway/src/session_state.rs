@@ -38,6 +38,8 @@ pub struct SessionState {
     pub is_job: bool,
     /// The functions and triggers that the session's writes call run as the owners of their tables.
     pub runs_code_as_owners: AtomicBool,
+    /// An optimistic transaction has failed because it asked for its id, so the later ones begin with a current id.
+    pub asks_for_ids: AtomicBool,
     /// The objects that a job's statements must find under their present names. Empty for a client.
     pub pinned_names: Mutex<PinnedNames>,
     /// The query id of a statement that has failed, until its error is sent.
@@ -151,6 +153,7 @@ impl SessionState {
             started_at,
             is_job: false,
             runs_code_as_owners: AtomicBool::new(false),
+            asks_for_ids: AtomicBool::new(false),
             pinned_names: Mutex::default(),
             txn: AtomicU64::new(0),
             transactional_changes: AtomicU64::new(0),
@@ -187,6 +190,13 @@ impl SessionState {
         let Some(misses_client) = &self.misses_client else { return Ok(()) };
         misses_client.store(true, Ordering::Relaxed);
         Err(sqlstate::SqlError::not_supported("this function in a forwarded statement"))
+    }
+
+    /// Fails in a proxy session and in a speculative transaction. Call it before any read or effect that a validation does not
+    /// cover.
+    pub fn require_general_path(&self) -> SqlResult<()> {
+        self.require_client()?;
+        self.open().map_or(Ok(()), |open| Ok(open.handle.forbid_speculation()?))
     }
 
     /// True if [`SessionState::require_client`] has failed, even if its error was caught.

@@ -109,6 +109,75 @@ async fn each_insert_into_a_table_without_a_key_keeps_its_row() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn transaction_ids_ascend_wherever_they_are_read() {
+    let (_cluster, near, far) = start().await;
+    let create = "CREATE TABLE outbox (n int PRIMARY KEY, xid xid8 DEFAULT pg_current_xact_id());
+        CREATE TABLE audited (n int PRIMARY KEY);
+        CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
+            $$ DECLARE id xid8 := pg_current_xact_id(); BEGIN INSERT INTO outbox VALUES (NEW.n, id); RETURN NEW; END $$;
+        CREATE TRIGGER audit BEFORE INSERT ON audited FOR EACH ROW EXECUTE FUNCTION audit();
+        GRANT ALL ON outbox, audited TO app";
+    near.batch_execute(create).await.unwrap();
+    let mut numbers = 1..;
+    let mut with_number = |text: &str| text.replace('@', &numbers.next().unwrap().to_string());
+    let insert = "INSERT INTO outbox (n) VALUES (@)";
+    for text in [
+        insert,
+        "INSERT INTO audited VALUES (@)",
+        "INSERT INTO outbox SELECT @, txid_current()::text::xid8 FROM stock WHERE item = 1",
+        "BEGIN; UPDATE stock SET count = 1 WHERE item = 1; INSERT INTO outbox (n) VALUES (@); COMMIT",
+        "SELECT repeat('x', 2000000) FROM stock WHERE item = 1; INSERT INTO outbox (n) VALUES (@)",
+    ] {
+        for _ in 0..3 {
+            near.batch_execute(&with_number(insert)).await.unwrap();
+            far.batch_execute(&with_number(text)).await.unwrap();
+        }
+    }
+
+    // An optimistic block cannot change its id once it has begun. Its retry is an ordinary transaction.
+    execute(&far, &["SET cairn.execution = 'optimistic'"]).await;
+    for outcome in ["40001", "1 rows", "1 rows"] {
+        near.batch_execute(&with_number(insert)).await.unwrap();
+        execute(&far, &["BEGIN", PURCHASE[2]]).await;
+        assert_eq!(run(&far, &with_number(insert)).await, outcome);
+        execute(&far, &["COMMIT"]).await;
+    }
+    let in_order = "SELECT count(*), array_agg(n ORDER BY xid) = array_agg(n ORDER BY n) FROM outbox";
+    assert_eq!(run(&near, in_order).await, "35 t");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lock_waits_no_longer_than_its_statement_allows() {
+    let (_cluster, near, far) = start().await;
+    let create = "CREATE FUNCTION take() RETURNS text LANGUAGE plpgsql SET lock_timeout = '300ms' AS $$ BEGIN
+        UPDATE stock SET count = 0 WHERE item = 1; RETURN 'taken'; EXCEPTION WHEN lock_not_available THEN RETURN 'busy'; END $$";
+    execute(&near, &[create, "BEGIN", "SELECT FROM stock WHERE item = 1 FOR UPDATE"]).await;
+    execute(&far, &["SET statement_timeout = '30s'"]).await;
+    let nowait = "WITH job AS (SELECT item FROM stock WHERE item = 1 FOR UPDATE NOWAIT) INSERT INTO orders (customer, item) SELECT 1, item FROM job";
+    let lock = "SELECT count FROM stock WHERE item = 1 FOR UPDATE NOWAIT";
+    for then in ["SELECT ''", "SELECT pg_notify('jobs', '')", "SELECT pg_advisory_xact_lock(1)"] {
+        assert_eq!(run(&far, &format!("{lock}; {then}")).await, "55P03", "{then}");
+        assert_eq!(run(&far, &format!("SELECT take(); {then}")).await.trim(), "busy", "{then}");
+    }
+    execute(&far, &["SET cairn.execution = 'optimistic'", "BEGIN", PURCHASE[2]]).await;
+    check(&far, &[(nowait, "55P03"), ("ROLLBACK", "0 rows")]).await;
+    let update = "UPDATE stock SET count = 0 WHERE item = 1";
+    execute(&far, &["BEGIN", "SET LOCAL lock_timeout = '1s'", update, "SET LOCAL lock_timeout = 0"]).await;
+    assert_eq!(run(&far, "SELECT pg_advisory_xact_lock(1)").await, "55P03");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_sees_the_sequence_values_that_it_has_taken() {
+    let (_cluster, _near, far) = start().await;
+    let insert = "INSERT INTO orders (customer, item) SELECT 1, 1 RETURNING id";
+    for read in ["last_value FROM orders_id_seq", "last_value FROM pg_sequences WHERE sequencename = 'orders_id_seq'"] {
+        execute(&far, &[insert; 3]).await;
+        let values = run(&far, &format!("{insert}; SELECT {read}")).await;
+        assert!(values.split_once(' ').is_some_and(|(id, last_value)| id == last_value), "{read}: {values}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_node_stays_ready() {
     let (_cluster, _near, far) = start().await;
     let query = ["SELECT count(*) FROM stock"];

@@ -2,7 +2,9 @@
 
 use std::sync::LazyLock;
 
+use catalog::StoredExpr;
 use sqlstate::{Notice, SqlError, SqlResult};
+use statement_cache::Need;
 use types::{Datum, Definitions, Environment, EvalContext, FunctionId, Row, SqlType};
 
 use crate::catalog_info::{self, addresses, administration, definitions, partitions, privileges};
@@ -12,6 +14,12 @@ use crate::{Functions, ddl_scope, eval_error, input, sequence, session_info};
 /// A proxy session computes these as the client's own session would.
 static PORTABLE: LazyLock<Table<Immediate>> = LazyLock::new(|| Table::new(&[session_info::PORTABLE]));
 
+/// A speculative transaction may call these. They read only the session and the catalog, whose version the validation checks,
+/// and a retry undoes their effects.
+static REPEATABLE: LazyLock<Table<Immediate>> =
+    LazyLock::new(|| Table::new(&[privileges::FUNCTIONS, sequence::FUNCTIONS, session_info::REPEATABLE]));
+
+/// These need the general path.
 static FUNCTIONS: LazyLock<Table<Immediate>> = LazyLock::new(|| {
     Table::new(&[
         addresses::FUNCTIONS,
@@ -21,14 +29,22 @@ static FUNCTIONS: LazyLock<Table<Immediate>> = LazyLock::new(|| {
         definitions::FUNCTIONS,
         input::FUNCTIONS,
         partitions::FUNCTIONS,
-        privileges::FUNCTIONS,
-        sequence::FUNCTIONS,
         session_info::FUNCTIONS,
     ])
 });
 
 static SETS: LazyLock<Table<Set>> =
     LazyLock::new(|| Table::new(&[administration::SETS, ddl_scope::SETS, partitions::SETS]));
+
+/// What a call of the function needs, beyond its arguments, the role and the settings.
+pub fn need_of_builtin(function: FunctionId) -> Option<Need> {
+    let is_native = functions::native(function).is_some() || functions::set_returning::is_native(function);
+    // `nextval` arranges for its values on each path.
+    if is_native || StoredExpr::is_nextval(function) || PORTABLE.get(function).is_some() {
+        return None;
+    }
+    Some(if REPEATABLE.get(function).is_some() { Need::Session } else { Need::GeneralPath })
+}
 
 impl Functions {
     /// The rows of a set-returning function that needs the session.
@@ -37,7 +53,7 @@ impl Functions {
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Vec::new());
         }
-        self.state.require_client()?;
+        self.state.require_general_path()?;
         let run = SETS.get(function).ok_or_else(|| SqlError::not_supported(format!("function {}", entry.name)))?;
         run(self, args)
     }
@@ -49,9 +65,12 @@ impl Environment for Functions {
         if entry.strict && args.iter().any(|arg| arg.is_null()) {
             return Ok(Datum::Null);
         }
-        let run = match PORTABLE.get(function) {
-            Some(run) => Some(run),
-            None => self.state.require_client().map(|()| FUNCTIONS.get(function))?,
+        let run = if let Some(run) = PORTABLE.get(function) {
+            Some(run)
+        } else if let Some(run) = REPEATABLE.get(function) {
+            self.state.require_client().map(|()| Some(run))?
+        } else {
+            self.state.require_general_path().map(|()| FUNCTIONS.get(function))?
         };
         let run = run.ok_or_else(|| {
             SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("function {} is not supported", entry.name))
@@ -150,7 +169,7 @@ mod tests {
         for function in functions::all() {
             let found = [
                 PORTABLE.get(function.id).is_some(),
-                FUNCTIONS.get(function.id).is_some(),
+                FUNCTIONS.get(function.id).or(REPEATABLE.get(function.id)).is_some(),
                 SETS.get(function.id).is_some(),
             ];
             let expected = match found {

@@ -31,6 +31,7 @@ use sqlstate::SqlError;
 use statement_cache::Planned;
 use types::{EvalContext, Oid};
 
+pub use self::environment::need_of_builtin;
 use self::sequence::StatementSequences;
 use self::statement_settings::StatementSettings;
 pub use self::table::{Argument, Call, Entry, Leading, NameOr, Table, Waiting, records, void};

@@ -22,7 +22,8 @@ pub(crate) const PORTABLE: &[Entry<Immediate>] = &[
     }),
 ];
 
-pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
+/// These read or change only the session, and a retry of the transaction undoes the change.
+pub(crate) const REPEATABLE: &[Entry<Immediate>] = &[
     immediate!("system_user", |session| session.state.system_user.get().map(String::as_str)),
     immediate!("current_schemas", |session; with_implicit: bool| {
         let schemas = if with_implicit { &session.path().schemas[..] } else { session.path().explicit() };
@@ -34,13 +35,6 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
         format!("PostgreSQL {major}.0 (Cairn {}) on {arch}-{os}, distributed", session.server.config.version)
     }),
     immediate!("pg_backend_pid", |session| session.state.id as i32),
-    // Each transaction has an id from its start.
-    immediate!("pg_current_xact_id" | "pg_current_xact_id_if_assigned", |session| {
-        if let Some(open) = session.state.open() {
-            open.handle.reveal_id();
-        }
-        session.state.txn().0 as i64
-    }),
     immediate!("set_config_by_name", |session; name: Option<&str>, value: Option<&str>, is_local: Option<bool>| {
         let name = name.ok_or_else(|| SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name"))?;
         session.set_config(name, value, is_local.unwrap_or(false))
@@ -48,8 +42,6 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     immediate!("pg_notify", |session; channel: Option<&str>, payload: Option<&str>| {
         session.state.notify(channel.unwrap_or_default(), payload.unwrap_or_default()).map(void)
     }),
-    immediate!("pg_notification_queue_usage", |session| session.server.notifications.usage()),
-    immediate!("setseed", |session; seed: f64| session.state.random(|random| random.set_seed(seed)).map(void)),
     immediate!("checked_ctid", |session; ctid: &Datum| {
         session.ctids.clone().unwrap_or_default().resolve(ctid, &session.catalog)?;
         ctid.clone()
@@ -69,7 +61,21 @@ pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     immediate!("pg_postmaster_start_time" | "pg_conf_load_time", |session| TimestampTz(session.server.started_at)),
 ];
 
+pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
+    immediate!("pg_current_xact_id" | "pg_current_xact_id_if_assigned", |session| session.transaction_id()),
+    immediate!("pg_notification_queue_usage", |session| session.server.notifications.usage()),
+    immediate!("setseed", |session; seed: f64| session.state.random(|random| random.set_seed(seed)).map(void)),
+];
+
 impl Functions {
+    /// Each transaction has an id from its start.
+    fn transaction_id(&self) -> SqlResult<i64> {
+        if let Some(open) = self.state.open() {
+            open.handle.reveal_id().inspect_err(|_| self.state.asks_for_ids.store(true, Ordering::Relaxed))?;
+        }
+        Ok(self.state.txn().0 as i64)
+    }
+
     fn schema_name(&self, schema: Oid) -> Option<Datum> {
         self.catalog.schema_by_oid(schema).map(|schema| Datum::text(schema.name.as_str()))
     }

@@ -3,13 +3,14 @@
 mod cache;
 mod keyed_plans;
 mod literals;
+mod needs;
 mod partition_plans;
 mod plan_statistics;
 mod plan_table;
 mod planned;
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use catalog::{Catalog, SearchPath};
@@ -23,6 +24,7 @@ use types::{Oid, SqlType};
 pub use self::cache::{Lookup, StatementCache};
 pub use self::literals::Literals;
 use self::literals::TemplateLiteral;
+pub use self::needs::{Need, Needs, Shortcut};
 pub use self::plan_statistics::{Optimiser, PlanStatistics};
 use self::plan_table::{PlanBudget, SharedTable};
 pub use self::planned::{PlanSettings, Planned};
@@ -60,8 +62,8 @@ pub struct Prepared {
     pub query_literal_settings: Option<Arc<PlanSettings>>,
     /// Sessions share statements, and each role, database and search path needs its own plan.
     plans: SharedTable<Arc<PlanSettings>, Planned>,
-    had_one_row_at_most: AtomicBool,
-    had_only_global_tables: AtomicBool,
+    /// See [`Prepared::likely_needs`].
+    likely_needs: AtomicU8,
 }
 
 impl Prepared {
@@ -96,8 +98,7 @@ impl Prepared {
             relations: Vec::new(),
             literals: None,
             plans: Arc::default(),
-            had_one_row_at_most: AtomicBool::new(false),
-            had_only_global_tables: AtomicBool::new(false),
+            likely_needs: AtomicU8::new(Needs::USUAL.0),
         }
     }
 
@@ -225,14 +226,11 @@ impl Prepared {
 
     fn keep(&self, planned: &Arc<Planned>, budget: &Arc<PlanBudget>) {
         planned.keep_in(&self.plans, planned.settings().clone(), budget);
-        self.had_one_row_at_most.store(planned.has_one_row_at_most, Relaxed);
-        let mut tables = planned.tables.iter().filter(|(table, _)| table.stores_rows()).peekable();
-        let is_global = !planned.locks && tables.peek().is_some() && tables.all(|(table, _)| table.is_global());
-        self.had_only_global_tables.store(is_global, Relaxed);
+        self.likely_needs.store(planned.needs.0, Relaxed);
     }
 
     pub fn forget_plans(&self) {
-        self.had_one_row_at_most.store(false, Relaxed);
+        self.likely_needs.store(Needs::USUAL.0, Relaxed);
         *self.plans.write() = Default::default();
         *self.redeclared.write() = None;
         if let Some(analysis) = &self.analysis {
@@ -240,14 +238,9 @@ impl Prepared {
         }
     }
 
-    /// True if its newest plan reads global tables, and nothing else.
-    pub fn had_only_global_tables(&self) -> bool {
-        self.had_only_global_tables.load(Relaxed)
-    }
-
-    /// [`Planned::has_one_row_at_most`] of its newest plan, which the plan under the current catalog very likely shares.
-    pub fn had_one_row_at_most(&self) -> bool {
-        self.had_one_row_at_most.load(Relaxed)
+    /// The needs of its newest plan, which the plan under the current catalog very likely shares.
+    pub fn likely_needs(&self) -> Needs {
+        Needs(self.likely_needs.load(Relaxed))
     }
 
     /// True for a statement in the body of a routine or of a DO block.

@@ -9,14 +9,14 @@ use env::FastPath;
 use executor::{Formats, RowWrite, SettingUse};
 use functions::Expr;
 use planner::bind::{Bound, CatalogColumn, CurrentOf, CursorKey};
-use planner::plan::{Field, KeyMatch, KeyRange, KeyRanges, Node, Plan};
+use planner::plan::{Field, Node, Plan};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Statement;
-use types::{Oid, SqlType};
+use types::{FunctionId, Oid, SqlType};
 
 use crate::literals::Lifting;
 use crate::plan_table::{PlanBudget, SharedTable};
-use crate::{PlanStatistics, Prepared};
+use crate::{Need, Needs, PlanStatistics, Prepared};
 
 pub struct Planned {
     pub plan: Plan,
@@ -61,10 +61,9 @@ pub struct Planned {
     /// The query id and the plan id of `pg_stat_statements`, once they have been needed.
     pub identity: OnceLock<(i64, u64)>,
     pub row_write: Option<RowWrite>,
-    /// The statement needs the client's own session, so no proxy can run it.
+    pub needs: Needs,
+    /// Set once it is known that no proxy can run the statement, for a reason that the plan does not show.
     pub needs_client: AtomicBool,
-    /// It is a query of the present that reads one row by its primary key, and computes its result from that row alone.
-    pub has_one_row_at_most: bool,
     /// See [`Planned::count_run`].
     runs: AtomicUsize,
     /// The descriptors and name lookups from which the plan was made.
@@ -103,7 +102,7 @@ impl Hash for PlanSettings {
 }
 
 impl Planned {
-    /// `catalog` has recorded the lookups of the binder and the optimiser.
+    /// `catalog` has recorded the lookups of the binder and the optimiser. `need_of_builtin` classifies a built-in function.
     pub fn new(
         prepared: &Prepared,
         bound: Bound,
@@ -111,6 +110,7 @@ impl Planned {
         settings: Arc<PlanSettings>,
         statistics: PlanStatistics,
         denial: Option<SqlError>,
+        need_of_builtin: fn(FunctionId) -> Option<Need>,
     ) -> Planned {
         let routines = bound.privileges.iter().filter_map(|required| match (&required.object, required.role) {
             (Securable::Routine(oid), None) => Some(*oid),
@@ -119,22 +119,25 @@ impl Planned {
         let routines: Vec<Oid> = routines.collect();
         let Bound { plan, params, slots, tables, lifted, calls_volatile_routine, cursor_keys, current_of, .. } = bound;
         let writes = plan.nodes().any(Node::is_write);
-        let locks = writes || plan.nodes().any(locks);
         let shows_session = plan.nodes().any(shows_session);
         let is_historic = prepared.statement.as_ref().is_some_and(|statement| statement.system_time().is_some());
+        let mut needs = Needs::of(&plan, &tables, need_of_builtin);
+        needs.add((is_historic || !bound.catalog_columns.is_empty()).then_some(Need::GeneralPath));
+        needs.add(calls_volatile_routine.then_some(Need::Session));
         let formats = Arc::<Formats>::default();
         Planned {
             declarations: bound.declarations,
             catalog_columns: bound.catalog_columns,
             has_dependent_literals: bound.has_dependent_literals,
             row_write: RowWrite::of(&plan, catalog, &formats),
-            needs_client: AtomicBool::new(calls_volatile_routine),
+            needs,
+            needs_client: AtomicBool::new(false),
             bytes: 0,
             tag: tag(prepared.statement.as_ref()),
             row_description: OnceLock::new(),
             changes_rows: !matches!(prepared.statement, Some(Statement::Query(_))),
             writes,
-            locks,
+            locks: needs.contains(Need::Locks),
             calls_volatile_routine,
             shows_session,
             setting_use: SettingUse::of(&plan),
@@ -147,7 +150,6 @@ impl Planned {
             formats,
             write_plans: Arc::default(),
             identity: OnceLock::new(),
-            has_one_row_at_most: !is_historic && reads_one_row(&plan),
             runs: AtomicUsize::new(0),
             reads: catalog.reads(),
             settings,
@@ -243,38 +245,6 @@ fn tag(statement: Option<&Statement>) -> &'static str {
     }
 }
 
-fn reads_one_row(mut plan: &Plan) -> bool {
-    loop {
-        // A stable function may ask for the transaction's id or snapshot.
-        if plan.node.reads_settings() || plan.node.any_expr(executor::may_wait) {
-            return false;
-        }
-        match &plan.node {
-            Node::Project { input, .. } | Node::Filter { input, .. } | Node::Limit { input, .. } => plan = input,
-            Node::Scan(scan) => {
-                let KeyRanges::Some(ranges) = &scan.ranges else { return false };
-                let ([KeyRange { equal, .. }], Some(primary)) = (&ranges[..], scan.table.primary()) else {
-                    return false;
-                };
-                return scan.lock.is_none()
-                    && scan.index == primary.id
-                    && equal.len() >= primary.columns.len()
-                    && equal.iter().all(|part| matches!(part, KeyMatch::Value(_)));
-            }
-            _ => return false,
-        }
-    }
-}
-
 fn shows_session(node: &Node) -> bool {
     matches!(node, Node::VirtualScan { table, .. } if matches!(&*table.name, "pg_prepared_statements" | "pg_cursors"))
-}
-
-fn locks(node: &Node) -> bool {
-    match node {
-        Node::LockRows { .. } => true,
-        Node::Scan(scan) => scan.lock.is_some(),
-        Node::LookupJoin { scan, .. } => scan.lock.is_some(),
-        _ => false,
-    }
 }

@@ -9,6 +9,7 @@ use env::{BoxFuture, FastPath};
 use keyspace::{Key, Span};
 use prost::Message;
 use rpc::forward::{Speculation, SpeculativeWrite};
+use rpc::range::LockWait;
 
 use crate::buffer::Write;
 use crate::forward::Forwarding;
@@ -104,7 +105,7 @@ impl Transaction {
         Box::pin(async move {
             let corrupt = |error| TxnError::Corrupt { what: format!("a speculative transaction: {error}") };
             let speculation = Speculation::decode(encoded).map_err(corrupt)?;
-            self.replay(&speculation).await?;
+            self.replay(&speculation, LockWait::Block { timeout: None }).await?;
             self.reserve_positions(speculation.positions as usize);
             let state = &mut *self.core().state.lock();
             for SpeculativeWrite { key, value, changes_key, must_be_absent } in speculation.writes {

@@ -70,12 +70,14 @@ impl Core {
     }
 
     fn check_speculative_lock(&self, lock: Option<LockSpec>) -> TxnResult<()> {
-        match lock {
-            Some(_) if self.modes.is_read_only() => Err(TxnError::ReadOnly),
-            // The result depends on the locks of others.
-            Some(LockSpec { wait: LockWait::SkipLocked, .. }) => Err(TxnError::NeedsTimestamp),
-            _ => Ok(()),
+        let Some(LockSpec { mut wait, .. }) = lock else { return Ok(()) };
+        if self.modes.is_read_only() {
+            return Err(TxnError::ReadOnly);
         }
+        if let LockWait::Block { timeout: timeout @ None } = &mut wait {
+            *timeout = self.state.lock().locker.timeout;
+        }
+        self.observe(|observations| observations.add_wait(wait))
     }
 
     pub(super) fn observe(&self, add: impl FnOnce(&mut Observations) -> TxnResult<()>) -> TxnResult<()> {

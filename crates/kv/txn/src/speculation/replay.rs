@@ -21,7 +21,7 @@ fn outdated(key: &Bytes) -> TxnError {
 impl Transaction {
     /// Takes the locks of `observed`, and fails with `Serialization` unless each read has the same result now. The reads enter
     /// the read set, so the commit keeps them valid.
-    pub(super) fn replay<'a>(&'a self, observed: &'a Speculation) -> BoxFuture<'a, TxnResult<()>> {
+    pub(super) fn replay<'a>(&'a self, observed: &'a Speculation, wait: LockWait) -> BoxFuture<'a, TxnResult<()>> {
         Box::pin(async move {
             if env::sabotage("commit_without_validation") {
                 return Ok(());
@@ -34,13 +34,16 @@ impl Transaction {
             }
             let mut replays = Vec::new();
             for ((lock, is_only_checked), reads) in alike {
-                replays.push(self.replay_keys(snapshot, reads, lock, is_only_checked).boxed());
+                replays.push(self.replay_keys(snapshot, reads, lock, wait, is_only_checked).boxed());
             }
             for read in &observed.spans {
                 replays.push(self.replay_span(snapshot, read).boxed());
             }
             match self.together(replays).await.into_iter().collect() {
                 Err(TxnError::StatementRestart { newer }) => Err(outdated(&newer.key.to_bytes())),
+                Err(TxnError::LockNotAvailable { key, .. }) if wait == LockWait::NoWait => {
+                    Err(outdated(&key.to_bytes()))
+                }
                 Err(error) => Err(error),
                 // This comes last, because no rollback returns the values.
                 Ok(()) => try_join_all(observed.sequences.iter().map(|it| self.allocate_predicted(it))).await.map(drop),
@@ -67,11 +70,12 @@ impl Transaction {
         snapshot: Snapshot,
         reads: Vec<&ObservedKey>,
         lock: Option<u32>,
+        wait: LockWait,
         is_only_checked: bool,
     ) -> TxnResult<()> {
         let unknown = || TxnError::NotSupported { what: "a lock mode of a later release".to_owned() };
         let mode = lock.map(|position| LockMode::ALL.get(position as usize).ok_or_else(unknown)).transpose()?;
-        let lock = mode.map(|mode| LockSpec { mode: *mode, wait: LockWait::Block { timeout: None }, absent_too: true });
+        let lock = mode.map(|mode| LockSpec { mode: *mode, wait, absent_too: true });
         let keys: Vec<Key> = reads.iter().map(|read| Key::new(read.key.clone())).collect();
         // A foreign key's parent is held by its lock, and other transactions may update it meanwhile (rule 20).
         let values = self.core().get_many(snapshot, &keys, lock, is_only_checked).await?;

@@ -126,7 +126,8 @@ impl Node {
             || self.aggregates().any(is_dependent)
     }
 
-    pub(crate) fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
+    /// The calls of this node itself that may return a set.
+    pub fn set_calls(&self) -> impl Iterator<Item = &SetCall> {
         let (in_from, in_select): (&[SetCall], &[SetExpr]) = match self {
             Node::FunctionScan { calls, .. } => (calls, &[]),
             Node::ProjectSet { exprs, .. } => (&[], exprs),

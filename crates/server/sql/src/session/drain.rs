@@ -5,12 +5,8 @@ use std::sync::Arc;
 use session_functions::EvalScope;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::statement::execution::Consumer;
 use crate::statement::retry::Attempt;
-use crate::statement::{
-    Execution, Planned, Request, ResultWriter, StatementContext, commit, forward, runner, speculation, transaction,
-    undated,
-};
+use crate::statement::{Execution, Planned, Request, ResultWriter, StatementContext, commit, shortcut, transaction};
 
 /// The attempt includes the commit of an implicit transaction.
 pub(super) struct Drain<'a, 'o> {
@@ -26,18 +22,7 @@ impl Attempt for Drain<'_, '_> {
     type Output = Execution;
 
     async fn run(&mut self, cx: &StatementContext) -> SqlResult<Self::Output> {
-        let remote = match self.request.prepared {
-            prepared if speculation::reads_only_global_tables(cx, prepared) && cx.fast_paths().are_enabled() => None,
-            _ if undated::applies(cx, self.request) => Box::pin(undated::read(cx, self.request)).await?,
-            _ => forward::try_elsewhere(cx, self.request).await?,
-        };
-        let mut execution = match remote {
-            Some(execution) => execution,
-            None => {
-                speculation::choose(cx, self.request);
-                runner::start(cx, self.request, Consumer::Draining, Some(self.results)).await?
-            }
-        };
+        let mut execution = shortcut::start(cx, self.request, self.results).await?;
         let is_speculative = execution.planned().is_some() && cx.session().is_speculative();
         // Once the transaction is an ordinary one, its results may be of any size.
         if cx.placement().in_message {

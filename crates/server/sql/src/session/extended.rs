@@ -8,6 +8,7 @@ use executor::Batch;
 use gateway::{Effect, Phase};
 use smallvec::SmallVec;
 use sqlstate::{SqlError, SqlResult};
+use statement_cache::Need;
 use syntax::ast::Utility;
 use types::Oid;
 
@@ -211,7 +212,10 @@ impl Session {
             out.set_formats(portal.formats.clone());
             // A statement with one row at most gains nothing from being suspended.
             let runs_whole = rows_max == usize::MAX
-                || portal.described.as_ref().is_none_or(|planned| planned.writes || planned.has_one_row_at_most);
+                || portal
+                    .described
+                    .as_ref()
+                    .is_none_or(|planned| planned.writes || !planned.needs.contains(Need::Snapshot));
             let params = match &mut portal.progress {
                 Progress::Bound(params) if runs_whole && !is_empty => Some(std::mem::take(params)),
                 _ => None,

@@ -117,7 +117,8 @@ impl Attempt for ScriptTransaction<'_> {
             if self.out.mark().waiting > BUFFERED_BYTES_MAX {
                 let cx = self.session.statement_context(Placement::default());
                 if cx.session().transaction().speculation.is_withheld {
-                    speculation::stop(&cx).await?;
+                    // The general path streams a large result.
+                    cx.session().forbid_speculation()?;
                     self.withhold(false);
                 }
                 cx.guard(self.out.flush()).await?;

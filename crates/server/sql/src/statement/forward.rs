@@ -19,60 +19,42 @@ use executor::{Anchor, Insertion, RowWrite};
 use gateway::carried::{CarriedValues, sequence_descriptor};
 use gateway::proxies::image_of;
 use keyspace::cluster_version::V9;
-use keyspace::{NodeId, Span};
+use keyspace::{Key, NodeId, Span};
 use peers::proto::{ForwardedStatement, GeneratedValues, SequenceValues};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
+use statement_cache::Shortcut;
 use syntax::ast::Statement;
 use txn::{Forwarded, TxnError};
 use types::{Datum, Oid};
 
-use super::session_context::Beginning;
 use super::{Execution, Planned, Request, StatementContext, locks};
 
 /// A larger statement gains little, and the proxy keeps session images in memory.
 const STATEMENT_BYTES_MAX: usize = 32 << 10;
 
 /// A statement as it is planned under the session's last catalog, which may be outdated.
-struct Expected {
+pub struct Expected {
     planned: Arc<Planned>,
     anchor: Anchor,
     catalog: Arc<Catalog>,
 }
 
-/// Precedes a client's statement. `None` if that has to run here.
-pub async fn try_elsewhere(cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
-    let (statement, txn) = (&request.prepared.statement, &cx.server().config.txn);
-    let is_insert = matches!(statement, Some(Statement::Insert(_)));
-    let applies = (is_insert || matches!(statement, Some(Statement::Update(_) | Statement::Delete(_))))
-        && cx.fast_paths().are_enabled()
-        // A proxy would run the statement at the normal priority.
-        && TaskPriority::current() == TaskPriority::Normal
-        && txn.may_begin_elsewhere()
-        && (!is_insert || txn.cluster_version() >= V9);
-    if !applies {
-        return Ok(None);
-    }
-    match cx.session.block(|block| block.explicit && !block.has_begun && !block.has_savepoints()) {
-        Some(true) if !is_insert => {
-            let expected = Expected::of(cx, request).filter(|it| it.write().locks_row_first());
-            let row = expected.and_then(|mut it| it.anchor.spans.pop());
-            cx.session.transaction().beginning = row.map(|row| Beginning::WithLock(row.start));
-        }
-        // A retry means that the proxy has declined.
-        None if cx.placement.is_alone && cx.session.transaction().retries.aborted.1 == 0 => {
-            if let Some(expected) = Expected::of(cx, request) {
-                return Box::pin(expected.forward(cx, request)).await;
-            }
-        }
-        Some(_) | None => {}
-    }
-    Ok(None)
+/// True if the statement is a write, and the cluster can run such a write at another node.
+pub fn may_apply(cx: &StatementContext, request: Request<'_>) -> bool {
+    let txn = &cx.server().config.txn;
+    let is_supported = match request.prepared.statement {
+        Some(Statement::Update(_) | Statement::Delete(_)) => txn.may_begin_elsewhere(),
+        Some(Statement::Insert(_)) => txn.may_begin_elsewhere() && txn.cluster_version() >= V9,
+        _ => false,
+    };
+    // A proxy would run the statement at the normal priority.
+    is_supported && TaskPriority::current() == TaskPriority::Normal
 }
 
 impl Expected {
     /// A session with temporary objects has a catalog of its own, which has no version.
-    fn of(cx: &StatementContext, request: Request<'_>) -> Option<Expected> {
+    pub fn of(cx: &StatementContext, request: Request<'_>) -> Option<Expected> {
         let catalog = Some(cx.catalog()).filter(|it| it.version().is_some() && request.outdated_input(it).is_none())?;
         let invocation = request.plan(cx, &catalog).ok().filter(|it| it.planned.current_of.is_empty())?;
         let planned = invocation.planned;
@@ -86,11 +68,18 @@ impl Expected {
         applies.then_some(Expected { planned, anchor, catalog })
     }
 
-    async fn forward(mut self, cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
-        // The proxy would commit even if this node had lost the session's advisory locks by then (protocol.md, rule 59).
-        if cx.state().advisory.holds_any() {
-            return Ok(None);
-        }
+    /// The row whose lock is the statement's first request.
+    pub fn into_first_lock(mut self) -> Option<Key> {
+        self.anchor.spans.pop().filter(|_| self.write().locks_row_first()).map(|row| row.start)
+    }
+
+    /// True unless the statement is known to need more than a proxy provides.
+    pub fn is_portable(&self) -> bool {
+        self.planned.needs.allow(Shortcut::Forwarding) && !self.planned.needs_client.load(Ordering::Relaxed)
+    }
+
+    /// `None` if the statement has to run here.
+    pub async fn forward(mut self, cx: &StatementContext, request: Request<'_>) -> SqlResult<Option<Execution>> {
         let Some(statement) = self.encode(cx, request) else { return Ok(None) };
         let unused = cx.session.transaction().prefetched.take().and_then(|prefetched| prefetched.timestamp);
         let forwarding = cx.guard(cx.server().config.txn.prepare_forwarding(unused)).await?;
@@ -159,7 +148,7 @@ impl Expected {
     fn encode(&self, cx: &StatementContext, request: Request<'_>) -> Option<Bytes> {
         let declared = self.planned.params.get(..request.params.len())?;
         // The stored form of a row lacks its type.
-        if self.planned.needs_client.load(Ordering::Relaxed) || declared.iter().any(|ty| ty.has_parts()) {
+        if declared.iter().any(|ty| ty.has_parts()) {
             return None;
         }
         let mut parameters = Vec::new();

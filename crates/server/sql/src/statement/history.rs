@@ -25,7 +25,7 @@ use types::datetime::from_unix_ms;
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
-use super::{Prefetched, Prepared, StatementContext, speculation, transaction};
+use super::{Prefetched, Prepared, StatementContext, shortcut, speculation, transaction};
 
 /// [`snapshot::begin_statement`] for a statement that may have the clause.
 pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
@@ -50,7 +50,7 @@ pub async fn planning_timestamp(
         return Ok(stale.unwrap_or(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled: true }));
     }
     // The statement will probably begin its transaction without a timestamp.
-    if (cx.server().config.txn.is_far() || speculation::reads_only_global_tables(cx, prepared))
+    if (cx.server().config.txn.is_far() || shortcut::reads_only_global_tables(cx, prepared.likely_needs()))
         && let Some(version) = speculation::latest_version(cx)
     {
         return Ok(CatalogTimestamp { at: version, catalog: version, unsettled: false });

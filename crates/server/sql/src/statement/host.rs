@@ -283,7 +283,7 @@ impl Calls for SessionHost {
         // The call has no effect before it is polled. `nextval` decides by itself whether a proxy may call it, and only
         // leaves a gap if a speculative transaction repeats it.
         if !StoredExpr::is_nextval(function)
-            && let Err(error) = self.cx().state().require_client().and_then(|()| Ok(ctx.txn().forbid_speculation()?))
+            && let Err(error) = self.cx().state().require_general_path()
         {
             return Some(Box::pin(std::future::ready(Err(error))));
         }
@@ -306,7 +306,7 @@ impl Calls for SessionHost {
     fn call_set(&self, function: FunctionId, args: &[&Datum]) -> SqlResult<Vec<Row>> {
         const PG_LISTENING_CHANNELS: FunctionId = FunctionId(3035);
         if function == PG_LISTENING_CHANNELS {
-            self.cx().state().require_client()?;
+            self.cx().state().require_general_path()?;
             return Ok(self.cx().session.listener.channels().into_iter().map(|name| vec![Datum::Text(name)]).collect());
         }
         self.functions.call_set(function, args)
@@ -479,7 +479,7 @@ impl SystemViews for SessionHost {
     fn virtual_rows<'a>(&'a self, table: Oid, request: &'a ViewRequest) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
         let Functions { server, state, catalog, .. } = &self.functions;
         Box::pin(async move {
-            state.require_client()?;
+            state.require_general_path()?;
             // `pg_replication_slots` must show what earlier calls of this statement have consumed.
             super::replication::wait_for_slot_release(self.cx().session()).await;
             let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());

@@ -8,6 +8,7 @@
 //!
 //! * [`StatementContext`] is what one statement runs in. [`StatementContext::nested`] makes one for a routine's body.
 //! * [`runner`] starts a statement, which is then an [`Execution`]. A simple query drains it; a portal or a cursor keeps it.
+//! * [`shortcut`] decides whether a client's statement can do with fewer requests between nodes.
 //! * [`retry`] is the only loop that runs a statement or a transaction again. A nested statement restarts by
 //!   itself only if the enclosing ones cannot.
 //! * [`transaction`] begins and rolls back the session's [`Block`](block::Block), and [`commit`] commits it.
@@ -28,7 +29,7 @@ mod dispatch;
 mod dump_clients;
 mod error_context;
 pub mod execution;
-pub mod forward;
+mod forward;
 mod guard;
 pub mod history;
 mod host;
@@ -57,6 +58,7 @@ pub mod server_file;
 mod session_context;
 mod settings_guard;
 mod settings_mark;
+pub mod shortcut;
 pub mod snapshot;
 mod spare;
 pub mod speculation;
@@ -65,7 +67,7 @@ pub mod table_reads;
 mod text_search;
 pub mod transaction;
 pub mod two_phase;
-pub mod undated;
+mod undated;
 mod validation;
 
 pub use statement_cache::{Planned, Prepared};

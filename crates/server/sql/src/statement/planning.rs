@@ -361,7 +361,8 @@ fn bind_and_optimise(
         cancellation,
     };
     let statistics = optimiser.run(&mut bound)?;
-    let planned = Planned::new(prepared, bound, catalog, settings, statistics, denial);
+    let planned =
+        Planned::new(prepared, bound, catalog, settings, statistics, denial, session_functions::need_of_builtin);
     // A proxy would read the text under the present settings.
     planned.needs_client.fetch_or(literal_settings.is_some(), Ordering::Relaxed);
     Ok(planned)

@@ -181,8 +181,8 @@ fn distrust(cx: &StatementContext, unit: Unit, error: SqlError) -> SqlError {
         (state.speculation.is_interactive, state.retries.has_restart_point)
     };
     match unit {
-        Unit::Transaction if !is_interactive => restart,
-        _ if !is_interactive && cx.session.has_mispredicted() => restart,
+        // Only a new transaction has a current id, and takes each lock as its statement asks.
+        _ if !is_interactive => restart,
         Unit::Statement | Unit::Step if has_restart_point => restart.retryable(Retry::Statement),
         // The statement has read nothing.
         _ => error,

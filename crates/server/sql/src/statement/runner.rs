@@ -188,7 +188,6 @@ async fn update_catalog(cx: &StatementContext, planned: Arc<Planned>, operators:
     if cx.is_read_only {
         return Err(not_volatile("UPDATE"));
     }
-    cx.session.forbid_speculation()?;
     if cx.session.is_restricted() {
         return Err(SqlError::permission_denied("cannot change the schema within security-restricted operation"));
     }

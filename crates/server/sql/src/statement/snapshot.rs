@@ -35,7 +35,8 @@ pub async fn begin_statement(cx: &StatementContext) -> SqlResult<StatementSnapsh
     let (is_restarted, follows_locks) = {
         let state = &mut *session.transaction();
         if let Some(block) = state.block.as_mut().filter(|block| block.may_advance() && !state.retries.is_restarted) {
-            block.ends_seen = state.prefetched.as_ref().map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
+            block.ends_seen =
+                state.prefetched.as_ref().map_or_else(|| cx.server().locks.tables.ends(), |it| it.table_lock_ends);
         }
         (std::mem::take(&mut state.retries.is_restarted), state.block.as_ref().is_some_and(|it| it.has_only_locked))
     };

@@ -1,19 +1,20 @@
-//! Decides which transactions run on this node's replicas (protocol.md, rules 71 to 73).
+//! The session's side of transactions that run on this node's replicas (protocol.md, rules 71 to 73).
 //!
-//! A far node does so for a statement that is alone in its transaction, and for a transaction that arrives in one message. Their
+//! A far node [chooses](super::shortcut) that for a statement that is alone in its transaction, and for a transaction that arrives in one message. Their
 //! output is withheld, so after a conflict they run again on the general path. It also does so for the blocks of a session that
 //! has set `cairn.execution = 'optimistic'`. Every node does so for a query that reads only global tables.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use keyspace::Timestamp;
 use settings::{SettingId, Value};
 use sqlstate::SqlResult;
+use statement_cache::Shortcut;
 use syntax::ast::Utility;
 use txn::{Isolation, Transaction, TxnError, TxnOptions, UnusedTimestamp};
 
-use super::session_context::Beginning;
-use super::{Planned, Prepared, Request, SessionContext, StatementContext};
+use super::{Planned, Prepared, SessionContext, StatementContext};
 
 impl SessionContext {
     pub fn is_speculative(&self) -> bool {
@@ -32,41 +33,12 @@ impl SessionContext {
     }
 }
 
-/// True if the statement probably needs no request at all.
-pub fn reads_only_global_tables(cx: &StatementContext, prepared: &Prepared) -> bool {
-    prepared.had_only_global_tables() && cx.server().config.txn.may_begin_elsewhere()
-}
-
-/// Precedes a client's statement, and makes the transaction that it begins a speculative one if that is likely to save requests.
-pub fn choose(cx: &StatementContext, request: Request<'_>) {
-    let is_far = cx.server().config.txn.is_far();
-    if !is_far && !reads_only_global_tables(cx, request.prepared) || !request.prepared.is_planned() {
-        return;
-    }
-    let is_alone = cx.placement.is_alone && !cx.session.block_is(|block| block.explicit);
-    let (is_withheld, is_retry) = {
-        let state = cx.session.transaction();
-        (is_alone || state.speculation.is_withheld, state.retries.aborted.1 > 0)
-    };
-    let applies = (is_alone || is_far && (is_withheld || is_optimistic(cx)))
-        && (!is_retry || cx.session.has_mispredicted())
-        && !cx.session.block_is(|block| block.has_begun)
-        && cx.fast_paths().are_enabled()
-        && !cx.state().is_job
-        // The proxy would commit even if this node had lost the session's advisory locks by then (rule 59).
-        && !cx.state().advisory.holds_any()
-        // A session with temporary objects has a catalog of its own, which the proxy lacks.
-        && cx.catalog().version().is_some();
-    if applies {
-        let state = &mut *cx.session.transaction();
-        (state.beginning, state.speculation.is_interactive) = (Some(Beginning::Speculative), !is_withheld);
-    }
-}
-
-fn is_optimistic(cx: &StatementContext) -> bool {
+/// True if the session's next block may show results that are not validated yet.
+pub(super) fn is_optimistic(cx: &StatementContext) -> bool {
     let is_set = |value: &Value| matches!(value, Value::Text(text) if &**text == "optimistic");
     let modes = cx.session.block(|block| block.modes).unwrap_or_else(|| settings::Modes::of(&cx.state().active()));
     modes.level() == Isolation::Serializable
+        && !cx.state().asks_for_ids.load(Ordering::Relaxed)
         && cx.state().settings(|settings| is_set(settings.get(SettingId::of("cairn.execution"))))
 }
 
@@ -81,7 +53,7 @@ pub fn may_withhold(cx: &StatementContext, statements: &[Arc<Prepared>]) -> bool
             Some(Utility::Commit { chain: false }) => return true,
             Some(Utility::Begin { .. }) => is_explicit = true,
             Some(Utility::SetTransaction { .. }) => {}
-            _ if prepared.is_planned() => {}
+            _ if prepared.is_planned() && prepared.likely_needs().allow(Shortcut::Speculation) => {}
             _ => return false,
         }
     }
@@ -101,7 +73,8 @@ pub(super) async fn begin(
 ) -> SqlResult<Transaction> {
     cx.state().sequences(|sequences| sequences.predictions.abandon());
     cx.session.transaction().speculation.fenced = cx.server().global_tables.fenced();
-    cx.guard(cx.server().config.txn.begin_speculative(unused, latest_version(cx), options)).await
+    let is_interactive = cx.session.transaction().speculation.is_interactive;
+    cx.guard(cx.server().config.txn.begin_speculative(unused, latest_version(cx), is_interactive, options)).await
 }
 
 /// Fails if a speculative transaction cannot run the plan. A portal could not restart, and an interactive client expects
@@ -113,7 +86,8 @@ pub(super) fn check_plan(
     is_portal: bool,
 ) -> SqlResult<()> {
     let only_locks = || planned.locks && !planned.writes && cx.session.transaction().speculation.is_interactive;
-    if txn.is_speculative() && (is_portal || only_locks()) { Err(TxnError::NeedsTimestamp.into()) } else { Ok(()) }
+    let is_allowed = || planned.needs.allow(Shortcut::Speculation) && !is_portal && !only_locks();
+    if !txn.is_speculative() || is_allowed() { Ok(()) } else { Err(TxnError::NeedsTimestamp.into()) }
 }
 
 /// Precedes a statement without a plan. Only those that touch nothing but the session leave a transaction speculative.
@@ -128,7 +102,7 @@ pub(super) async fn before_command(cx: &StatementContext, prepared: &Prepared) -
 }
 
 /// Makes the session's transaction an ordinary one, between statements.
-pub async fn stop(cx: &StatementContext) -> SqlResult<()> {
+async fn stop(cx: &StatementContext) -> SqlResult<()> {
     if let Some(open) = cx.session.open().filter(|open| open.txn.is_speculative()) {
         cx.guard(open.txn.stop_speculating()).await?;
         cx.session.transaction().speculation.has_unvalidated_output = false;

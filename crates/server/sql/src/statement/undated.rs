@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use env::FastPath;
 use sqlstate::{Retry, SqlResult};
+use statement_cache::Shortcut;
 use txn::{CatalogTimestamp, TxnOptions};
 
 use super::block::Open;
@@ -16,16 +17,12 @@ use super::spare::Spares;
 use super::{Execution, Prefetched, Request, StatementContext, runner, transaction};
 
 /// Whether to try [`read`]. If the oracle is on this node, its timestamp is kept for the statement's transaction instead.
-pub fn applies(cx: &StatementContext, request: Request<'_>) -> bool {
-    let is_first = || {
+pub fn saves_a_request(cx: &StatementContext) -> bool {
+    let is_first = {
         let state = cx.session.transaction();
         state.block.is_none() && state.prefetched.is_none()
     };
-    if !cx.placement.is_alone
-        || !cx.fast_paths().are_enabled()
-        || !request.prepared.had_one_row_at_most()
-        || !is_first()
-    {
+    if !is_first {
         return false;
     }
     let locks = &cx.server().locks.tables;
@@ -51,7 +48,7 @@ async fn try_read(cx: &StatementContext, request: Request<'_>) -> SqlResult<Opti
     let invocation = request.plan(cx, &catalog)?;
     invocation.planned.check_privileges()?;
     request.check_result_type(&invocation.planned)?;
-    if !invocation.planned.has_one_row_at_most || !invocation.checks.is_empty() {
+    if !invocation.planned.needs.allow(Shortcut::UndatedRead) || !invocation.checks.is_empty() {
         return Ok(None);
     }
     transaction::ensure_block(&cx.session);

@@ -6,12 +6,14 @@ use env::{FastPath, FastPaths};
 use executor::Context;
 use planner::plan::Node;
 use sqlstate::SqlResult;
-use statement_cache::Planned;
+use statement_cache::{Planned, Shortcut};
 
 /// The paths for which the plan qualifies. The rows, and the earlier writes of the transaction, may still rule one out.
 pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath>> {
     let mut paths = BTreeSet::new();
-    paths.extend((planned.has_one_row_at_most && ctx.fast_paths().are_enabled()).then_some(FastPath::UndatedRead));
+    paths.extend(
+        (planned.needs.allow(Shortcut::UndatedRead) && ctx.fast_paths().are_enabled()).then_some(FastPath::UndatedRead),
+    );
     for node in planned.plan.nodes() {
         paths.extend(match node {
             Node::Modify(modify) => executor::write::expected_path(ctx, modify)?,
