@@ -15,7 +15,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
 
-/// Where Debian's package puts the server. `CAIRN_POSTGRES_BIN` names another directory.
+/// Where Debian's package puts the server. `CAIRN_POSTGRES_BIN` names another directory, as `make test` does for its exact version.
 const BINARIES: &str = "/usr/lib/postgresql/15/bin";
 
 /// The user and group `nobody`. PostgreSQL refuses to run as root.
@@ -91,6 +91,17 @@ fn is_root() -> bool {
 /// The path of one of PostgreSQL's programs, such as `psql`.
 pub fn path_of(name: &str) -> PathBuf {
     std::env::var_os("CAIRN_POSTGRES_BIN").map_or_else(|| BINARIES.into(), PathBuf::from).join(name)
+}
+
+/// The major and minor version of those programs.
+pub fn version() -> (u32, u32) {
+    let output = Command::new(path_of("postgres")).arg("--version").output().expect("PostgreSQL is installed");
+    let line = String::from_utf8_lossy(&output.stdout);
+    let numbers = |word: &str| {
+        let (major, minor) = word.split_once('.')?;
+        Some((major.parse().ok()?, minor.parse().ok()?))
+    };
+    line.split_whitespace().find_map(numbers).expect("the line names a release")
 }
 
 fn program(path: &Path, folder: &Path) -> Command {

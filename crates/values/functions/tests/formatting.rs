@@ -1,6 +1,6 @@
 //! `to_char`, `to_date`, `to_timestamp` and `to_number` against results recorded from PostgreSQL 15, and with
-//! thousands of random templates against a server. `EXPR_CASES=n` sets the number of cases of each kind, and `EXPR_SEED=n`
-//! the seed.
+//! thousands of random templates against a server. `EXPR_CASES=n` sets the number of cases of each kind, and
+//! `PROPTEST_RNG_SEED=n` the seed, as for all property tests.
 
 use functions::{Call, FunctionEntry};
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
@@ -179,7 +179,7 @@ fn number_cases(count: usize, random: &mut Random, ctx: &EvalContext<'_>) -> Vec
 #[test]
 fn any_template_does_as_in_postgres() {
     let count = std::env::var("EXPR_CASES").ok().and_then(|n| n.parse().ok()).unwrap_or(2000);
-    let seed = std::env::var("EXPR_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
+    let seed = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     let settings = settings();
     let ctx = EvalContext::new(&settings, &NoEnvironment);
     let mut random = Random(seed);
@@ -187,9 +187,13 @@ fn any_template_does_as_in_postgres() {
     cases.extend(number_cases(count, &mut random, &ctx));
     // In PostgreSQL 15 the thousands of a year wrap around.
     let overflows = |case: &Case, _: &str| case.ours == "!22008: value for \"Y,YYY\" in source string is out of range";
+    // Before 15.20 it does not notice that `V` overflows an integer.
+    let wraps = |case: &Case| case.name == "int4_to_char" && case.ours == "!22003: integer out of range";
+    let is_before_15_20 = scratch_postgres::version() < (15, 20);
     // It cannot read TZ, OF and RN, as later versions do.
     let accepted = |case: &Case, theirs: &str| {
         overflows(case, theirs)
+            || is_before_15_20 && wraps(case)
             || theirs.ends_with("is only supported in to_char")
             || theirs.ends_with("\"RN\" not supported for input")
     };

@@ -64,14 +64,11 @@ pub(super) fn int4(value: i32, template: &mut Template<'_>) -> SqlResult<NumberT
     if template.has_exponent {
         return Ok(NumberText::whole(with_exponent(value.into(), template.fraction)));
     }
-    // The product wraps around, as in PostgreSQL.
-    let factor = 10_f64.powf(shift(template).into());
-    let factor = if factor > f64::from(i32::MAX) { i32::MIN } else { factor as i32 };
-    Ok(integer(value.wrapping_mul(factor).into(), template))
+    let product = 10_i32.checked_pow(shift(template) as u32).and_then(|factor| value.checked_mul(factor));
+    Ok(integer(product.ok_or_else(|| out_of_range("integer"))?.into(), template))
 }
 
 pub(super) fn int8(value: i64, template: &mut Template<'_>) -> SqlResult<NumberText> {
-    let out_of_range = |name: &str| SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{name} out of range"));
     if template.is_roman {
         let value = i32::try_from(value).map_err(|_| out_of_range("integer"))?;
         return Ok(NumberText::whole(roman::numeral(value)));
@@ -79,9 +76,12 @@ pub(super) fn int8(value: i64, template: &mut Template<'_>) -> SqlResult<NumberT
     if template.has_exponent {
         return numeric(&Numeric::from(value), template);
     }
-    let factor = 10_i64.checked_pow(shift(template) as u32).ok_or_else(|| out_of_range("bigint"))?;
-    let product = value.checked_mul(factor).ok_or_else(|| out_of_range("bigint"))?;
-    Ok(integer(product, template))
+    let product = 10_i64.checked_pow(shift(template) as u32).and_then(|factor| value.checked_mul(factor));
+    Ok(integer(product.ok_or_else(|| out_of_range("bigint"))?, template))
+}
+
+fn out_of_range(type_name: &str) -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, format!("{type_name} out of range"))
 }
 
 pub(super) fn numeric(value: &Numeric, template: &mut Template<'_>) -> SqlResult<NumberText> {
