@@ -31,7 +31,38 @@ conda_install() {
     "$conda" create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" >&2 && touch "$1/.installed"
 }
 
-# Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH.
+# The folder for a server's programs. Under root a server runs as another user, who cannot read root's home.
+servers=$cache
+[ "$(id -u)" != 0 ] || servers=/var/cache/cairn
+
+# The PostgreSQL whose answers the tests expect, and a day on which Debian's archive had it. Mirrors drop a package when it is
+# superseded, but snapshot.debian.org keeps it.
+postgres_version=15.20
+postgres_package=$postgres_version-0+deb12u1
+postgres_snapshot=http://snapshot.debian.org/archive/debian-security/20270101T000000Z
+
+# unpack_postgres PREFIX [ARCHIVE]: unpacks that version from the system's mirrors or from ARCHIVE. apt checks the signatures, and has
+# a state of its own here, so the system does not change.
+unpack_postgres() (
+    mkdir -p "${1%/*}" && work=$(mktemp -d "$1.XXXXXX") || exit 1
+    trap 'rm -rf "$work"' EXIT
+    cd "$work" && mkdir -p lists/partial sources && chmod 755 . || exit 1
+    apt=(apt-get -qq -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work" -o "APT::Sandbox::User=$(id -un)" -o Acquire::Retries=1)
+    if [ -n "${2:-}" ]; then
+        echo "deb [check-valid-until=no signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $2 bookworm-security main" >archive.list
+        apt+=(-o "Dir::Etc::SourceList=$work/archive.list" -o "Dir::Etc::SourceParts=$work/sources")
+    fi
+    echo "Fetching PostgreSQL $postgres_version from ${2:-the mirrors of the system} ..."
+    # A source that has nothing to do with PostgreSQL may fail.
+    "${apt[@]}" update || true
+    "${apt[@]}" download {postgresql-15,postgresql-client-15}="$postgres_package" || exit 1
+    for package in *.deb; do dpkg-deb --extract "$package" root || exit 1; done
+    # Another run may have been faster.
+    mv --no-target-directory root "$1" 2>/dev/null || [ -d "$1" ]
+) >&2
+
+# Sets PG_BIN, the directory of PostgreSQL's programs, and puts it on the PATH. On Debian 12 they have the exact version above, and the
+# system's package only supplies their libraries. Where that version cannot be had, they are the system's.
 need_postgres() {
     if [ -z "${PG_BIN:-}" ]; then
         PG_BIN=/usr/lib/postgresql/15/bin
@@ -39,25 +70,34 @@ need_postgres() {
             echo "Install PostgreSQL 15 (see apt.postgresql.org), or set PG_BIN to the directory of its initdb." >&2
             return 1
         fi
+        local prefix=$servers/postgresql-$postgres_package
+        if grep -qsx VERSION_CODENAME=bookworm /etc/os-release &&
+            { [ -d "$prefix" ] || unpack_postgres "$prefix" || unpack_postgres "$prefix" "$postgres_snapshot"; }; then
+            PG_BIN=$prefix$PG_BIN
+        fi
     fi
     PATH=$PG_BIN:$PATH
+}
+
+# True if the server in PG_BIN is newer than the exact version, so that its answers may have changed.
+is_postgres_newer() {
+    local version
+    read -r _ _ version _ < <("$PG_BIN/postgres" --version)
+    ! printf '%s\n' "$version" "$postgres_version" | sort --version-sort --check=quiet
 }
 
 # Exports PG18_BIN, the directory of PostgreSQL 18's programs, with pgvector if possible. Fails if they cannot be had.
 need_postgres_18() {
     export PG18_BIN=${PG18_BIN:-/usr/lib/postgresql/18/bin}
     [ ! -x "$PG18_BIN/initdb" ] || return 0
-    # Under root the server runs as another user, who cannot read root's home.
-    local prefix=$cache/postgresql-18
-    [ "$(id -u)" != 0 ] || prefix=/var/cache/cairn/postgresql-18
-    { conda_install "$prefix" postgresql=18 pgvector || conda_install "$prefix" postgresql=18; } && PG18_BIN=$prefix/bin
+    local prefix=$servers/postgresql-18
+    { conda_install "$prefix" postgresql=18.6 pgvector=0.8.1 || conda_install "$prefix" postgresql=18.6; } && PG18_BIN=$prefix/bin
 }
 
 # Exports CAIRN_POSTGIS_BIN, the directory of the programs of a PostgreSQL with PostGIS 3.6. Fails if they cannot be had.
 need_postgis() {
-    local prefix=$cache/postgis
-    [ "$(id -u)" != 0 ] || prefix=/var/cache/cairn/postgis
-    [ -n "${CAIRN_POSTGIS_BIN:-}" ] || conda_install "$prefix" postgresql=18 postgis=3.6 || return 1
+    local prefix=$servers/postgis
+    [ -n "${CAIRN_POSTGIS_BIN:-}" ] || conda_install "$prefix" postgresql=18.6 postgis=3.6.3 geos=3.14.1 proj=9.8.1 || return 1
     export CAIRN_POSTGIS_BIN=${CAIRN_POSTGIS_BIN:-$prefix/bin}
 }
 
