@@ -98,7 +98,7 @@ pub fn execute<'a>(
         if edit(&mut editor, statement, at_rewrite).await?.is_break() {
             return Ok(None);
         }
-        options::ttl::check_tables(&editor)?;
+        options::ttl::complete_tables(&mut editor)?;
         relation::incremental::check_relations(&editor)?;
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;
@@ -137,7 +137,7 @@ pub fn rewrite_step<'a>(
                 if edit(&mut editor, statement, at_rewrite).await?.is_break() {
                     return Ok(None);
                 }
-                options::ttl::check_tables(&editor)?;
+                options::ttl::complete_tables(&mut editor)?;
                 online_rewrite::complete_finish(&mut editor, &sequences)?;
             }
             RewriteStep::Abandon { job } => online_rewrite::abandon(&mut editor, job)?,

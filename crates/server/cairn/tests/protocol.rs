@@ -165,7 +165,7 @@ fn commands_that_forbid_a_transaction_block_need_no_sync_behind_them() {
 fn a_branch_from_the_past_does_not_wait_for_sync_with_its_jobs() {
     let (_folder, node) = temporary_node(&[]);
     let mut wire = Wire::session(&node.sql);
-    wire.query("create table t (at date) with (ttl_column = at); set client_min_messages = error");
+    wire.query("create table t (at date) with (ttl_column = at, ttl = '0'); set client_min_messages = error");
     let at = wire.query("select pg_current_wal_lsn() - '0/0'").first.expect("a timestamp");
     let create = |name: &str| portal(&format!("create database {name} template cairn as of system time {at}"));
     wire.send(&[create("past"), execute(), message(b'H', &[])].concat());

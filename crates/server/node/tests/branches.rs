@@ -301,7 +301,8 @@ async fn a_branch_from_the_past_follows_a_renamed_role() {
 #[tokio::test(start_paused = true)]
 async fn a_branch_from_the_past_keeps_the_rows_that_have_expired_since() {
     let (cluster, root) = with_ten_rows().await;
-    let table = "CREATE TABLE visit (at date) WITH (ttl_column = at); INSERT INTO visit VALUES ('2001-01-01')";
+    let table =
+        "CREATE TABLE visit (at date) WITH (ttl_column = at, ttl = '0'); INSERT INTO visit VALUES ('2001-01-01')";
     execute(&root, &[table]).await;
     let at = cluster.node(0).txn().timestamp().await.unwrap().at.0;
     let create = format!("CREATE DATABASE past TEMPLATE cairn AS OF SYSTEM TIME {at}");

@@ -1,12 +1,12 @@
-//! The stored queries of cluster version 7 are converted when a node starts. They keep their rows, or the node names them.
+//! The definitions of older releases are converted when a node starts. They keep their meaning, or the node names them.
 
 use std::sync::Arc;
 
-use catalog::{Descriptor, Provenance, RelationKind, StoredQuery, upgrade};
+use catalog::{Descriptor, Provenance, RelationKind, StoredQuery, TableDescriptor, upgrade};
 use catalog_store::{CatalogCache, record_changes, rows};
 use env::Knobs;
 use node::{Cluster, Node};
-use txn::TxnOptions;
+use txn::{Transaction, TxnOptions};
 
 use crate::piped_client::{connect, run, single_node};
 
@@ -76,11 +76,15 @@ async fn store_as_version_7(node: &Node) {
             }
             other => panic!("{other:?} has no queries"),
         }
-        let key = rows::descriptor_key(descriptor.kind(), descriptor.oid());
-        txn.put(key, Some(descriptor.encode().into()), false).unwrap();
-        record_changes(&txn, [descriptor.id()]).await.unwrap();
+        store(&txn, &descriptor).await;
     }
     txn.commit().await.unwrap();
+}
+
+async fn store(txn: &Transaction, descriptor: &Descriptor) {
+    let key = rows::descriptor_key(descriptor.kind(), descriptor.oid());
+    txn.put(key, Some(descriptor.encode().into()), false).unwrap();
+    record_changes(txn, [descriptor.id()]).await.unwrap();
 }
 
 async fn stored_outdated(cluster: &Cluster) -> usize {
@@ -126,5 +130,36 @@ async fn a_stored_query_keeps_its_rows_or_is_named() {
     let client = connect(&cluster, 1).await.remove(0);
     run(&client, &format!("CREATE OR REPLACE VIEW changed_0 AS {}", CHANGED[0])).await;
     assert_eq!(named(&cluster).await, [&expected[1..9], &expected[10..]].concat());
+    cluster.shut_down().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_row_ttl_of_version_9_keeps_its_lifetime_of_zero_and_the_default_zone() {
+    let mut cluster = single_node(Knobs::default()).await;
+    let client = connect(&cluster, 1).await.remove(0);
+    let schema = "
+        ALTER DATABASE cairn SET timezone = 'Asia/Tokyo'; SET timezone = 'Asia/Tokyo';
+        CREATE TABLE token (id int, expires timestamp);
+        INSERT INTO token VALUES (1, now() - interval '1 min'), (2, now() + interval '1 hour')";
+    run(&client, schema).await;
+    drop(client);
+    let catalog = cluster.node(0).sql().catalogs().latest(None).await.unwrap();
+    let path = catalog.search_path(catalog.database("cairn").unwrap().oid, "root", &["public"]);
+    let mut table = TableDescriptor::clone(catalog.resolve_relation(&path, None, "token").unwrap());
+    table.options.push(("ttl_column".to_owned(), "expires".to_owned()));
+    let txn = cluster.node(0).txn().begin(TxnOptions::default()).await.unwrap();
+    store(&txn, &Descriptor::Relation(table.into())).await;
+    txn.commit().await.unwrap();
+    assert_eq!(stored_outdated(&cluster).await, 1);
+
+    cluster.stop(0).await;
+    cluster.restart(0).await.unwrap();
+    assert_eq!(stored_outdated(&cluster).await, 0);
+    let client = connect(&cluster, 1).await.remove(0);
+    run(&client, "SET timezone = 'UTC'; ALTER TABLE token ADD note text").await;
+    let options = "SELECT reloptions FROM pg_class WHERE relname = 'token'";
+    assert_eq!(run(&client, options).await, ["{ttl_column=expires,ttl=0}"]);
+    run(&client, "SELECT pg_sleep(30)").await;
+    assert_eq!(run(&client, "SELECT id FROM token").await, ["2"]);
     cluster.shut_down().await;
 }

@@ -33,7 +33,7 @@ async fn expired_rows_are_deleted_as_the_owner_until_the_ttl_is_reset() {
 async fn a_referenced_row_stays_and_the_job_reports_it() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
-        CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires');
+        CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires', ttl = '0');
         CREATE TABLE orders (cart int REFERENCES carts);
         INSERT INTO carts VALUES (1, '2001-01-01'); INSERT INTO orders VALUES (1)";
     cluster.run(schema).await;
@@ -51,7 +51,7 @@ async fn foreign_keys_apply_whatever_the_replication_role_of_the_owner_is() {
     let schema = "
         CREATE ROLE loader NOLOGIN;
         ALTER ROLE loader SET session_replication_role = replica;
-        CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires');
+        CREATE TABLE carts (id int PRIMARY KEY, expires date) WITH (ttl_column = 'expires', ttl = '0');
         CREATE TABLE orders (cart int REFERENCES carts);
         INSERT INTO carts VALUES (1, '2001-01-01'), (2, '2001-01-01'); INSERT INTO orders VALUES (1);
         ALTER TABLE carts OWNER TO loader";
@@ -67,7 +67,7 @@ async fn the_job_ignores_the_search_path_of_its_database() {
         CREATE FUNCTION never(timestamptz, timestamptz) RETURNS boolean LANGUAGE sql AS 'SELECT false';
         CREATE OPERATOR < (LEFTARG = timestamptz, RIGHTARG = timestamptz, FUNCTION = never);
         ALTER DATABASE cairn SET search_path = public, pg_catalog;
-        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires', ttl = '0');
         INSERT INTO tokens VALUES ('2001-01-01')";
     cluster.run(schema).await;
     cluster.sleep(30).await;
@@ -80,7 +80,7 @@ async fn the_job_ignores_the_statement_timeout_of_the_owner() {
     let schema = "
         CREATE ROLE app NOLOGIN;
         ALTER ROLE app SET statement_timeout = '1s';
-        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires', ttl = '0');
         CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(2); RETURN OLD; END';
         CREATE TRIGGER slow BEFORE DELETE ON tokens FOR EACH ROW EXECUTE FUNCTION slow();
         INSERT INTO tokens VALUES ('2001-01-01');
@@ -94,7 +94,7 @@ async fn the_job_ignores_the_statement_timeout_of_the_owner() {
 async fn a_trigger_of_the_job_finds_unqualified_names() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
-        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires');
+        CREATE TABLE tokens (expires timestamptz) WITH (ttl_column = 'expires', ttl = '0');
         CREATE TABLE expired (at timestamptz);
         CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql
             AS 'BEGIN INSERT INTO expired VALUES (OLD.expires); RETURN NULL; END';
@@ -108,24 +108,74 @@ async fn a_trigger_of_the_job_finds_unqualified_names() {
 #[tokio::test(start_paused = true)]
 async fn the_column_must_exist_and_hold_times() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
-    cluster.run("CREATE TABLE t (n int, at timestamp) WITH (ttl_column = at)").await;
+    cluster.run("CREATE TABLE t (n int, at timestamp) WITH (ttl_column = at, ttl = '0')").await;
     for (statement, state) in [
-        ("ALTER TABLE t SET (ttl_column = n)", "22023"),
+        ("ALTER TABLE t SET (ttl_column = n, ttl = '0')", "22023"),
         ("ALTER TABLE t SET (ttl = 'soon')", "22023"),
+        ("ALTER TABLE t SET (ttl_time_zone = 'Mars/Olympus')", "22023"),
         ("ALTER TABLE t DROP at", "22023"),
         ("ALTER TABLE t RENAME at TO seen", "22023"),
         ("CREATE TABLE u (at date) WITH (ttl = '1 day')", "22023"),
-        ("CREATE TEMP TABLE u (at date) WITH (ttl_column = at)", "0A000"),
+        ("CREATE TEMP TABLE u (at date) WITH (ttl_column = at, ttl = '0')", "0A000"),
     ] {
         assert!(cluster.fails(statement).await.starts_with(state), "{statement}");
     }
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_part_of_a_rule_is_guessed() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    cluster.run("CREATE TABLE t (at timestamp) WITH (ttl_column = at, ttl = '1 day'); CREATE TABLE u (at date)").await;
+    for statement in [
+        "ALTER TABLE t RESET (ttl)",
+        "ALTER TABLE t RESET (ttl_time_zone)",
+        "ALTER TABLE t RESET (ttl_column)",
+        "ALTER TABLE u SET (ttl_column = at)",
+        "ALTER TABLE u SET (ttl_time_zone = 'UTC')",
+        "CREATE TABLE v (at timestamptz) WITH (ttl_column = at)",
+        "CREATE TABLE v WITH (ttl_column = at) AS SELECT now() AS at",
+    ] {
+        assert!(cluster.fails(statement).await.starts_with("22023"), "{statement}");
+    }
+    cluster.run("ALTER TABLE t RESET (ttl_column, ttl, ttl_job_interval)").await;
+    assert_eq!(cluster.run("SELECT reloptions IS NULL FROM pg_class WHERE relname = 't'").await, "t");
+}
+
+#[tokio::test(start_paused = true)]
+async fn local_times_expire_in_the_zone_in_which_the_rule_was_made() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    let rule = "ttl_column = at, ttl = '2 hours', ttl_job_interval = '1 min'";
+    let schema = format!(
+        "SET timezone = 'America/Los_Angeles';
+         CREATE TABLE created (at timestamp) WITH ({rule});
+         CREATE TABLE altered (at timestamp); ALTER TABLE altered SET ({rule});
+         CREATE TABLE retyped (at timestamptz) WITH ({rule}); ALTER TABLE retyped ALTER at TYPE timestamp;
+         CREATE TABLE days (at date) WITH ({rule});
+         SET timezone = 9;
+         CREATE TABLE eastern (at timestamp) WITH ({rule});
+         CREATE TABLE named (at timestamp) WITH ({rule}, ttl_time_zone = 'America/Los_Angeles');
+         ALTER TABLE altered SET ({rule});
+         ALTER DATABASE cairn SET timezone = 'Europe/Berlin'"
+    );
+    cluster.run(&schema).await;
+    let rows = "VALUES (now() - interval '1 hour'), (now() - interval '3 hours')";
+    cluster.run(&format!("INSERT INTO eastern {rows}; SET timezone = 'America/Los_Angeles'")).await;
+    for table in ["created", "altered", "retyped", "named"] {
+        cluster.run(&format!("INSERT INTO {table} {rows}")).await;
+    }
+    cluster.sleep(120).await;
+    for table in ["created", "altered", "retyped", "named", "eastern"] {
+        assert_eq!(cluster.run(&format!("SELECT count(*) FROM {table}")).await, "1", "{table}");
+    }
+    let zone_of_days = "SELECT reloptions[4] FROM pg_class WHERE relname = 'days'";
+    assert_eq!(cluster.run(zone_of_days).await, "ttl_time_zone=America/Los_Angeles");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_table_that_takes_over_the_name_keeps_its_rows() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
-        CREATE TABLE logs (at date) WITH (ttl_column = at, ttl_job_interval = '1 min');
+        CREATE TABLE logs (at date) WITH (ttl_column = at, ttl = '0', ttl_job_interval = '1 min');
         CREATE TABLE history (at date);
         INSERT INTO history VALUES ('2000-01-01')";
     cluster.run(schema).await;
@@ -144,7 +194,7 @@ async fn a_schema_that_takes_over_the_name_during_a_run_keeps_its_rows() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
         CREATE SCHEMA live; CREATE SCHEMA staged;
-        CREATE TABLE live.logs (at date) WITH (ttl_column = at);
+        CREATE TABLE live.logs (at date) WITH (ttl_column = at, ttl = '0');
         CREATE TABLE staged.logs (at date);
         INSERT INTO live.logs SELECT date '1990-01-01' + n FROM generate_series(1, 1500) n;
         INSERT INTO staged.logs TABLE live.logs;
@@ -165,7 +215,7 @@ async fn the_triggers_of_a_new_owner_do_not_run_as_the_earlier_one() {
         CREATE ROLE heir; CREATE TABLE seen (who name); GRANT ALL ON seen TO heir;
         CREATE FUNCTION who() RETURNS trigger LANGUAGE plpgsql
             AS 'BEGIN INSERT INTO public.seen VALUES (current_user); RETURN NULL; END';
-        CREATE TABLE logs (at date) WITH (ttl_column = at);
+        CREATE TABLE logs (at date) WITH (ttl_column = at, ttl = '0');
         INSERT INTO logs VALUES ('1990-01-01')";
     cluster.run(schema).await;
     let handover = "
@@ -182,7 +232,7 @@ async fn the_job_reports_policies_that_hide_rows_from_it() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
         CREATE ROLE app NOLOGIN;
-        CREATE TABLE tokens (expires date) WITH (ttl_column = expires, ttl_job_interval = '1 min');
+        CREATE TABLE tokens (expires date) WITH (ttl_column = expires, ttl = '0', ttl_job_interval = '1 min');
         INSERT INTO tokens VALUES ('2001-01-01');
         ALTER TABLE tokens OWNER TO app;
         ALTER TABLE tokens ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY";
@@ -198,7 +248,7 @@ async fn the_job_reports_policies_that_hide_rows_from_it() {
 async fn rows_that_cannot_be_deleted_keep_no_others() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let schema = "
-        CREATE TABLE carts (id int UNIQUE, expires date) WITH (ttl_column = expires);
+        CREATE TABLE carts (id int UNIQUE, expires date) WITH (ttl_column = expires, ttl = '0');
         CREATE TABLE orders (cart int REFERENCES carts (id), later int REFERENCES carts (id) INITIALLY DEFERRED);
         CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'on hold'; END $$;
         CREATE TRIGGER hold BEFORE DELETE ON carts FOR EACH ROW WHEN (OLD.id = 40) EXECUTE FUNCTION refuse();
@@ -215,7 +265,7 @@ async fn rows_that_cannot_be_deleted_keep_no_others() {
 #[tokio::test(start_paused = true)]
 async fn a_restore_pauses_the_ttl() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
-    cluster.run("CREATE TABLE t (at date) WITH (ttl_column = at, ttl_job_interval = '1s')").await;
+    cluster.run("CREATE TABLE t (at date) WITH (ttl_column = at, ttl = '0', ttl_job_interval = '1s')").await;
     cluster.sleep(10).await;
     cluster.run("PAUSE JOB 1").await;
     cluster.sleep(5).await;

@@ -38,7 +38,7 @@ fn jobs_of(target: &Catalog, restored: &[Descriptor]) -> Vec<NewJob> {
         Descriptor::Relation(table) => Some(table),
         _ => None,
     });
-    tables.filter(|table| table.options.iter().any(|(option, _)| option == "ttl_column")).map(job).collect()
+    tables.filter(|table| table.option("ttl_column").is_some()).map(job).collect()
 }
 
 fn named(descriptor: &Descriptor) -> Option<(Oid, &str)> {

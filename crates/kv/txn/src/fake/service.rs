@@ -674,6 +674,6 @@ impl Directory for FakeDirectory {
     }
 
     fn cluster_version(&self) -> u32 {
-        keyspace::cluster_version::V9
+        keyspace::cluster_version::V10
     }
 }

@@ -4,13 +4,13 @@
 //! records the cluster version that its features need, and a build that does not know that version refuses to use it.
 //! The rest of the catalog stays usable.
 
-use keyspace::cluster_version::V9;
+use keyspace::cluster_version::{V9, V10};
 use sqlstate::{SqlError, SqlResult};
 
 use super::{Descriptor, TableDescriptor};
 
 /// The newest cluster version (`placement::version`) whose relations this build understands.
-pub(crate) const SUPPORTED: u32 = V9;
+pub(crate) const SUPPORTED: u32 = V10;
 
 /// The cluster version that adds a feature, and the test of whether a relation uses it.
 type Feature = (u32, fn(&TableDescriptor) -> bool);
@@ -21,6 +21,7 @@ const NEW_FEATURES: &[Feature] = &[
     (V9, |table| table.own_bound.is_some()),
     (V9, |table| table.columns.iter().any(|column| column.ty.collation.is_linguistic_default())),
     (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
+    (V10, |table| table.option("ttl_time_zone").is_some()),
 ];
 
 impl Descriptor {

@@ -505,9 +505,14 @@ impl TableDescriptor {
 
     // ---- options ----
 
+    /// The value of a storage parameter, as it was written.
+    pub fn option(&self, name: &str) -> Option<&str> {
+        self.options.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
     /// A view's `WITH CHECK OPTION`, which is stored as the option `check_option`.
     pub fn check_option(&self) -> Option<CheckOption> {
-        let (_, value) = self.options.iter().find(|(name, _)| name == "check_option")?;
+        let value = self.option("check_option")?;
         Some(if value.eq_ignore_ascii_case("local") { CheckOption::Local } else { CheckOption::Cascaded })
     }
 
@@ -523,7 +528,7 @@ impl TableDescriptor {
 
     /// True for a materialized view with `refresh = 'incremental'`.
     pub fn is_incremental(&self) -> bool {
-        self.options.iter().any(|(name, value)| name == "refresh" && value.eq_ignore_ascii_case("incremental"))
+        self.option("refresh").is_some_and(|value| value.eq_ignore_ascii_case("incremental"))
     }
 
     /// True for an incremental view that has rows to keep current.
@@ -534,12 +539,12 @@ impl TableDescriptor {
     /// DDL has validated the value, so it is one of PostgreSQL's spellings of a Boolean.
     fn is_option_on(&self, option: &str) -> bool {
         let is_true = |value: &str| value.starts_with(['t', 'T', 'y', 'Y', '1']) || value.eq_ignore_ascii_case("on");
-        self.options.iter().any(|(name, value)| name == option && is_true(value))
+        self.option(option).is_some_and(is_true)
     }
 
     /// True if every node reads the table from its own replicas, and so its writers announce their commits.
     pub fn is_global(&self) -> bool {
-        self.options.iter().any(|(name, value)| name == "locality" && value.eq_ignore_ascii_case("global"))
+        self.option("locality").is_some_and(|value| value.eq_ignore_ascii_case("global"))
     }
 
     /// The placement rules in its storage parameters, which DDL has validated.

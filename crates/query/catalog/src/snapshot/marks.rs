@@ -44,7 +44,7 @@ impl Mark {
             Mark::PlacementRules => of_relation(|table| table.placement_rules() != PlacementRules::default()),
             Mark::Global => of_relation(TableDescriptor::is_global),
             Mark::Jobs => of_relation(|table| {
-                table.options.iter().any(|(name, _)| name == "ttl_column")
+                table.option("ttl_column").is_some()
                     || table.is_incremental()
                     || table.indexes.iter().any(|index| index.method.is_vector())
             }),

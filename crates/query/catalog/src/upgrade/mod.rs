@@ -4,6 +4,7 @@
 //! | --- | --- | --- |
 //! | cluster version 2 | bindings: defaults, checks and views are SQL text | `planner::bind::upgrade::version_2` |
 //! | cluster version 7 | the [`Choices`](crate::Choices) of views, policies and SQL-standard bodies | `planner::bind::upgrade::version_7` |
+//! | cluster version 9 | the lifetime of a row TTL, if it was zero | `row_ttl` |
 //!
 //! The decoder marks such a definition, and [`convert`] replaces it before a snapshot is shared, so no statement sees it. A node
 //! stores the results when it starts (`catalog_store::store_conversions`), and a restore stores them with the other descriptors.
@@ -13,6 +14,7 @@
 //! entries were computed by a function that has changed, until it is rebuilt.
 
 mod indexes;
+mod row_ttl;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +38,7 @@ pub fn convert<'d>(
 ) -> BTreeSet<DescriptorId> {
     let outdated: BTreeSet<DescriptorId> = loaded.clone().filter(|it| is_outdated(it)).map(Descriptor::id).collect();
     if !outdated.is_empty() {
+        row_ttl::convert(catalog, &outdated);
         converter.convert(catalog, outdated.clone());
     }
     let converted = loaded.filter_map(|it| catalog.get(it.kind(), it.oid()));
@@ -51,7 +54,9 @@ pub fn convert<'d>(
 /// True if the descriptor has a definition in the form of an older release.
 pub fn is_outdated(descriptor: &Descriptor) -> bool {
     let is_pending = |query: &StoredQuery| matches!(query.provenance, Provenance::Version2 | Provenance::Version7);
-    queries(descriptor).into_iter().any(|(_, query)| is_pending(query)) || !unbound_expressions(descriptor).is_empty()
+    queries(descriptor).into_iter().any(|(_, query)| is_pending(query))
+        || !unbound_expressions(descriptor).is_empty()
+        || row_ttl::lacks_lifetime(descriptor)
 }
 
 /// Describes the objects whose meaning the conversion may have changed, and the views, indexes and others that use them.

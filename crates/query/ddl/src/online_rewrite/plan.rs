@@ -43,7 +43,7 @@ pub async fn dry_run(cx: DdlContext<'_>, statement: &Ddl, job: Option<u64>) -> S
     Box::pin(alter::alter(&mut trial, change, AtRewrite::Proceed)).await.map(drop)?;
     access::complete(&mut trial, statement).await?;
     Box::pin(alter::rewrite_outdated_storage(&mut trial, AtRewrite::Proceed)).await.map(drop)?;
-    options::ttl::check_tables(&trial)?;
+    options::ttl::complete_tables(&mut trial)?;
     rewrites::check_running(trial.changes())?;
     temporary::check_other_sessions(trial.changes()).await?;
     cx.used.rollback_modes_to(modes);

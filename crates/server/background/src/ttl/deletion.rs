@@ -59,6 +59,9 @@ pub(super) async fn delete_expired(
 impl Deletion<'_> {
     async fn run(&mut self, ttl: &RowTtl<'_>) -> SqlResult<()> {
         let (name, column) = (self.name.clone(), quote_identifier(&ttl.column.name));
+        if let Some(zone) = ttl.time_zone {
+            self.session.run(&format!("SET timezone = {}", literal(zone))).await?;
+        }
         let cutoff = format!("SELECT pg_catalog.now() - interval {}", literal(ttl.lifetime));
         let cutoff = self.session.run(&cutoff).await?.value.unwrap_or_default();
         let expired = format!("{column} OPERATOR(pg_catalog.<) pg_catalog.timestamptz {}", literal(&cutoff));

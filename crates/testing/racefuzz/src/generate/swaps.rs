@@ -71,5 +71,5 @@ fn swap_under_job(pair: usize) -> [Statement; 2] {
         "DO $$ BEGIN LOCK {table} IN EXCLUSIVE MODE; \
          FOR i IN 1..80 LOOP EXIT WHEN {has_no_job} OR {is_waiting}; PERFORM pg_sleep(0.1); END LOOP; END $$"
     );
-    [ddl(format!("ALTER TABLE {table} SET (ttl_column = at)")), swap(pair).after(&wait)]
+    [ddl(format!("ALTER TABLE {table} SET (ttl_column = at, ttl = '0')")), swap(pair).after(&wait)]
 }
