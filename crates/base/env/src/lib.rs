@@ -25,6 +25,7 @@ mod sabotage;
 mod starvation;
 pub mod sync;
 mod task_priority;
+mod thread_clock;
 mod workers;
 
 pub use budget::{Budget, BudgetExceeded, BudgetScope, Reservation};
@@ -42,6 +43,7 @@ pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
 pub use task_priority::{TaskPriority, UrgentJob, urgent};
+pub use thread_clock::ThreadClock;
 pub use workers::{STACK_BYTES, node_runtime};
 
 use std::fmt;

@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 
 use crate::sync::Mutex;
 use crate::task_priority::{OF_THREAD, TaskPriority};
+use crate::thread_clock::ThreadClock;
 
 const INTERVAL: Duration = Duration::from_millis(40);
 const PAUSE: Duration = Duration::from_millis(4);
@@ -27,27 +28,20 @@ static STARTED: Mutex<Vec<Thread>> = Mutex::new(Vec::new());
 
 struct Thread {
     id: Pid,
-    clock: libc::clockid_t,
+    clock: ThreadClock,
     /// Its processor time at the last measurement.
     used: Duration,
 }
 
 impl Thread {
     fn current() -> Thread {
-        let mut clock: libc::clockid_t = 0;
-        // SAFETY: the thread is the running one, and `clock` is valid for the call to write.
-        let code = unsafe { libc::pthread_getcpuclockid(libc::pthread_self(), &raw mut clock) };
-        assert_eq!(code, 0, "a running thread has a clock");
-        Thread { id: gettid(), clock, used: Duration::ZERO }
+        Thread { id: gettid(), clock: ThreadClock::current(), used: Duration::ZERO }
     }
 
     /// Its processor time since the last call. `None` if it has ended.
     fn progress(&mut self) -> Option<Duration> {
-        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: `time` is a valid timespec that the call fills in.
-        let code = unsafe { libc::clock_gettime(self.clock, &raw mut time) };
-        let before = std::mem::replace(&mut self.used, Duration::new(time.tv_sec as u64, time.tv_nsec as u32));
-        (code == 0).then(|| self.used.saturating_sub(before))
+        let before = std::mem::replace(&mut self.used, self.clock.used()?);
+        Some(self.used.saturating_sub(before))
     }
 
     /// False while the thread is blocked on anything other than a core.

@@ -5,11 +5,11 @@
 //! would pass every check without testing anything.
 
 mod totals;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::num::NonZeroUsize;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,8 +21,12 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use sim::workload::Kind;
 use sim::{SimOptions, SimReport, simulate, simulate_twice};
 use totals::Totals;
+use watchdog::Unfinished;
 
 use crate::verb::Failure;
+
+/// The processor time that a run may take for each simulated minute: about a hundred times what is usual.
+const PROCESSOR_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// Simulate a whole cluster with faults in one thread, from a seed
 #[derive(clap::Args)]
@@ -51,7 +55,7 @@ pub struct Arguments {
     sabotage: Option<String>,
     /// The recorded workloads to run beside the standard ones: append, register, set, longfork, causal, g2, monotonic,
     /// sequential, upsert, families, notices, queue, sequence, listen, triggers, backups, reports, bulk, feed, slot, prepared,
-    /// migrations, regions, rewrites, branches, views, vectors, replicas, revocations, serials, tenants; several with commas. The first
+    /// migrations, regions, rewrites, branches, views, vectors, replicas, revocations, serials, tenants, undated; several with commas. The first
     /// nine run through SQL with the prefix `sql-` [default: two or three, chosen by the seed]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     workload: Vec<Kind>,
@@ -108,9 +112,24 @@ impl Arguments {
         SimOptions { duration, workloads, only_faults, wild, sabotage, ..SimOptions::new(seed) }
     }
 
-    fn simulate(&self, seed: u64) -> SimReport {
-        let options = self.options(seed);
-        if self.once { simulate(&options) } else { simulate_twice(&options) }
+    fn simulator(&self) -> fn(&SimOptions) -> SimReport {
+        if self.once { simulate } else { simulate_twice }
+    }
+
+    /// Runs a seed under the watchdog.
+    fn simulate_watched(&self, seed: u64) -> Result<SimReport, Failure> {
+        let (simulator, options) = (self.simulator(), self.options(seed));
+        let limit = PROCESSOR_TIME_MAX.mul_f64(self.minutes.max(1.0)) * self.runs_per_seed();
+        watchdog::run(limit, move || simulator(&options)).map_err(|unfinished| {
+            let (again, seconds) = (self.again(seed), limit.as_secs());
+            Failure::new(match unfinished {
+                Unfinished::Panicked => format!("the simulator itself fails in `{again}`"),
+                Unfinished::Spinning => format!(
+                    "seed {seed} has not ended after {seconds} s of processor time; a task may spin: run `{again}` in a debugger"
+                ),
+                Unfinished::Blocked => format!("seed {seed} has stopped without ending: run `{again}` in a debugger"),
+            })
+        })
     }
 
     #[cfg(feature = "sabotage")]
@@ -159,7 +178,7 @@ fn one(arguments: &Arguments, seed: u64) -> Result<(), Failure> {
             .init();
     }
     let begin = Instant::now();
-    let report = arguments.simulate(seed);
+    let report = arguments.simulator()(&arguments.options(seed));
     let (events, what) = match report.is_clean() {
         true => (&report.milestones, "faults and processes"),
         false => (&report.last_events, "the last events"),
@@ -235,9 +254,7 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
                         return;
                     }
                     let seed = arguments.first.wrapping_add(number);
-                    let _watchdog = watchdog(arguments, seed);
-                    let run = catch_unwind(AssertUnwindSafe(|| arguments.simulate(seed)));
-                    if send.send(run.map_err(|_| seed)).is_err() {
+                    if send.send((seed, arguments.simulate_watched(seed))).is_err() {
                         return;
                     }
                 }
@@ -246,17 +263,12 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
         drop(send);
         // Other seeds are still running when one fails. The lowest failing seed is reported.
         let mut bad: BTreeMap<u64, Failure> = BTreeMap::new();
-        for run in reports {
-            let (seed, verdict) = match run {
-                Ok(report) => {
-                    totals.add(&report);
-                    progress.advance(&totals);
-                    (report.options.seed, arguments.verdict(&report))
-                }
-                Err(seed) => {
-                    (seed, Err(Failure::new(format!("the simulator itself fails in `{}`", arguments.again(seed)))))
-                }
-            };
+        for (seed, run) in reports {
+            let verdict = run.and_then(|report| {
+                totals.add(&report);
+                progress.advance(&totals);
+                arguments.verdict(&report)
+            });
             if let Err(failure) = verdict {
                 if arguments.keep_going {
                     progress.bar.suspend(|| eprintln!("{}", failure.0.lines().next().unwrap_or_default()));
@@ -280,26 +292,6 @@ fn many(arguments: &Arguments) -> Result<(), Failure> {
         return Err(Failure::new(format!("interrupted; continue with --first {first} --seeds {left}")));
     }
     Ok(())
-}
-
-/// Real time that a seed may take for each simulated minute: about a hundred times what is usual.
-const TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Ends the process unless the returned sender is dropped in time. A task that never waits stops simulated time, so nothing inside
-/// of the simulation can notice it, and its thread cannot be ended alone.
-fn watchdog(arguments: &Arguments, seed: u64) -> mpsc::Sender<()> {
-    let (running, ended) = mpsc::channel();
-    let (limit, again) = (TIMEOUT.mul_f64(arguments.minutes.max(1.0)), arguments.again(seed));
-    thread::spawn(move || {
-        if ended.recv_timeout(limit) == Err(mpsc::RecvTimeoutError::Timeout) {
-            let seconds = limit.as_secs();
-            eprintln!(
-                "cairn: seed {seed} has not ended after {seconds} s; a task may spin: run `{again}` in a debugger"
-            );
-            std::process::exit(1);
-        }
-    });
-    running
 }
 
 /// Ctrl-C ends the run after the current seeds, so that their results are reported. A second Ctrl-C ends it at once.
