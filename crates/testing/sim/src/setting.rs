@@ -126,8 +126,12 @@ pub fn fit_knobs(mut knobs: Knobs, kinds: &[Kind]) -> Knobs {
         // At the lowest rates, one node would need minutes to send them.
         knobs.snapshot_rate.set(knobs.snapshot_rate.get().max(4 << 20));
     }
-    let has_long_scans = kinds.contains(&Kind::Bulk) || kinds.contains(&Kind::Reports);
-    if has_long_scans && (1..1 << 20).contains(&knobs.column_cache_bytes) {
+    if kinds.contains(&Kind::Reports) {
+        // In pages of a few rows an audit takes thousands of round trips, and seldom ends between two faults. Beside pages of
+        // the default size its blocks are too small for the column cache and its files.
+        knobs.scan_page_rows = knobs.scan_page_rows.saturating_mul(32).min(256);
+    }
+    if kinds.contains(&Kind::Bulk) && (1..1 << 20).contains(&knobs.column_cache_bytes) {
         // Each page loads a whole leaf, which a tiny cache does not keep.
         knobs.scan_page_rows = knobs.scan_page_rows.max(32);
     }

@@ -11,6 +11,7 @@ pub(super) const BRANCHES: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: FINAL_AUDIT,
+    tokens: None,
     checks_catalog: false,
 };
 

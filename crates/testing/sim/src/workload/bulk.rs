@@ -6,8 +6,15 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const BULK: Script =
-    Script { name: "bulk", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
+pub(super) const BULK: Script = Script {
+    name: "bulk",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: AUDIT,
+    tokens: None,
+    checks_catalog: false,
+};
 
 /// Above the count of keys that a transaction locks when it inserts them. [`AUDIT`] has it too.
 const ROWS: u64 = 1100;

@@ -36,6 +36,7 @@ use super::set::Set;
 use super::slot::Slot;
 use super::tenants;
 use super::triggers::Triggers;
+use super::undated::Undated;
 use super::upsert::Upsert;
 use super::vectors;
 use super::views;
@@ -145,6 +146,7 @@ pub enum Kind {
     Revocations,
     Serials,
     Tenants,
+    Undated,
 }
 
 impl Kind {
@@ -169,6 +171,7 @@ impl Kind {
         (Kind::Revocations, 0.15),
         (Kind::Serials, 0.25),
         (Kind::Tenants, 0.25),
+        (Kind::Undated, 0.2),
     ];
 
     pub fn name(self) -> &'static str {
@@ -196,6 +199,7 @@ impl Kind {
             Kind::Revocations => "revocations",
             Kind::Serials => "serials",
             Kind::Tenants => "tenants",
+            Kind::Undated => "undated",
         }
     }
 
@@ -234,6 +238,7 @@ impl Kind {
             Kind::Revocations => Revocations::boxed(world),
             Kind::Serials => Serials::boxed(world),
             Kind::Tenants => Scripted::boxed(world, &tenants::TENANTS),
+            Kind::Undated => Undated::boxed(world),
         }
     }
 }

@@ -5,8 +5,15 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const MIGRATIONS: Script =
-    Script { name: "migrations", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: true };
+pub(super) const MIGRATIONS: Script = Script {
+    name: "migrations",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: AUDIT,
+    tokens: Some(TOKENS),
+    checks_catalog: true,
+};
 
 /// Two clients may apply one migration, and some amounts violate the constraint that it adds. A session is terminated when
 /// the cluster has released its advisory lock, because its node was unreachable.
@@ -15,8 +22,8 @@ const ERRORS: &[&str] =
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS migrations (name text PRIMARY KEY);
-    CREATE TABLE IF NOT EXISTS migration_runs (number bigint);
-    CREATE TABLE IF NOT EXISTS advisory_runs (number bigint);
+    CREATE TABLE IF NOT EXISTS migration_runs (number bigint, token bigint);
+    CREATE TABLE IF NOT EXISTS advisory_runs (number bigint, token bigint);
     CREATE TABLE IF NOT EXISTS model0 (id int PRIMARY KEY, amount int);
     CREATE TABLE IF NOT EXISTS model1 (id int PRIMARY KEY, amount int);
     CREATE TABLE IF NOT EXISTS model2 (id int PRIMARY KEY, amount int)";
@@ -39,16 +46,18 @@ const AUDIT: &str = "
 
 const NUMBER_A_RUN: &str = "
     LOCK TABLE migration_runs IN EXCLUSIVE MODE;
-    INSERT INTO migration_runs SELECT count(*) FROM migration_runs;
+    INSERT INTO migration_runs SELECT count(*), $token FROM migration_runs;
     SELECT pg_sleep(0.2)";
 
 /// At another level the snapshot would be older than the lock.
 const NUMBER_AN_ADVISORY_RUN: &str = "
     BEGIN ISOLATION LEVEL READ COMMITTED;
     SELECT pg_advisory_xact_lock(1);
-    INSERT INTO advisory_runs SELECT count(*) FROM advisory_runs;
+    INSERT INTO advisory_runs SELECT count(*), $token FROM advisory_runs;
     SELECT pg_sleep(0.2);
     COMMIT";
+
+const TOKENS: &str = "SELECT token FROM migration_runs UNION ALL SELECT token FROM advisory_runs";
 
 fn next_statement(random: &mut Random) -> String {
     let (table, id, amount) = (format!("model{}", random.below(3)), random.below(12), random.below(100));

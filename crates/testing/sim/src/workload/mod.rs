@@ -13,12 +13,14 @@ mod oracle;
 
 mod client;
 mod errors;
+mod events;
 mod kind;
 mod recorder;
 mod rows;
 mod shift;
 mod slot;
 mod sql_client;
+mod tokens;
 
 mod append;
 mod backups;
@@ -48,6 +50,7 @@ mod serials;
 mod set;
 mod tenants;
 mod triggers;
+mod undated;
 mod upsert;
 mod vectors;
 mod views;

@@ -1,7 +1,7 @@
 //! Forwarded writes, validated commits and reads of bounded staleness, while the primary region changes and tables become global.
 //!
 //! Each write appends a token to a row. No read sees a token twice, or one whose statement has failed. It sees all that were
-//! acknowledged before it began, or for a stale read before its bound.
+//! acknowledged before it began, or for a stale read before its bound. The same sessions write [events](super::events).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use env::sync::Mutex;
 use futures::future::BoxFuture;
 use gateway::Server;
 use sql::SqlResult;
-use txn::{IdKind, TxnClient};
 
 use super::errors::PermittedErrors;
+use super::events::Events;
 use super::recorder::Recorded;
-use super::sql_client::{RAW_TABLE_IDS, SqlClient};
+use super::sql_client::SqlClient;
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -24,8 +24,8 @@ use crate::{Random, World};
 const ERRORS: PermittedErrors =
     PermittedErrors::new("regions", &[sqlstate::DEADLOCK_DETECTED, sqlstate::INVALID_PARAMETER_VALUE]);
 
-/// Its own table, and those of two history workloads.
-const TABLES: [&str; 3] = ["tokens", "history_append", "history_causal"];
+/// Its own tables, and those of two history workloads.
+const TABLES: [&str; 4] = ["tokens", "regions_events", "history_append", "history_causal"];
 const ROWS: u64 = 6;
 const STATEMENTS_PER_SESSION: usize = 8;
 /// The index is in the range of the upper rows, so that a write of a lower one may commit over two ranges.
@@ -39,11 +39,13 @@ const SCHEMA: [&str; 3] = [
 #[derive(Clone)]
 pub(super) struct Regions {
     world: World,
+    events: Events,
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Default)]
 struct State {
+    gateways: Gateways,
     /// When the table was complete.
     created: Option<Duration>,
     /// The row and the outcome of each token.
@@ -67,13 +69,12 @@ struct Read {
 
 impl Regions {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Box::new(Regions { world: world.clone(), state: Arc::default() })
+        Box::new(Regions { world: world.clone(), events: Events::new(world, "regions"), state: Arc::default() })
     }
 
-    async fn session(self, server: Arc<Server>, txn: TxnClient, mut random: Random) -> SqlResult<()> {
+    async fn session(self, server: Arc<Server>, mut random: Random) -> SqlResult<()> {
         let mut client = SqlClient::connect(&self.world, ERRORS, &server).await?;
         if self.state.lock().created.is_none() {
-            txn.oracle().allocate_ids(IdKind::Storage, RAW_TABLE_IDS).await?;
             for statement in SCHEMA {
                 client.run(statement).await?;
             }
@@ -87,7 +88,7 @@ impl Regions {
             client.run(&format!("ALTER SYSTEM SET cairn.survive = '{survives}'")).await?;
         } else if random.chance(0.15) {
             let (table, locality) =
-                (TABLES[random.below(3) as usize], ["global", "regional"][random.below(2) as usize]);
+                (TABLES[random.below(4) as usize], ["global", "regional"][random.below(2) as usize]);
             client.run(&format!("ALTER TABLE IF EXISTS {table} SET (locality = '{locality}')")).await?;
         }
         for _ in 0..STATEMENTS_PER_SESSION {
@@ -106,6 +107,9 @@ impl Regions {
                 (list, began.saturating_sub(Duration::from_millis(bound_ms + bound_ms / 100)))
             };
             self.state.lock().reads.push(Read { row, horizon, list: list.unwrap_or_default() });
+            if random.chance(0.25) {
+                self.events.write(&mut client, &mut random).await?;
+            }
             self.world.sleep(Duration::from_millis(random.between(0, 200))).await;
         }
         Ok(())
@@ -149,7 +153,7 @@ impl Regions {
     async fn keep_running(self, gateways: Gateways, shift: Shift, mut random: Random) {
         while !shift.is_over() {
             if let Some((gateway, server)) = gateways.get_sql(random.below(gateways.len() as u64) as usize) {
-                let session = self.clone().session(server, gateway.txn.clone(), self.world.split_random());
+                let session = self.clone().session(server, self.world.split_random());
                 let _faults_end_sessions = gateway.run(session).await;
             }
             shift.turn().await;
@@ -184,14 +188,20 @@ impl Recorded for Regions {
         "regions"
     }
 
+    fn set_up<'a>(&'a self, gateways: &'a Gateways) -> BoxFuture<'a, bool> {
+        self.state.lock().gateways = gateways.clone();
+        Box::pin(self.events.create(ERRORS, gateways))
+    }
+
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
         let running = self.clone().keep_running(gateways.clone(), shift.clone(), self.world.split_random());
         shift.clock_in().spawn(running);
     }
 
-    /// The clients go on reading after the faults have ended.
+    /// The clients go on reading the lists after the faults have ended, so only the events remain.
     fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
-        Box::pin(std::future::ready(true))
+        let gateways = self.state.lock().gateways.clone();
+        Box::pin(async move { self.events.tokens.audit_at_any_node(ERRORS, &gateways).await })
     }
 
     fn acknowledged(&self) -> u64 {

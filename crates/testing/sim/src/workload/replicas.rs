@@ -12,6 +12,7 @@ pub(super) const REPLICAS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: FINAL_AUDIT,
+    tokens: Some(TOKENS),
     checks_catalog: false,
 };
 
@@ -23,8 +24,8 @@ const REPLICA_COUNTS: [u8; 5] = [1, 1, 3, 5, 7];
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED];
 
 const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS resized_a (id int PRIMARY KEY, amount int NOT NULL);
-    CREATE TABLE IF NOT EXISTS resized_b (id int PRIMARY KEY, amount int NOT NULL);
+    CREATE TABLE IF NOT EXISTS resized_a (id int PRIMARY KEY, amount int NOT NULL, tokens bigint[]);
+    CREATE TABLE IF NOT EXISTS resized_b (id int PRIMARY KEY, amount int NOT NULL, tokens bigint[]);
     INSERT INTO resized_a SELECT generate_series(0, 7), 100 ON CONFLICT DO NOTHING;
     INSERT INTO resized_b SELECT generate_series(0, 7), 100 ON CONFLICT DO NOTHING;
     CREATE OR REPLACE PROCEDURE audit_resized() LANGUAGE plpgsql AS $$ BEGIN
@@ -38,6 +39,8 @@ const FINAL_AUDIT: &str = "
     ALTER TABLE resized_a RESET (replicas);
     ALTER TABLE resized_b RESET (replicas)";
 
+const TOKENS: &str = "SELECT unnest(tokens) FROM resized_a";
+
 fn next_statement(random: &mut Random) -> String {
     let (table, id, other) = (TABLES[random.below(2) as usize], random.below(ROWS), random.below(ROWS));
     match random.below(16) {
@@ -48,7 +51,7 @@ fn next_statement(random: &mut Random) -> String {
         3 => format!("ALTER TABLE {table} SPLIT AT VALUES ({id})"),
         4..8 => "CALL audit_resized()".to_owned(),
         _ => format!(
-            "UPDATE resized_a SET amount = amount - 1 WHERE id = {id};
+            "UPDATE resized_a SET amount = amount - 1, tokens = tokens || $token::bigint WHERE id = {id};
              UPDATE resized_b SET amount = amount + 1 WHERE id = {other}"
         ),
     }

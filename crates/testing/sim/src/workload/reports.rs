@@ -18,6 +18,7 @@ impl Reports {
                 schema: SCHEMA,
                 next_statement,
                 audit: AUDIT,
+                tokens: Some(TOKENS),
                 checks_catalog: false,
             },
         )
@@ -31,7 +32,7 @@ const ENTRIES: u64 = 520;
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION];
 
 const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS ledger (id int PRIMARY KEY, account int, amount numeric(12, 2));
+    CREATE TABLE IF NOT EXISTS ledger (id int PRIMARY KEY, account int, amount numeric(12, 2), tokens bigint[]);
     CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, name text);
     INSERT INTO accounts SELECT id, 'a' || id % 2 FROM generate_series(0, 9, 3) id ON CONFLICT DO NOTHING;
     INSERT INTO ledger SELECT id, id % 10, 0 FROM generate_series(0, 519) id ON CONFLICT DO NOTHING";
@@ -57,13 +58,25 @@ const AUDIT: &str = "
         ASSERT differences = 0, 'fragments and plain scans differ';
     END $$";
 
+/// It takes few requests, so it reaches the other replicas before they have applied the last commit.
+const REPLICA_AUDIT: &str = "
+    SET cairn.fast_paths = eager; SET cairn.shuffle_rows = 1000000;
+    DO $$ BEGIN
+        ASSERT (SELECT sum(value) FROM (SELECT sum(amount * id) AS value FROM ledger GROUP BY account) sums)
+            = (SELECT sum(amount * id) FROM (SELECT id, amount FROM ledger LIMIT 1000000) plain), 'a replica has other rows';
+    END $$";
+
+const TOKENS: &str = "SELECT unnest(tokens) FROM ledger";
+
 fn next_statement(random: &mut Random) -> String {
     let (from, to, amount) = (random.below(ENTRIES), random.below(ENTRIES), random.between(1, 999));
     let first = 1000 * random.between(1, 3);
     let transfer = format!(
-        "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int) WHERE id IN ({from}, {to})"
+        "UPDATE ledger SET amount = amount + {amount} * ((id = {to})::int - (id = {from})::int),
+            tokens = CASE id WHEN {from} THEN tokens || $token::bigint ELSE tokens END
+         WHERE id IN ({from}, {to})"
     );
-    match random.below(20) {
+    match random.below(30) {
         0 => format!("ALTER TABLE ledger SPLIT AT VALUES ({})", from / 130 * 130),
         1 => "CHECK TABLE ledger".to_owned(),
         2 => format!(
@@ -79,6 +92,7 @@ fn next_statement(random: &mut Random) -> String {
         12..15 => {
             format!("SET LOCAL cairn.fast_paths = eager; SET LOCAL cairn.shuffle_rows = 1000000; {transfer}; {AUDIT}")
         }
+        17..27 => format!(r"{transfer} \c cairn {REPLICA_AUDIT}"),
         _ => transfer,
     }
 }

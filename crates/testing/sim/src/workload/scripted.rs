@@ -1,4 +1,6 @@
 //! Runs a workload of SQL statements that check their own invariants with ASSERT and `CHECK TABLE`.
+//!
+//! A transaction may store a [token](super::tokens) of its own, once, which its text calls `$token`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +13,13 @@ use super::Shift;
 use super::errors::PermittedErrors;
 use super::recorder::Recorded;
 use super::sql_client::{SqlClient, reserve_raw_table_ids};
+use super::tokens::Tokens;
 use crate::gateway::{Gateway, Gateways};
 use crate::invariant::check_catalog_cache;
 use crate::{Random, World};
+
+const TOKEN: &str = "$token";
+const TOKEN_AUDIT_CHANCE: f64 = 0.03;
 
 pub(super) struct Script {
     pub name: &'static str,
@@ -24,6 +30,8 @@ pub(super) struct Script {
     pub next_statement: fn(&mut Random) -> String,
     /// Runs at the end.
     pub audit: &'static str,
+    /// The query for the stored tokens. `None` if the statements store none.
+    pub tokens: Option<&'static str>,
     /// Whether the node's catalog cache is checked after each statement.
     pub checks_catalog: bool,
 }
@@ -32,6 +40,7 @@ pub(super) struct Script {
 pub(super) struct Scripted {
     world: World,
     script: &'static Script,
+    tokens: Option<Tokens>,
     state: Arc<Mutex<State>>,
 }
 
@@ -44,7 +53,12 @@ struct State {
 
 impl Scripted {
     pub fn boxed(world: &World, script: &'static Script) -> Box<dyn Recorded> {
-        Box::new(Scripted { world: world.clone(), script, state: Arc::default() })
+        let tokens = script.tokens.map(|query| Tokens::new(world, script.name, query));
+        Box::new(Scripted { world: world.clone(), script, tokens, state: Arc::default() })
+    }
+
+    fn errors(&self) -> PermittedErrors {
+        PermittedErrors::new(self.script.name, self.script.errors)
     }
 
     /// Each `\c DATABASE` in the text begins a new session. Returns true if the last one succeeded.
@@ -61,9 +75,18 @@ impl Scripted {
 
     /// Returns true if the statement succeeded.
     async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
-        let errors = PermittedErrors::new(self.script.name, self.script.errors);
-        let Ok(mut client) = SqlClient::connect_to(&self.world, errors, server, database).await else { return false };
-        let result = client.run(text).await;
+        let Ok(mut client) = SqlClient::connect_to(&self.world, self.errors(), server, database).await else {
+            return false;
+        };
+        let result = if text.contains(TOKEN) {
+            let tokens = self.tokens.as_ref().expect("a script that stores tokens has a query for them");
+            let token = tokens.issue();
+            let result = client.run(&text.replace(TOKEN, &token.to_string())).await;
+            tokens.record(token, &result);
+            result
+        } else {
+            client.run(text).await
+        };
         client.session.close().await;
         self.state.lock().acknowledged += u64::from(result.is_ok());
         if self.script.checks_catalog {
@@ -77,6 +100,12 @@ impl Scripted {
         gateway.run(self.clone().run(server, text)).await == Some(true)
     }
 
+    /// Returns false if there was no response.
+    async fn audit_tokens(&self, gateways: &Gateways, node: usize) -> bool {
+        let Some(tokens) = &self.tokens else { return true };
+        tokens.audit(self.errors(), gateways, node).await
+    }
+
     async fn create_schema(&self, gateways: &Gateways, node: usize) -> bool {
         reserve_raw_table_ids(gateways, node).await.is_some()
             && self.run_on(gateways, node, self.script.schema.to_owned()).await
@@ -88,6 +117,9 @@ impl Scripted {
             let node = random.below(gateways.len() as u64) as usize;
             if has_schema {
                 self.run_on(&gateways, node, (self.script.next_statement)(&mut random)).await;
+                if random.chance(TOKEN_AUDIT_CHANCE) {
+                    self.audit_tokens(&gateways, node).await;
+                }
             } else if self.create_schema(&gateways, node).await {
                 self.state.lock().has_schema = true;
             }
@@ -114,7 +146,9 @@ impl Recorded for Scripted {
                 Some(self.state.lock()).filter(|state| state.has_schema).and_then(|state| state.gateways.clone());
             let Some(gateways) = gateways else { return true };
             for node in 0..gateways.len() {
-                if self.run_on(&gateways, node, self.script.audit.to_owned()).await {
+                if self.audit_tokens(&gateways, node).await
+                    && self.run_on(&gateways, node, self.script.audit.to_owned()).await
+                {
                     return true;
                 }
             }

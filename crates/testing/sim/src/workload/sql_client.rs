@@ -1,6 +1,7 @@
 //! A SQL session of a workload. It reports each error that the workload does not permit.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use env::BoxFuture;
@@ -17,7 +18,7 @@ use crate::World;
 use crate::gateway::Gateways;
 
 /// The key-value workloads use the first storage ids without allocating them.
-pub(super) const RAW_TABLE_IDS: u32 = 100;
+const RAW_TABLE_IDS: u32 = 100;
 
 pub(super) async fn reserve_raw_table_ids(gateways: &Gateways, node: usize) -> Option<()> {
     let (gateway, _) = gateways.get_sql(node)?;
@@ -34,15 +35,28 @@ pub(super) async fn run_once(
     database: &str,
     text: &str,
 ) -> Option<SqlResult<()>> {
+    let text = text.to_owned();
+    in_session(world, errors, gateways, node, database, |client| Box::pin(async move { client.run(&text).await })).await
+}
+
+/// Runs `work` in a new session, in the node's process. Returns `None` if the node is down, or crashes.
+pub(super) async fn in_session<T: Send + 'static>(
+    world: &World,
+    errors: PermittedErrors,
+    gateways: &Gateways,
+    node: usize,
+    database: &str,
+    work: impl for<'c> FnOnce(&'c mut SqlClient) -> BoxFuture<'c, SqlResult<T>> + Send + 'static,
+) -> Option<SqlResult<T>> {
     let (gateway, server) = gateways.get_sql(node)?;
-    let (world, database, text) = (world.clone(), database.to_owned(), text.to_owned());
-    let work = async move {
+    let (world, database) = (world.clone(), database.to_owned());
+    let session = async move {
         let mut client = SqlClient::connect_to(&world, errors, &server, &database).await?;
-        let result = client.run(&text).await;
+        let result = work(&mut client).await;
         client.session.close().await;
         result
     };
-    gateway.run(work).await
+    gateway.run(session).await
 }
 
 pub(super) struct SqlClient {
@@ -88,8 +102,9 @@ impl SqlClient {
 
     /// Runs one simple query message.
     pub async fn query(&mut self, text: &str) -> SqlResult<Response> {
-        let mut response = Response::default();
+        let (mut response, mut timer) = (Response::default(), Timer::start(&self.world, text));
         let result = self.session.simple(text, &mut response).await;
+        timer.outcome = result.as_ref().map_or_else(|error| error.state().to_owned(), |()| "ok".to_owned());
         self.checked(text, result).map(|()| response)
     }
 
@@ -131,6 +146,28 @@ impl SqlClient {
 
     fn checked(&self, text: &str, result: SqlResult<()>) -> SqlResult<()> {
         result.inspect_err(|error| self.errors.check_sql(&self.world, error, text))
+    }
+}
+
+/// Logs how long a message has taken, also if its node crashes. `--log sim::statements=debug` shows where a slow workload waits.
+struct Timer<'t> {
+    world: World,
+    text: &'t str,
+    began: Duration,
+    outcome: String,
+}
+
+impl<'t> Timer<'t> {
+    fn start(world: &World, text: &'t str) -> Timer<'t> {
+        Timer { world: world.clone(), text, began: world.elapsed(), outcome: "crash".to_owned() }
+    }
+}
+
+impl Drop for Timer<'_> {
+    fn drop(&mut self) {
+        let Timer { world, text, began, outcome } = self;
+        let (began_ms, took_ms) = (began.as_millis(), world.elapsed().saturating_sub(*began).as_millis());
+        tracing::debug!(target: "sim::statements", began_ms, took_ms, %outcome, ?text);
     }
 }
 

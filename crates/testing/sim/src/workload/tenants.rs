@@ -4,8 +4,15 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) static TENANTS: Script =
-    Script { name: "tenants", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
+pub(super) static TENANTS: Script = Script {
+    name: "tenants",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: AUDIT,
+    tokens: Some(TOKENS),
+    checks_catalog: false,
+};
 
 /// `colocate_with` is not supported before cluster version 9.
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::FEATURE_NOT_SUPPORTED];
@@ -13,7 +20,7 @@ const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::FEATURE_NOT_SUP
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS tenants (id int PRIMARY KEY, total bigint NOT NULL);
     CREATE TABLE IF NOT EXISTS tenant_entries (tenant bigint REFERENCES tenants, id int, amount int, body text, PRIMARY KEY (tenant, id));
-    CREATE TABLE IF NOT EXISTS tenant_notes (tenant int, id int, amount int, PRIMARY KEY (tenant, id));
+    CREATE TABLE IF NOT EXISTS tenant_notes (tenant int, id int, amount int, tokens bigint[], PRIMARY KEY (tenant, id));
     INSERT INTO tenants SELECT id, 0 FROM generate_series(0, 7) id ON CONFLICT DO NOTHING";
 
 const AUDIT: &str = "
@@ -23,6 +30,8 @@ const AUDIT: &str = "
             AND total = (SELECT coalesce(sum(amount), 0) FROM tenant_notes WHERE tenant = tenants.id)) FROM tenants), 'a total is wrong';
     END $$;
     CHECK TABLE tenant_entries";
+
+const TOKENS: &str = "SELECT unnest(tokens) FROM tenant_notes";
 
 fn next_statement(random: &mut Random) -> String {
     let (tenant, first) = (random.below(8), random.below(30));
@@ -39,8 +48,8 @@ fn next_statement(random: &mut Random) -> String {
              UPDATE tenants SET total = total + 4 WHERE id = {tenant};
              INSERT INTO tenant_entries SELECT {tenant}, id, 1, repeat('e', 100) FROM generate_series({first}, {last}) id
                  ON CONFLICT (tenant, id) DO UPDATE SET amount = tenant_entries.amount + 1;
-             INSERT INTO tenant_notes VALUES ({tenant}, {first}, 4)
-                 ON CONFLICT (tenant, id) DO UPDATE SET amount = tenant_notes.amount + 4;
+             INSERT INTO tenant_notes VALUES ({tenant}, {first}, 4, ARRAY[$token])
+                 ON CONFLICT (tenant, id) DO UPDATE SET amount = tenant_notes.amount + 4, tokens = tenant_notes.tokens || excluded.tokens;
              COMMIT"
         ),
     }

@@ -1,6 +1,8 @@
 //! Writes through SQL to a table with a trigger, a generated column, and partial, expression and inverted indexes, while
 //! other clients create and drop further indexes. The totals that the trigger maintains must equal those of the rows, and
 //! so must the sum of its log, whose rows have no key and go to slices. `CHECK TABLE` must pass.
+//!
+//! Clients write to that log too. The trigger gives its own rows negative tokens, from a counter in each total.
 
 use super::recorder::Recorded;
 use super::scripted::{Script, Scripted};
@@ -18,6 +20,7 @@ impl Triggers {
                 schema: SCHEMA,
                 next_statement,
                 audit: AUDIT,
+                tokens: Some(TOKENS),
                 checks_catalog: false,
             },
         )
@@ -29,16 +32,16 @@ const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNDEFINED_OBJEC
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS items (id int PRIMARY KEY, amount int, tags int[], class int GENERATED ALWAYS AS (amount % 3) STORED);
-    CREATE TABLE IF NOT EXISTS totals (class int PRIMARY KEY, total bigint);
-    CREATE TABLE IF NOT EXISTS item_log (change int);
+    CREATE TABLE IF NOT EXISTS totals (class int PRIMARY KEY, total bigint, changes bigint);
+    CREATE TABLE IF NOT EXISTS item_log (token bigint, change int);
     CREATE INDEX IF NOT EXISTS items_large ON items ((amount / 10)) WHERE amount > 50;
     CREATE INDEX IF NOT EXISTS items_tags ON items USING gin (tags);
-    CREATE OR REPLACE FUNCTION keep_totals() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    CREATE OR REPLACE FUNCTION keep_totals() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE token bigint; BEGIN
         UPDATE totals SET total = total - OLD.amount WHERE class = OLD.class;
-        IF TG_OP <> 'DELETE' THEN
-            INSERT INTO totals VALUES (NEW.class, NEW.amount) ON CONFLICT (class) DO UPDATE SET total = totals.total + NEW.amount;
-        END IF;
-        INSERT INTO item_log VALUES (coalesce(NEW.amount, 0) - coalesce(OLD.amount, 0));
+        INSERT INTO totals VALUES (coalesce(NEW.class, OLD.class), coalesce(NEW.amount, 0), 1)
+            ON CONFLICT (class) DO UPDATE SET total = totals.total + excluded.total, changes = totals.changes + 1
+            RETURNING -3 * changes - class INTO token;
+        INSERT INTO item_log VALUES (token, coalesce(NEW.amount, 0) - coalesce(OLD.amount, 0));
         RETURN NULL;
     END $$;
     CREATE OR REPLACE TRIGGER keep_totals AFTER INSERT OR UPDATE OR DELETE ON items FOR EACH ROW EXECUTE FUNCTION keep_totals()";
@@ -47,8 +50,12 @@ const AUDIT: &str = "
     DO $$ BEGIN
         ASSERT (SELECT coalesce(sum(amount), 0) FROM items) = (SELECT coalesce(sum(total), 0) FROM totals), 'the totals are wrong';
         ASSERT (SELECT coalesce(sum(amount), 0) FROM items) = (SELECT coalesce(sum(change), 0) FROM item_log), 'the log is wrong';
+        ASSERT (SELECT count(*) = count(DISTINCT token) AND count(*) = (SELECT coalesce(sum(changes), 0) FROM totals)
+            FROM item_log WHERE token < 0), 'the log has lost or repeated a row of the trigger';
     END $$;
     CHECK TABLE items, totals, item_log";
+
+const TOKENS: &str = "SELECT token FROM item_log WHERE token >= 0";
 
 fn next_statement(random: &mut Random) -> String {
     let (id, amount, tag) = (random.below(12), random.below(100), random.below(4));
@@ -66,7 +73,7 @@ fn next_statement(random: &mut Random) -> String {
         6 | 7 => format!("DELETE FROM items WHERE id = {id}"),
         8..11 => format!("UPDATE items SET amount = {amount} WHERE tags @> ARRAY[{tag}]"),
         11 => return format!("ALTER TABLE items SPLIT AT VALUES ({id})"),
-        12..17 => return "INSERT INTO item_log VALUES (0)".to_owned(),
+        12..17 => return "INSERT INTO item_log VALUES ($token, 0)".to_owned(),
         _ => format!(
             "INSERT INTO items VALUES ({id}, {amount}, ARRAY[{tag}, {id}])
              ON CONFLICT (id) DO UPDATE SET amount = excluded.amount, tags = excluded.tags"

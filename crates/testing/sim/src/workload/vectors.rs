@@ -4,8 +4,15 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) static VECTORS: Script =
-    Script { name: "vectors", errors: ERRORS, schema: SCHEMA, next_statement, audit: AUDIT, checks_catalog: false };
+pub(super) static VECTORS: Script = Script {
+    name: "vectors",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: AUDIT,
+    tokens: None,
+    checks_catalog: false,
+};
 
 /// A row may move to a key that exists, and an index may be replaced while it is being rebuilt.
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATION, sqlstate::UNDEFINED_OBJECT];

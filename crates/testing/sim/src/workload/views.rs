@@ -4,8 +4,15 @@
 use super::scripted::Script;
 use crate::Random;
 
-pub(super) const VIEWS: Script =
-    Script { name: "views", errors: ERRORS, schema: SCHEMA, next_statement, audit: FINAL_AUDIT, checks_catalog: false };
+pub(super) const VIEWS: Script = Script {
+    name: "views",
+    errors: ERRORS,
+    schema: SCHEMA,
+    next_statement,
+    audit: FINAL_AUDIT,
+    tokens: Some(TOKENS),
+    checks_catalog: false,
+};
 
 /// [`SCHEMA`] and the audits have it too.
 const WALLETS: u64 = 24;
@@ -13,7 +20,7 @@ const WALLETS: u64 = 24;
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED];
 
 const SCHEMA: &str = "
-    CREATE TABLE IF NOT EXISTS wallet (id int PRIMARY KEY, holder int, balance int, spare int);
+    CREATE TABLE IF NOT EXISTS wallet (id int PRIMARY KEY, holder int, balance int, tokens bigint[], spare int);
     CREATE TABLE IF NOT EXISTS holder (id int PRIMARY KEY, town int);
     INSERT INTO wallet SELECT id, id % 6, 0 FROM generate_series(0, 23) id ON CONFLICT DO NOTHING;
     CREATE MATERIALIZED VIEW IF NOT EXISTS by_town WITH (refresh = 'incremental') AS
@@ -49,6 +56,8 @@ const FINAL_AUDIT: &str = r"
     END $$;
     CHECK TABLE by_town, town_sizes";
 
+const TOKENS: &str = "SELECT unnest(tokens) FROM wallet";
+
 fn next_statement(random: &mut Random) -> String {
     let (from, to, amount) = (random.below(WALLETS), random.below(WALLETS), random.between(1, 99));
     let (holder, town) = (random.below(6), random.below(3));
@@ -63,7 +72,7 @@ fn next_statement(random: &mut Random) -> String {
         15..17 => format!("DELETE FROM holder WHERE id = {holder}"),
         17..20 => format!("UPDATE wallet SET holder = {holder} WHERE id = {from}"),
         _ => format!(
-            "UPDATE wallet SET balance = balance - {amount} WHERE id = {from};
+            "UPDATE wallet SET balance = balance - {amount}, tokens = tokens || $token::bigint WHERE id = {from};
             UPDATE wallet SET balance = balance + {amount} WHERE id = {to}"
         ),
     }

@@ -1,0 +1,105 @@
+//! Tokens, which tell the rows of a workload apart, so that an audit can count them. A sum would miss a lost row of value zero.
+//!
+//! The token of an acknowledged write is stored exactly once, that of a failed write never, and any other at most once.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use env::sync::Mutex;
+use sql::SqlResult;
+use types::Datum;
+
+use super::errors::PermittedErrors;
+use super::sql_client::{SqlClient, in_session};
+use crate::World;
+use crate::gateway::Gateways;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(super) struct Tokens {
+    world: World,
+    workload: &'static str,
+    /// Returns each stored token, as a `bigint`.
+    query: Arc<str>,
+    /// By token.
+    writes: Arc<Mutex<Vec<Write>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Write {
+    Unknown,
+    Failed,
+    /// It was acknowledged, or an audit has seen it.
+    Committed,
+}
+
+impl Tokens {
+    pub fn new(world: &World, workload: &'static str, query: &str) -> Tokens {
+        Tokens { world: world.clone(), workload, query: query.into(), writes: Arc::default() }
+    }
+
+    /// The token of a new write, whose outcome is unknown until it is recorded.
+    pub fn issue(&self) -> usize {
+        let mut writes = self.writes.lock();
+        writes.push(Write::Unknown);
+        writes.len() - 1
+    }
+
+    /// Takes the result of the transaction that has written the token.
+    pub fn record(&self, token: usize, result: &SqlResult<()>) {
+        // A session may be terminated just after its commit.
+        const UNKNOWN: [&str; 2] = [sqlstate::STATEMENT_COMPLETION_UNKNOWN, sqlstate::ADMIN_SHUTDOWN];
+        match result {
+            Ok(()) => self.decide(token, Write::Committed),
+            Err(error) if UNKNOWN.contains(&error.state()) => {}
+            Err(_) => self.decide(token, Write::Failed),
+        }
+    }
+
+    fn decide(&self, token: usize, outcome: Write) {
+        let before = std::mem::replace(&mut self.writes.lock()[token], outcome);
+        if before != Write::Unknown && before != outcome {
+            self.world.violation(self.workload, format!("token {token} is stored although its statement failed"));
+        }
+    }
+
+    /// The number of writes that are known to have committed.
+    pub fn committed(&self) -> u64 {
+        self.writes.lock().iter().filter(|write| **write == Write::Committed).count() as u64
+    }
+
+    /// Reads all tokens in a new session. Returns false if there was no response.
+    pub async fn audit(&self, errors: PermittedErrors, gateways: &Gateways, node: usize) -> bool {
+        let tokens = self.clone();
+        let audited = in_session(&self.world, errors, gateways, node, "cairn", |client| Box::pin(tokens.count(client)));
+        audited.await == Some(Ok(()))
+    }
+
+    /// Tries each node in turn until an audit has a response.
+    pub async fn audit_at_any_node(&self, errors: PermittedErrors, gateways: &Gateways) -> bool {
+        for node in 0..gateways.len() {
+            if self.audit(errors, gateways, node).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn count(self, client: &mut SqlClient) -> SqlResult<()> {
+        let (before, mut stored) = (self.writes.lock().clone(), BTreeSet::new());
+        for row in client.query(&self.query).await?.rows {
+            let [Datum::Int8(token)] = row[..] else { panic!("a token is a bigint") };
+            if !stored.insert(token as usize) {
+                self.world.violation(self.workload, format!("token {token} is stored twice"));
+            }
+            self.decide(token as usize, Write::Committed);
+        }
+        let is_lost = |token: &usize| before[*token] == Write::Committed && !stored.contains(token);
+        let lost: Vec<usize> = (0..before.len()).filter(is_lost).collect();
+        if !lost.is_empty() {
+            self.world
+                .violation(self.workload, format!("the committed tokens {lost:?} are missing from: {}", self.query));
+        }
+        Ok(())
+    }
+}
