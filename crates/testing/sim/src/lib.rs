@@ -34,6 +34,7 @@ mod outage;
 mod processor;
 mod random;
 mod report;
+mod reshaping;
 mod rhythm;
 mod run;
 mod setting;

@@ -15,6 +15,7 @@ use crate::invariant::{
 };
 use crate::outage::Outage;
 use crate::report::Counts;
+use crate::reshaping::check_reshaping;
 use crate::rhythm::Rhythm;
 use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
 use crate::workload::{
@@ -342,6 +343,7 @@ impl Run {
         self.look();
         self.until_damage_is_mended().await;
         self.check_defects();
+        check_reshaping(&self.world, &self.cluster).await;
         // Ranges may still be split, one after the other, until none is too large.
         self.until(SETTLE_TIMEOUT, || {
             self.cluster.cluster_state().is_some_and(|cluster_state| gap(&cluster_state).is_none())
