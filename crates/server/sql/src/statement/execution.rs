@@ -109,8 +109,8 @@ impl Execution {
     }
 
     pub(super) fn of_plan(planned: Arc<Planned>, operators: Operators) -> Execution {
-        let is_buffered_query = !planned.writes && (planned.locks || planned.calls_volatile_routine);
-        let styles = (is_buffered_query && planned.setting_use.may_change_output()).then(Box::default);
+        let is_buffered = || planned.locks || planned.calls_volatile_routine || operators.ctx.txn().is_speculative();
+        let styles = (planned.setting_use.may_change_output() && !planned.writes && is_buffered()).then(Box::default);
         Execution { running: Some(operators), styles, ..Execution::new(ResultShape::Planned(planned)) }
     }
 
