@@ -132,14 +132,15 @@ impl CancelToken {
     }
 
     /// Lets the statement continue if `caught` is the error of its cancel request or its timeout. As in PostgreSQL, each of
-    /// them is raised only once.
-    pub fn resume_after(&self, caught: &SqlError) {
+    /// them is raised only once. Returns true if it is.
+    pub fn resume_after(&self, caught: &SqlError) -> bool {
         let is_pending = caught.state() == sqlstate::QUERY_CANCELED
             && self.check().is_err_and(|pending| pending.0.message == caught.0.message);
         if is_pending && !self.take_cancel_request() {
             self.clear_deadline();
             self.is_timeout_caught.store(true, Ordering::Relaxed);
         }
+        is_pending
     }
 
     /// Whether the statement has resumed after its timeout.

@@ -20,6 +20,10 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
         line: u32,
     ) -> SqlResult<Flow> {
         self.position = Position::during(line, "during statement block entry");
+        let mut conditions = exceptions.handlers.iter().flat_map(|handler| &handler.conditions);
+        if conditions.any(|condition| matches(condition, sqlstate::QUERY_CANCELED)) {
+            self.runtime.prepare_to_catch_cancellation()?;
+        }
         let subtransaction = self.runtime.begin_subtransaction().await?;
         let error = match self.statements(body).await {
             Ok(flow) => return Ok(flow),
@@ -82,11 +86,12 @@ impl<'a, R: Runtime> Interpreter<'a, R> {
 
 fn catches(condition: &Condition, error: &SqlError) -> bool {
     // A restart must reach the enclosing statement that retries.
-    if error.0.retry != Retry::No || error.0.severity == Severity::Fatal {
-        return false;
-    }
+    error.0.retry == Retry::No && error.0.severity != Severity::Fatal && matches(condition, error.state())
+}
+
+fn matches(condition: &Condition, state: &str) -> bool {
     match condition {
-        Condition::Others => ![sqlstate::QUERY_CANCELED, sqlstate::ASSERT_FAILURE].contains(&error.state()),
-        Condition::State(code) => error.state().starts_with(code.strip_suffix("000").unwrap_or(code)),
+        Condition::Others => ![sqlstate::QUERY_CANCELED, sqlstate::ASSERT_FAILURE].contains(&state),
+        Condition::State(code) => state.starts_with(code.strip_suffix("000").unwrap_or(code)),
     }
 }

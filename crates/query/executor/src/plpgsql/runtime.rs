@@ -116,6 +116,9 @@ pub trait Runtime: Send + Sync {
 
     fn roll_back_subtransaction(&self, subtransaction: Self::Subtransaction) -> BoxFuture<'_, SqlResult<()>>;
 
+    /// Precedes a block whose handler may catch a cancel request or a timeout.
+    fn prepare_to_catch_cancellation(&self) -> SqlResult<()>;
+
     /// Reports that a handler has caught `error`. A cancel request or a timeout that raised it no longer ends the statement.
     fn resume_after(&self, error: &SqlError);
 

@@ -9,6 +9,7 @@ use env::{BoxFuture, FastPath};
 use executor::plpgsql::{CallStack, OutputSlot, Parameters, RowShape, Rows, Runtime};
 use executor::{Context, PlanRef};
 use functions::Expr;
+use gateway::Effect;
 use planner::bind::{self, Environment, NamedRelation, Variables};
 use planner::plan::Field;
 use sqlstate::{Notice, SqlError, SqlResult};
@@ -213,10 +214,16 @@ impl Runtime for StatementRuntime {
         Box::pin(subtransaction.rollback())
     }
 
+    /// A speculative transaction must stay able to run again, which [`Runtime::resume_after`] rules out.
+    fn prepare_to_catch_cancellation(&self) -> SqlResult<()> {
+        self.cx.session().forbid_speculation()
+    }
+
     fn resume_after(&self, error: &SqlError) {
         // The deadline of a proxy session is not the client's timeout. It must return the statement to the gateway.
-        if !self.cx.state().is_proxy() {
-            self.cx.state().cancel.resume_after(error);
+        if !self.cx.state().is_proxy() && self.cx.state().cancel.resume_after(error) {
+            // A retry would never be cancelled.
+            self.cx.state().note_effect(Effect::Irreversible);
         }
     }
 
