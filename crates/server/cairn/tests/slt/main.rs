@@ -1,9 +1,9 @@
 //! Makes tests of the scripts in `sql-tests/slt`.
 //!
-//! `slt::NAME` runs `NAME.slt` on Cairn in each of the [`CONFIGURATIONS`]. Its nodes are its own, so no script sees the roles,
-//! settings or caches that another one has left.
+//! `slt::NAME` runs `NAME.slt` on Cairn in two [configurations](configuration). Its nodes are its own, so no script sees the
+//! roles, settings or caches that another one has left.
 //!
-//! The other tests are ignored except in `make test-long`. `defaults::NAME` runs the script on a node with the default settings.
+//! The other tests are ignored except in `make test-long`. Each configuration has a group, such as `far::NAME`.
 //! `postgres_15::NAME` runs it on PostgreSQL 15, which checks the expected results themselves, and skips the records that are
 //! marked `onlyif cairn`. The first line of a script can change its reference:
 //!
@@ -13,35 +13,20 @@
 //! ```
 #![expect(clippy::disallowed_methods, reason = "a test is its own host")]
 
+mod configuration;
 mod runner;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
 use futures::future::join_all;
 use libtest_mimic::{Arguments, Failed, Trial};
 use scratch_postgres::Postgres;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
 
+use configuration::{CLUSTERS, Configuration, DEFAULTS, SINGLE_NODES};
 use runner::Target;
-
-struct Configuration {
-    fast_paths: &'static str,
-    /// Flags of `cairn start`, which runs in an empty folder.
-    flags: &'static str,
-}
-
-/// Each mode of the fast paths, one range and many, and both storage engines. A node in memory starts in half the time.
-const CONFIGURATIONS: [Configuration; 3] = [
-    Configuration { fast_paths: "on", flags: "--in-memory --split-new-tables 4" },
-    Configuration { fast_paths: "eager", flags: "--data data" },
-    Configuration { fast_paths: "off", flags: "--in-memory --cache 0" },
-];
-
-const DEFAULTS: Configuration = Configuration { fast_paths: "on", flags: "--data data" };
 
 /// Ends each script on Cairn, on a new connection: whatever the script did, rows, indexes and constraints must agree.
 const CHECK_TABLES: &str = "connection epilogue\nstatement ok\nCHECK TABLE\n";
@@ -75,12 +60,14 @@ fn main() -> ExitCode {
             let test = move || run_on_postgres(&postgres, version, &script);
             tests.push(Trial::test(format!("postgres_{version}::{name}"), test).with_ignored_flag(true));
         }
-        let on_cairn = |group: &str, configurations: &'static [Configuration]| {
+        let on_cairn = |group: &str, configurations: Vec<&'static Configuration>| {
             let script = script.clone();
-            Trial::test(format!("{group}::{name}"), move || run_on_cairn(&script, configurations))
+            Trial::test(format!("{group}::{name}"), move || run_on_cairn(&script, &configurations))
         };
-        tests.push(on_cairn("slt", &CONFIGURATIONS));
-        tests.push(on_cairn("defaults", &[DEFAULTS]).with_ignored_flag(true));
+        tests.push(on_cairn("slt", rotation(&name)));
+        for configuration in SINGLE_NODES.iter().chain(&CLUSTERS).chain([&DEFAULTS]) {
+            tests.push(on_cairn(configuration.name, vec![configuration]).with_ignored_flag(true));
+        }
     }
     libtest_mimic::run(&Arguments::from_args(), tests).exit_code()
 }
@@ -105,35 +92,28 @@ fn reference_of(script: &Path) -> Option<u32> {
     }
 }
 
+/// A single node and a cluster. They depend on the script's name alone, so that all configurations take turns and each run is alike.
+fn rotation(name: &str) -> Vec<&'static Configuration> {
+    let turn: usize = name.bytes().map(usize::from).sum();
+    vec![&SINGLE_NODES[turn % SINGLE_NODES.len()], &CLUSTERS[turn % CLUSTERS.len()]]
+}
+
 /// The configurations run concurrently, so that their sleeps and timeouts overlap.
-fn run_on_cairn(script: &Path, configurations: &[Configuration]) -> Result<(), Failed> {
+fn run_on_cairn(script: &Path, configurations: &[&Configuration]) -> Result<(), Failed> {
     let runs = configurations.iter().map(|configuration| async move {
-        let failure = run_on_new_node(script, configuration).await.err()?;
-        let Configuration { fast_paths, flags } = configuration;
-        Some(format!("With fast paths {fast_paths} and {flags}:\n{failure}"))
+        let failure = run_on_new_cluster(script, configuration).await.err()?;
+        Some(format!("In the configuration `{}`:\n{failure}", configuration.name))
     });
     let failures: Vec<_> = block_on(join_all(runs)).into_iter().flatten().collect();
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n\n").into()) }
 }
 
-async fn run_on_new_node(script: &Path, configuration: &Configuration) -> Result<(), Box<dyn Error>> {
-    let folder = tempfile::tempdir()?;
-    let binary = std::env::var_os("CAIRN_UNDER_TEST").unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn").into());
-    let mut node = Command::new(binary)
-        .args(["start", "--sql-addr", "127.0.0.1:0", "--rpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"])
-        .args(configuration.flags.split(' '))
-        .env("CAIRN_LOG", std::env::var_os("CAIRN_LOG").unwrap_or_else(|| "error".into()))
-        .current_dir(&folder)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()?;
-    let mut line = String::new();
-    BufReader::new(node.stdout.as_mut().expect("it is piped")).read_line(&mut line).await?;
-    let url = line.trim().strip_prefix("ready: ").ok_or("the node did not start")?;
-    let target = Target { engine: "cairn", fast_paths: Some(configuration.fast_paths), epilogue: CHECK_TABLES };
-    let outcome = check(url, script, &target).await;
-    node.kill().await?;
+async fn run_on_new_cluster(script: &Path, configuration: &Configuration) -> Result<(), Box<dyn Error>> {
+    let cluster = configuration.start().await?;
+    let labels = &["cairn", configuration.topology()];
+    let target = Target { labels, fast_paths: Some(configuration.fast_paths), epilogue: CHECK_TABLES };
+    let outcome = check(cluster.url(), script, &target).await;
+    cluster.stop().await?;
     Ok(outcome?)
 }
 
@@ -150,7 +130,7 @@ fn run_on_postgres(shared: &Mutex<Option<Postgres>>, version: u32, script: &Path
                 format!("CAIRN_POSTGRES_BIN must name the programs of PostgreSQL {version}, not {actual}").into()
             );
         }
-        check(&postgres.url, script, &Target { engine: "postgres", fast_paths: None, epilogue: "" }).await?;
+        check(&postgres.url, script, &Target { labels: &["postgres"], fast_paths: None, epilogue: "" }).await?;
         admin.batch_execute(DROP_ROLES).await.map_err(Failed::from)
     })?;
     *shared = Some(postgres);

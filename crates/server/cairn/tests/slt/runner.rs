@@ -17,8 +17,8 @@ pub struct Count {
 
 /// What a file runs on.
 pub struct Target<'a> {
-    /// The label by which records name the server, as in `onlyif cairn`.
-    pub engine: &'a str,
+    /// The labels by which records name the server, as in `onlyif cairn` and `skipif cluster`.
+    pub labels: &'a [&'a str],
     /// The sessions' value of `cairn.fast_paths`. Records can name it, as in `skipif fast-paths-off`.
     pub fast_paths: Option<&'a str>,
     /// Records that run after those of the file.
@@ -50,7 +50,7 @@ pub async fn run_file(url: &str, file: &Path, target: &Target<'_>, failures_show
         let config = config.clone();
         async move { Connection::open(&config).await }
     });
-    runner.add_label(target.engine);
+    target.labels.iter().for_each(|label| runner.add_label(label));
     if let Some(fast_paths) = target.fast_paths {
         runner.add_label(&format!("fast-paths-{fast_paths}"));
     }
