@@ -103,9 +103,14 @@
 /** @typedef {{name: string, is_number: boolean, is_boolean: boolean}} ResultColumn */
 /**
  * @typedef {{tag: string, columns: ResultColumn[] | null, rows: (string | null)[][], row_count: number,
- *   has_cut_values: boolean}} Result
+ *   has_cut_values: boolean, line: number, fate: Fate}} Result
  */
-/** @typedef {{items: (Result | Report)[], error: Report | null, elapsed_ms: number}} Outcome */
+/** @typedef {"committed" | "prepared" | "rolled_back" | "unknown" | "failed" | "not_run"} Fate */
+/** @typedef {{fate: Fate, count: number, first_line: number, last_line: number}} Stretch statements with the same fate */
+/**
+ * @typedef {{items: (Result | Report)[], omitted_items: number, stretches: Stretch[], error: Report | null,
+ *   failed_statement: string | null, elapsed_ms: number}} Outcome
+ */
 /**
  * @typedef {{hello: {user: string | null, is_open: boolean}, login: {token: string}, logout: object, user: User,
  *   cluster: Cluster, throughput: Throughput, heatmap: Heatmap, tables: {rows: Table[]}, ranges: Ranges,

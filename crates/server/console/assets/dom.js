@@ -67,12 +67,15 @@ function isSameElement(a, b) {
 
 /** @param {Element} element @param {Element} wanted */
 function updateElement(element, wanted) {
+  const isNewlySelected = wanted.hasAttribute("selected") && !element.hasAttribute("selected");
   for (const name of element.getAttributeNames()) {
     if (!wanted.hasAttribute(name)) element.removeAttribute(name);
   }
   for (const { name, value } of wanted.attributes) {
     if (element.getAttribute(name) !== value) setAttribute(element, name, value);
   }
+  // An option that the user has once chosen no longer follows its attribute.
+  if (element instanceof HTMLOptionElement && isNewlySelected) element.selected = true;
   setHandlers(element, handlers.get(wanted) ?? {});
   update(element, [...wanted.childNodes]);
 }

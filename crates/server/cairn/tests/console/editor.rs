@@ -28,6 +28,9 @@ fn the_editor_browses_completes_exports_explains_and_remembers() {
     explain(&browser);
     assert_eq!(psql(&node.url, "SELECT count(*) FROM orders").trim(), "1500", "explaining changes no rows");
     recall(&browser, &page);
+    double_click(&browser, &node.url);
+    fail_scripts(&browser);
+    recall_in_another_database(&browser, &page, &node.url);
     browser.assert_no_errors();
 }
 
@@ -68,10 +71,14 @@ fn export(browser: &Browser) {
         browser.take_download(file)
     };
     let csv = "\"x,y\",e,e,n,b,f\n\"a,\"\"b\"\"\nc\",\"\",,-9007199254740993,t,=1+1\n";
-    assert_eq!(save("CSV", "result.csv"), csv);
-    assert_eq!(save("CSV for spreadsheets", "result.csv"), csv.replace('=', "'="));
+    assert_eq!(save("CSV", "result.csv"), csv.replace('=', "'="));
+    assert_eq!(save("Verbatim CSV", "result.csv"), csv);
     let row = json!({ "x,y": "a,\"b\"\nc", "e": "", "e_2": null, "n": -9007199254740993_i64, "b": true, "f": "=1+1" });
     assert_eq!(serde_json::from_str::<Value>(&save("JSON", "result.json")).unwrap(), json!([row]));
+
+    run(browser, "SELECT '@SUM(1)' AS a, '+1+1' AS b, '+49 30 1234' AS c, '@ann' AS d");
+    browser.sees("td", "@ann");
+    assert_eq!(save("CSV", "result.csv"), "a,b,c,d\n'@SUM(1),'+1+1,+49 30 1234,@ann\n");
 
     run(browser, "TABLE orders");
     browser.sees("header", "The first 1,000 are shown");
@@ -121,6 +128,79 @@ fn recall(browser: &Browser, page: &str) {
     browser.click(".panel button", "Clear");
     browser.sees(".panel", "No statements");
     assert!(!stored().contains("6 * 7"));
+}
+
+fn double_click(browser: &Browser, url: &str) {
+    write(browser, "UPDATE orders SET total = total + 1 WHERE id = 1 RETURNING 'now ' || total");
+    browser.click("button.primary", "Run");
+    browser.sees("td", "now 2.00");
+    let started = browser.evaluate(
+        "const [send, field] = [fetch, document.querySelector('sql-input').shadowRoot.querySelector('.cm-content')];
+        let requests = 0;
+        window.fetch = (...request) => (requests++, send(...request));
+        document.querySelector('button.primary').dispatchEvent(new MouseEvent('click', { detail: 2 }));
+        field.dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter', ctrlKey: true, repeat: true, bubbles: true }));
+        window.fetch = send;
+        return requests",
+    );
+    assert_eq!(started, 0, "neither a second click nor a held key runs the text again");
+    assert_eq!(psql(url, "SELECT total FROM orders WHERE id = 1").trim(), "2.00");
+
+    write(browser, "SELECT pg_sleep(600)");
+    browser.click("button.primary", "Run");
+    browser.sees("footer button:first-child:disabled", "Run");
+    browser.click("button", "Cancel");
+    browser.sees("[role=alert]", "Canceled");
+}
+
+fn fail_scripts(browser: &Browser) {
+    let check = |script: &str, fates: &[&str]| {
+        run(browser, &script.replace('\n', ENTER));
+        fates.iter().for_each(|fate| browser.sees(".fates p", fate));
+        assert_eq!(browser.evaluate("return document.querySelectorAll('.fates p').length"), fates.len(), "{script}");
+    };
+    run(browser, "CREATE TABLE t (n int UNIQUE, late int UNIQUE INITIALLY DEFERRED)");
+    browser.sees("h2", "CREATE TABLE");
+    check(
+        "INSERT INTO t VALUES (1);\nINSERT INTO t VALUES (2);\nINSERT INTO t VALUES (1, 7);\nINSERT INTO t VALUES (4);",
+        &["Lines 1 to 2: 2 statements rolled back", "Line 3: 1 statement failed", "Line 4: 1 statement not run"],
+    );
+    browser.sees("[role=alert]", "Line 3: INSERT INTO t VALUES (1, 7)");
+    browser.sees(".aside .badge", "rolled back");
+    check(
+        "BEGIN; SAVEPOINT s;\nTABLE t; ROLLBACK TO s;\nEND;\nBEGIN; INSERT INTO t VALUES (1, 1), (2, 1);\nEND;",
+        &[
+            "Line 1: 2 statements committed",
+            "Line 2: 2 statements rolled back",
+            "Line 3: 1 statement committed",
+            "Line 4: 2 statements rolled back",
+            "Line 5: 1 statement failed",
+        ],
+    );
+    check("INSERT INTO t VALUES (1, 1), (2, 1);\nSELECT 2;", &["Line 1: 1 statement rolled back", "Line 2"]);
+    browser.sees("[role=alert]", "Line 2, or the commit after it");
+    check(
+        "DO 'BEGIN FOR n IN 1..1001 LOOP RAISE NOTICE ''%'', n; END LOOP; END'; SELECT 1;",
+        &["Line 1: 2 statements committed", "not shown: 3"],
+    );
+}
+
+fn recall_in_another_database(browser: &Browser, page: &str, url: &str) {
+    let reload = || ["about:blank", page].into_iter().for_each(|url| browser.open(url));
+    let chosen = || browser.evaluate("return document.querySelector('label.inline select').value");
+    psql(url, "CREATE DATABASE dev");
+    reload();
+    browser.click("option", "dev");
+    run(browser, "SELECT 'in ' || current_database()");
+    browser.sees("td", "in dev");
+    reload();
+    browser.sees("option:checked", "dev");
+    browser.click("option", "cairn");
+    browser.click(".panel button", "History");
+    browser.click(".history li:first-child button", "current_database");
+    browser.press(&format!("{CONTROL}{ENTER}"));
+    browser.sees("td", "in dev");
+    assert_eq!(chosen(), "dev");
 }
 
 /// Replaces the editor's text by typing.

@@ -6,26 +6,35 @@ import { h } from "../dom.js";
 
 /** @typedef {Result["rows"]} Rows */
 
-/** A spreadsheet evaluates a cell that begins like this, even if it is quoted. */
-const FORMULA = /^\s*[=+\-@]/;
+/**
+ * A spreadsheet would run a text that matches one of these, even if it is quoted. After a sign other than `=`, the text
+ * calculates, starts a program, calls a function or refers to a cell. `cairn export` has the same rule.
+ */
+const FORMULAS = [
+  /^\s*[=＝][^]*[\p{L}\p{N}]/u,
+  /^\s*[+\-@＋－＠](?=.*\d)(?=.*[+*^])[\d+\-*/^(). ]+$/,
+  /^\s*[+\-@＋－＠][^|]*\|[^]*!/,
+  /^\s*[+\-@＋－＠]([^]*[+\-*/^&=<>@,;])?[\s(]*[\p{L}_][\p{L}\p{N}._]*\s*\(/u,
+  /^\s*[+\-@＋－＠]\$?[A-Z]{1,3}\$?\d+($|[+\-*/^&])/,
+];
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i;
 
-/** Whether a value looks like a formula, by result, so that a redraw need not read every row. @type {WeakMap<Rows, boolean>} */
+/** Whether a value is a formula, by result, so that a redraw need not read every row. @type {WeakMap<Rows, boolean>} */
 const formulas = new WeakMap();
 
 /** @param {ResultColumn[]} columns @param {Rows} rows */
 export function exportButtons(columns, rows) {
   const names = columns.map(({ name }) => name);
-  const isFormula = (/** @type {string | null} */ value, /** @type {number} */ at) =>
-    FORMULA.test(value ?? "") && !(columns[at]?.is_number && JSON_NUMBER.test(value ?? ""));
-  const defuse = (/** @type {Rows[0]} */ row) => row.map((value, at) => (isFormula(value, at) ? `'${value}` : value));
+  const isFormula = (/** @type {string | null} */ value) => value !== null && FORMULAS.some((it) => it.test(value));
+  const protect = (/** @type {Rows[0]} */ row) => row.map((value) => (isFormula(value) ? `'${value}` : value));
   if (!formulas.has(rows)) formulas.set(rows, names.some(isFormula) || rows.some((row) => row.some(isFormula)));
-  const hint = "Puts an apostrophe before each value that a spreadsheet would run as a formula";
+  const safe = "Save the rows as CSV, with an apostrophe before each text that a spreadsheet would run as a formula";
+  const verbatim = "Save the rows as CSV without those apostrophes. Do not open that file in a spreadsheet";
   return h(
     "div.buttons",
     {},
-    saveButton("CSV", "Save the rows as CSV", "csv", () => csv([names, ...rows])),
-    formulas.get(rows) && saveButton("CSV for spreadsheets", hint, "csv", () => csv([names, ...rows].map(defuse))),
+    saveButton("CSV", safe, "csv", () => csv([names, ...rows].map(protect))),
+    formulas.get(rows) && saveButton("Verbatim CSV", verbatim, "csv", () => csv([names, ...rows])),
     saveButton("JSON", "Save the rows as JSON", "json", () => json(columns, rows)),
   );
 }

@@ -40,6 +40,7 @@ export class Input {
   constructor(hooks) {
     const root = document.createElement("div").attachShadow({ mode: "open" });
     this.#view = new cm.EditorView({ root, extensions: extensions(hooks) });
+    this.#view.dom.addEventListener("keydown", ignoreHeldShortcut, { capture: true });
   }
 
   element() {
@@ -58,6 +59,11 @@ export class Input {
   get selection() {
     const { from, to } = this.#view.state.selection.main;
     return this.#view.state.sliceDoc(from, to);
+  }
+
+  /** The line on which the selection begins, from 1. */
+  get selectionLine() {
+    return this.#view.state.doc.lineAt(this.#view.state.selection.main.from).number;
   }
 
   /** Replaces the selection. @param {string} text */
@@ -105,6 +111,13 @@ function extensions({ run, explain, catalog }) {
     cm.EditorView.domEventHandlers({ beforeinput: replaceSelection }),
     appearance,
   ];
+}
+
+/** A key that is held down would run the text again and again. @param {KeyboardEvent} event */
+function ignoreHeldShortcut(event) {
+  if (!event.repeat || event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 /** Takes the selected proposal, or else the first. Without proposals Tab moves the focus. @param {cm.EditorView} view */

@@ -1,25 +1,73 @@
 // Shows the results, notices and error of a run.
 
-/** @import { Outcome, Report, Result } from "../api.js" */
+/** @import { Fate, Outcome, Report, Result, Stretch } from "../api.js" */
+/** @import { Child } from "../dom.js" */
+/** @import { Tone } from "../widgets.js" */
+/** @import { Run } from "./workspace.js" */
 
 import { h } from "../dom.js";
 import { count, plural } from "../format.js";
 import { table } from "../table.js";
-import { card } from "../widgets.js";
+import { badge, card } from "../widgets.js";
 import { exportButtons, saveButton } from "./export.js";
 import { planCard, planOf } from "./plan.js";
 
 const ROWS_SHOWN = 1000;
+const SYNTAX_ERROR = "42601";
+const ERRORS_OF_COMMIT = /^(23|40|P0)/;
 
-/** @param {Outcome} outcome @param {string} text the statements that were sent */
-export function results({ items, error }, text) {
-  return [error && report(error, text), items.map((item) => ("tag" in item ? result(item) : report(item, "")))];
+/** @type {Record<Fate, [Tone, string]>} */
+const FATES = {
+  committed: ["good", "committed"],
+  prepared: ["plain", "prepared"],
+  rolled_back: ["warn", "rolled back"],
+  unknown: ["bad", "may have committed"],
+  failed: ["bad", "failed"],
+  not_run: ["plain", "not run"],
+};
+
+/** @param {Run} run */
+export function results({ outcome, text, lineOffset }) {
+  const { items, omitted_items, stretches, error } = outcome;
+  const total = stretches.reduce((sum, { count }) => sum + count, 0);
+  const showsFates = total > 1 && stretches.some(({ fate }) => fate !== "committed");
+  const place = showsFates && placeOfError(outcome, lineOffset);
+  const status = (/** @type {Result} */ { line, fate }) =>
+    showsFates && [`Line ${line + lineOffset}`, badge(...FATES[fate])];
+  return [
+    error && report(error, text, error.sqlstate === SYNTAX_ERROR && total === 0 ? "No statement was run." : place),
+    (showsFates || omitted_items > 0) && summary(outcome, lineOffset),
+    items.map((item) => ("tag" in item ? result(item, status(item)) : report(item, "", false))),
+  ];
 }
 
-/** @param {Result} result */
-function result(result) {
+/** @param {Outcome} outcome @param {number} lineOffset */
+function placeOfError({ stretches, error, failed_statement }, lineOffset) {
+  const failed = stretches.find(({ fate }) => fate === "failed");
+  // The last statement also commits the earlier ones, and so reports their deferred constraints and conflicts.
+  const mayBeCommit = failed === stretches.at(-1) && ERRORS_OF_COMMIT.test(error?.sqlstate ?? "");
+  const orCommit = mayBeCommit && !/^(commit|end)\b/i.test(failed_statement ?? "") ? ", or the commit after it" : "";
+  return failed && `${lines(failed, lineOffset)}${orCommit}: ${failed_statement}`;
+}
+
+/** What has become of all statements, also of those without a result. @param {Outcome} outcome @param {number} lineOffset */
+function summary({ stretches, omitted_items }, lineOffset) {
+  const entry = (/** @type {Stretch} */ stretch) =>
+    h("p", {}, `${lines(stretch, lineOffset)}: ${plural(stretch.count, "statement")} `, badge(...FATES[stretch.fate]));
+  const omitted = omitted_items > 0 && h("p", {}, `Further results and notices not shown: ${count(omitted_items)}.`);
+  return h("section.card.report.fates", {}, stretches.map(entry), omitted);
+}
+
+/** @param {Stretch} stretch @param {number} offset */
+function lines({ first_line, last_line }, offset) {
+  const [first, last] = [first_line + offset, last_line + offset];
+  return first === last ? `Line ${first}` : `Lines ${first} to ${last}`;
+}
+
+/** @param {Result} result @param {Child} status */
+function result(result, status) {
   const { tag, columns, rows, row_count, has_cut_values } = result;
-  if (!columns) return card(tag, null);
+  if (!columns) return card(tag, status);
   const plan = planOf(result);
   if (plan)
     return planCard(
@@ -37,17 +85,18 @@ function result(result) {
     rows.length < row_count && `A file has only the first ${rows.length.toLocaleString("en-US")}.`,
     has_cut_values && "Long values are truncated, also in a file.",
   ];
-  const aside = [notes.filter(Boolean).join(" "), exportButtons(columns, rows)];
+  const aside = [status, notes.filter(Boolean).join(" "), exportButtons(columns, rows)];
   return card(plural(row_count, "row"), aside, h("div.result", {}, table(cells, shown)));
 }
 
-/** @param {Report} report @param {string} text the statements that a position refers to */
-function report({ severity, sqlstate, message, detail, hint, position }, text) {
+/** @param {Report} report @param {string} text the statements that a position refers to @param {Child} place */
+function report({ severity, sqlstate, message, detail, hint, position }, text, place) {
   const isError = severity === "ERROR";
   return h(
     "section.card.report",
     { class: isError && "bad", role: isError && "alert" },
     h("p", {}, h("strong", {}, isError ? `ERROR ${sqlstate}` : severity), " ", message),
+    place && h("p", {}, place),
     position !== null && text !== "" && h("pre", {}, pointAt(text, position)),
     detail && h("p.muted", {}, detail),
     hint && h("p.muted", {}, `Hint: ${hint}`),

@@ -76,6 +76,6 @@ export class Sidebar {
   #history() {
     const filter = this.#filter.toLowerCase();
     const entries = this.#workspace.history.entries.filter(({ text }) => text.toLowerCase().includes(filter));
-    return historyList(entries, ({ text }) => this.#workspace.input.replace(text));
+    return historyList(entries, (entry) => this.#workspace.recall(entry));
   }
 }

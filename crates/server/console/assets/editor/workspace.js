@@ -2,12 +2,20 @@
 
 /** @import { Outcome } from "../api.js" */
 /** @import { Catalog } from "./catalog.js" */
+/** @import { Entry } from "./history.js" */
 
 import { call } from "../api.js";
 import { sentence } from "../format.js";
 import { readCatalog } from "./catalog.js";
 import { History } from "./history.js";
 import { statementAt, statements, tokenize } from "./lexer.js";
+
+/**
+ * @typedef {object} Run
+ * @property {string} text the statements that were sent
+ * @property {number} lineOffset the number of the editor's lines above them
+ * @property {Outcome} outcome
+ */
 
 /** The catalog is read again after a statement that returns no rows, unless it has one of these tags. */
 const KEEPS_CATALOG = /^(INSERT|UPDATE|DELETE|MERGE|BEGIN|COMMIT|ROLLBACK|SET)/;
@@ -20,7 +28,7 @@ export class Workspace {
   catalogProblem = null;
   /** @type {AbortController | null} */
   running = null;
-  /** A string says why there is no outcome. @type {{text: string, outcome: Outcome} | string | null} */
+  /** A string says why there is no outcome. @type {Run | string | null} */
   last = null;
   #catalogLoads = 0;
 
@@ -32,10 +40,27 @@ export class Workspace {
     this.input = new Input({ run: () => this.run(), explain: () => this.explain(false), catalog: () => this.catalog });
   }
 
+  /** The database that this tab has chosen before it was reloaded. */
+  get storedDatabase() {
+    return sessionStorage.getItem(`cairn.database.${this.user}`);
+  }
+
   /** @param {string} database */
   use(database) {
+    try {
+      sessionStorage.setItem(`cairn.database.${this.user}`, database);
+    } catch {
+      // A full storage must not keep the choice from taking effect.
+    }
     [this.database, this.catalog, this.catalogProblem] = [database, null, null];
     void this.loadCatalog();
+  }
+
+  /** An entry runs in the database that it is labelled with. @param {Entry} entry */
+  recall({ text, database }) {
+    if (database !== this.database) this.use(database);
+    this.input.replace(text);
+    this.redraw();
   }
 
   /** Of several loads in flight the latest counts. */
@@ -52,7 +77,7 @@ export class Workspace {
     const text = this.input.selection || this.input.text;
     if (this.running || !text.trim()) return;
     this.history.add(text.trim(), this.database);
-    void this.send(text);
+    void this.send(text, { lineOffset: this.input.selection ? this.input.selectionLine - 1 : 0 });
   }
 
   /**
@@ -78,18 +103,18 @@ export class Workspace {
     }
     this.history.add(text, this.database);
     const explain = `EXPLAIN (FORMAT JSON${analyze ? ", ANALYZE" : ""})`;
-    void this.send(`BEGIN; ${explain}\n${text}\n; ROLLBACK`, ["BEGIN", "ROLLBACK"]);
+    void this.send(`BEGIN; ${explain}\n${text}\n; ROLLBACK`, { isExplain: true });
   }
 
-  /** @param {string} text @param {string[]} hidden the tags of results that are not shown */
-  async send(text, hidden = []) {
+  /** The transaction around an EXPLAIN is not the user's, and is not shown. @param {string} text */
+  async send(text, { lineOffset = 0, isExplain = false } = {}) {
     if (this.running) return;
     const { signal } = (this.running = new AbortController());
     this.redraw();
     try {
       const outcome = await call("sql", { database: this.database, text }, signal);
-      const items = outcome.items.filter((item) => !("tag" in item && hidden.includes(item.tag)));
-      this.last = { text, outcome: { ...outcome, items } };
+      const items = outcome.items.filter((item) => !(isExplain && "tag" in item && !item.columns));
+      this.last = { text, lineOffset, outcome: { ...outcome, items, stretches: isExplain ? [] : outcome.stretches } };
       if (items.some((item) => "tag" in item && !item.columns && !KEEPS_CATALOG.test(item.tag)))
         void this.loadCatalog();
     } catch (error) {

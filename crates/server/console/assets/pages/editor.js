@@ -30,8 +30,9 @@ export async function editor(context) {
     state = { workspace, sidebar: new Sidebar(workspace) };
   }
   const { workspace, sidebar } = state;
-  const database = [workspace.database, "cairn"].find((it) => databases.includes(it)) ?? databases[0] ?? "";
-  if (database !== workspace.database) workspace.use(database);
+  // A chosen database stays chosen even if it is dropped, because the text must not run in another.
+  const initial = [workspace.storedDatabase, "cairn"].find((it) => it && databases.includes(it)) ?? databases[0];
+  if (!workspace.database && initial) workspace.use(initial);
   else if (visit !== context) void workspace.loadCatalog();
   visit = context;
   const option = (/** @type {string} */ value) => h("option", { value, selected: value === workspace.database }, value);
@@ -39,9 +40,10 @@ export async function editor(context) {
     workspace.use(valueOf(event));
     context.redraw();
   };
+  const select = () => h("select", { onchange }, [...new Set([...databases, workspace.database])].map(option));
   return () => ({
     title: "SQL",
-    controls: h("label.inline", {}, "Database", h("select", { onchange }, databases.map(option))),
+    controls: h("label.inline", {}, "Database", select()),
     body: h("div.workspace", {}, h("div.stack", {}, form(workspace), output(workspace)), sidebar.render()),
   });
 }
@@ -49,15 +51,28 @@ export async function editor(context) {
 /** @param {Workspace} workspace */
 function form(workspace) {
   const { running, last } = workspace;
-  const run = { title: "Runs the text, or its selected part, in a new session", onclick: () => workspace.run() };
+  const action = (/** @type {string} */ title, /** @type {() => void} */ act) => ({
+    title,
+    disabled: running !== null,
+    // A short statement has ended before the second click of a double click, or before a held key repeats.
+    onclick: (/** @type {MouseEvent} */ event) => void (event.detail <= 1 && act()),
+    onkeydown: (/** @type {KeyboardEvent} */ event) =>
+      void (event.repeat && event.key === "Enter" && event.preventDefault()),
+  });
+  const run = action("Runs the text, or its selected part, in a new session", () => workspace.run());
   const explain = (/** @type {string} */ label, /** @type {boolean} */ analyze, /** @type {string} */ title) =>
-    h("button", { title, disabled: running !== null, onclick: () => workspace.explain(analyze) }, label);
+    h(
+      "button",
+      action(title, () => workspace.explain(analyze)),
+      label,
+    );
   const footer = h(
     "footer",
     {},
-    running ? h("button", { onclick: () => running.abort() }, "Cancel") : h("button.primary", run, "Run"),
+    h("button.primary", run, "Run"),
     explain("Explain", false, "Shows the plan of the statement at the cursor (Ctrl+Shift+Enter)"),
     explain("Explain analyze", true, "Runs the statement at the cursor, shows its measured plan, and rolls it back"),
+    running && h("button", { onclick: () => running.abort() }, "Cancel"),
     h("span.optional.muted", {}, running ? "Running…" : "Ctrl+Enter runs the text or the selection. Tab completes."),
     !running && last && typeof last === "object" && h("b", {}, duration(last.outcome.elapsed_ms)),
   );
@@ -67,5 +82,5 @@ function form(workspace) {
 /** @param {Workspace} workspace */
 function output({ last }) {
   if (typeof last === "string") return h("section.card", { role: "alert" }, empty(last));
-  return last && results(last.outcome, last.text);
+  return last && results(last);
 }

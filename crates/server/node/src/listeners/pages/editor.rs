@@ -1,5 +1,7 @@
 //! Runs the text of the console's SQL editor, as one Query message in a session of its own.
 
+mod script;
+
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -14,6 +16,7 @@ use sql::{SqlError, SqlResult};
 use tokio::sync::oneshot;
 use types::{Datum, EvalContext, TypeCategory};
 
+use self::script::{End, Progress, Script};
 use crate::Node;
 
 /// The editor shows this many rows of a result. It uses further rows only for an export.
@@ -25,7 +28,8 @@ const BYTES_MAX: usize = 8 << 20;
 /// as long.
 const VALUE_BYTES_MAX: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
-/// Further notices and results are dropped.
+const STATEMENT_BYTES_MAX: usize = 200;
+/// Further notices and results are only counted.
 const ITEMS_MAX: usize = 1_000;
 
 /// The session runs in a task of its own, so that it ends in order when the browser disconnects.
@@ -40,8 +44,12 @@ pub async fn run(node: &Node, startup: Startup, text: String) -> Result<Value, D
         let (start, mut results) = (env.now(), Results::default());
         let running: BoxFuture<'_, _> = Box::pin(execute(&server, startup, &text, &mut results, &mut sender));
         let error = running.await.err();
+        let script = Script::of(&text, &results.progress(error.as_ref()));
         let response = json!({
-            "items": results.items,
+            "omitted_items": results.item_count - results.items.len(),
+            "items": results.into_items(&script),
+            "stretches": script.stretches(),
+            "failed_statement": script.failed.map(|range| cut(&text[range], STATEMENT_BYTES_MAX)),
             "error": error.map(|error| report("ERROR", &error)),
             "elapsed_ms": env.now().since(start).as_secs_f64() * 1000.0,
         });
@@ -80,7 +88,8 @@ async fn execute(
             }
         }
     };
-    if session.status() == TransactionStatus::InTransaction {
+    results.is_transaction_open = session.status() == TransactionStatus::InTransaction;
+    if results.is_transaction_open {
         let message = "the transaction was rolled back, because the text ends without COMMIT";
         results.notice(&Notice::warning(sqlstate::WARNING, message))?;
     }
@@ -108,6 +117,13 @@ fn cut(text: &str, bytes_max: usize) -> String {
 #[derive(Default)]
 struct Results {
     items: Vec<Value>,
+    /// It includes the items that were not kept.
+    item_count: usize,
+    /// For each statement that has completed, the position of its result among the items.
+    completed: Vec<usize>,
+    /// The number of results that the last rewind has removed, until another statement completes.
+    withdrawn: usize,
+    is_transaction_open: bool,
     /// The columns of the running statement, if it returns rows.
     columns: Option<Vec<Value>>,
     rows: Vec<Vec<Option<String>>>,
@@ -122,6 +138,27 @@ impl Results {
         if self.items.len() < ITEMS_MAX {
             self.items.push(item);
         }
+        self.item_count += 1;
+    }
+
+    fn progress(&self, error: Option<&SqlError>) -> Progress {
+        let end = match error {
+            Some(error) if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN => End::UnknownCommit,
+            Some(_) => End::Error,
+            None if self.is_transaction_open => End::OpenTransaction,
+            None => End::Success,
+        };
+        Progress { completed: self.completed.len(), withdrawn: self.withdrawn, end }
+    }
+
+    /// Each result gets the line and the fate of its statement.
+    fn into_items(mut self, script: &Script) -> Vec<Value> {
+        for (position, (line, fate)) in self.completed.iter().zip(&script.statements) {
+            if let Some(result) = self.items.get_mut(*position) {
+                (result["line"], result["fate"]) = (json!(line), json!(fate));
+            }
+        }
+        self.items
     }
 }
 
@@ -164,6 +201,8 @@ impl Output for Results {
         let (columns, rows) = (self.columns.take(), std::mem::take(&mut self.rows));
         let row_count = std::mem::take(&mut self.row_count);
         let has_cut_values = std::mem::take(&mut self.has_cut_values);
+        self.completed.push(self.item_count);
+        self.withdrawn = 0;
         self.push(json!({
             "tag": tag,
             "columns": columns,
@@ -181,11 +220,14 @@ impl Output for Results {
 
     /// Marks are taken between statements, and nothing is sent before the end.
     fn mark(&self) -> Mark {
-        Mark { sent: 0, waiting: self.items.len() }
+        Mark { sent: 0, waiting: self.item_count }
     }
 
     fn rewind(&mut self, mark: Mark) -> bool {
         self.items.truncate(mark.waiting);
+        self.item_count = mark.waiting;
+        let kept = self.completed.partition_point(|position| *position < mark.waiting);
+        self.withdrawn = self.completed.drain(kept..).len();
         (self.columns, self.rows, self.row_count, self.has_cut_values) = (None, Vec::new(), 0, false);
         true
     }
