@@ -3,7 +3,7 @@
 use crate::date::{self, DateOrder};
 use crate::error::shown;
 use crate::number::{self, DecimalMark, PERCENT, Percent};
-use crate::{Cell, Origin, Shape, json, json_lines};
+use crate::{Cell, Loss, Origin, Shape, json, json_lines, narrowing};
 
 /// The types whose spellings an import knows. The server reads the values of all others, which count as text here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,10 +56,6 @@ impl Kind {
         matches!(self, Kind::Integer | Kind::Numeric | Kind::Money)
     }
 
-    pub(crate) fn is_timestamp(self) -> bool {
-        matches!(self, Kind::Timestamp | Kind::TimestampTz)
-    }
-
     pub(crate) fn is_date(self) -> bool {
         matches!(self, Kind::Date | Kind::Timestamp | Kind::TimestampTz)
     }
@@ -71,9 +67,9 @@ pub struct TableColumn {
     pub name: String,
     pub kind: Kind,
     pub shape: Shape,
-    /// Its type is `timetz` or `timestamptz`, or an array or a range of those.
+    /// Its type is `timetz` or `timestamptz`, or contains one of those.
     pub has_zone: bool,
-    /// The digits that it keeps after the decimal point, if its type limits them.
+    /// The digits that it keeps after the decimal point of a number or of the seconds, if its type limits them.
     pub scale: Option<usize>,
     pub has_default: bool,
     /// The sequence that its default takes values from, as SQL.
@@ -109,9 +105,22 @@ pub struct Column {
 }
 
 impl Column {
-    /// The value as COPY takes it, or what is wrong with it.
+    /// The value as COPY takes it, or why it cannot be loaded as it is.
+    pub(crate) fn value(&self, mut cell: Cell, accepted: &[Loss]) -> Result<Option<String>, String> {
+        cell.problem.take().map_or(Ok(()), Err)?;
+        let value = self.convert(cell)?;
+        value.iter().try_for_each(|value| narrowing::check(value, self.kind, self.scale, accepted))?;
+        Ok(value)
+    }
+
+    /// The value in PostgreSQL's spelling, or what is wrong with it.
     pub(crate) fn convert(&self, cell: Cell) -> Result<Option<String>, String> {
         match self.text_form(cell)? {
+            // The offset may be in a field of text, which must not be rewritten.
+            Some(text) if self.has_zone && self.shape.has_fields() => match date::has_named_offset(&text) {
+                true => Err(format!("{} has an offset after the name of a zone; write GMT+1 as +01", shown(&text))),
+                false => Ok(Some(text)),
+            },
             Some(text) if self.has_zone => {
                 let problem = || format!("{} has an offset that can be read in two ways", shown(&text));
                 date::with_plain_offsets(&text).map(Some).ok_or_else(problem)

@@ -101,6 +101,11 @@ pub(crate) fn with_plain_offsets(text: &str) -> Option<String> {
     text.split_inclusive(',').map(with_plain_offset).collect()
 }
 
+/// True if a time in the text form of a composite value has an offset such as `GMT+1`.
+pub(crate) fn has_named_offset(text: &str) -> bool {
+    text.split(',').filter_map(named_offset).any(|(before, ..)| before.contains(':'))
+}
+
 /// The value for the server, for a spelling that [`parse`] does not know.
 pub(crate) fn for_server(text: &str) -> Option<String> {
     with_plain_offset(text).filter(|text| has_one_reading(text)).map(Cow::into_owned)
@@ -160,10 +165,34 @@ pub(crate) fn may_be_code(text: &str) -> bool {
     (is_unpadded || text.contains([',', ' '])) && !names_month(text)
 }
 
-/// True if the seconds have more digits than the server keeps.
-pub(crate) fn has_nanoseconds(text: &str) -> bool {
-    let fraction = split_time(text).1.split_once('.').map_or("", |(_, fraction)| fraction);
-    fraction.bytes().take_while(u8::is_ascii_digit).skip(6).any(|digit| digit != b'0')
+/// The digits of the time, and what follows them.
+fn split_clock(text: &str) -> (&str, &str) {
+    let time = split_time(text).1;
+    time.split_at(time.find(|it: char| !it.is_ascii_digit() && !matches!(it, ':' | '.')).unwrap_or(time.len()))
+}
+
+/// How many digits the seconds need after their point.
+pub(crate) fn scale_of_seconds(text: &str) -> usize {
+    split_clock(text).0.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len())
+}
+
+/// True for a time other than midnight.
+pub(crate) fn has_time_of_day(text: &str) -> bool {
+    let (clock, rest) = split_clock(text);
+    let is_morning = rest.trim_start().get(..2).is_some_and(|half| half.eq_ignore_ascii_case("am"));
+    clock.strip_prefix("12:").filter(|_| is_morning).unwrap_or(clock).contains(|it| matches!(it, '1'..='9'))
+}
+
+/// True if the time names a zone or an offset other than UTC.
+pub(crate) fn has_local_zone(text: &str) -> bool {
+    let rest = split_clock(text).1;
+    let offset = rest.split_once(['+', '-']).and_then(|(_, rest)| rest.split_whitespace().next());
+    let is_zone = |word: &str| {
+        let is_other_word = ["", "am", "pm", "ad", "bc", "z"].iter().any(|it| word.eq_ignore_ascii_case(it));
+        !(is_other_word || is_utc(word) || names_month(word))
+    };
+    offset.is_some_and(|offset| offset.contains(|it| matches!(it, '1'..='9')))
+        || rest.split(|letter: char| !letter.is_alphabetic()).any(is_zone)
 }
 
 pub(crate) fn has_points(text: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Splits CSV and TSV into records, by RFC 4180 or as COPY does. Spaces around a value are dropped unless they are
 //! within its quotes, or the file has the format of COPY.
 
-use crate::source::{Lines, RECORD_BYTES_MAX};
+use crate::text::{Lines, RECORD_BYTES_MAX};
 use crate::{Cell, Error, Origin, Quoting, Record};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

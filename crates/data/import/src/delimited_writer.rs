@@ -1,6 +1,7 @@
 //! Writes the lines of a CSV or TSV file. NULL is an empty field, and the empty string is quoted.
 
 use crate::Dialect;
+use crate::formula::looks_like_formula;
 use crate::quoting::{self, SEPARATORS};
 
 /// A file that begins like this is taken for another format, or loses its beginning.
@@ -27,20 +28,23 @@ impl DelimitedWriter {
         quoting::marks_null_rows(&headings).then(|| self.header_line(&headings))
     }
 
-    pub fn row(self, values: &[Option<&str>]) -> String {
+    /// A row below the header with these `names`.
+    pub fn row(self, names: &[String], values: &[Option<&str>]) -> String {
         let has = |letters: &[char]| values.iter().flatten().any(|text| text.contains(letters));
         let could_be_several_rows = self.separator == '\t' && has(&['\t']) && has(&['\r', '\n']);
-        let first = values.iter().position(|value| value.is_some_and(|text| !text.trim().is_empty()));
-        self.line(values.iter().enumerate().map(|(position, value)| {
+        let could_be_header = names.len() == values.len()
+            && quoting::spells_header(names, values.iter().map(|it| it.unwrap_or_default()));
+        self.line(values.iter().map(|value| {
             let Some(text) = *value else { return ("", false) };
-            let is_label = values.len() > 1 && first == Some(position) && quoting::is_label_of_totals(text);
-            (text, could_be_several_rows || is_label || self.needs_quotes(text, values.len()))
+            let is_label = values.len() > 1 && quoting::mentions_totals(text);
+            (text, could_be_several_rows || could_be_header || is_label || self.needs_quotes(text, values.len()))
         }))
     }
 
     fn headings(self, names: &[String]) -> Vec<(&str, bool)> {
         let misleads = |name: &str| {
-            MISLEADING_STARTS.iter().any(|start| name.starts_with(start)) || !matches!(Dialect::of(name), Ok(None))
+            MISLEADING_STARTS.iter().any(|start| name.starts_with(start))
+                || !matches!(Dialect::of(name, false), Ok(None))
         };
         names.iter().map(|name| (name.as_str(), misleads(name) || self.needs_quotes(name, names.len()))).collect()
     }
@@ -53,7 +57,7 @@ impl DelimitedWriter {
     }
 
     fn protects(self, text: &str) -> bool {
-        self.is_for_spreadsheet && quoting::is_formula(text)
+        self.is_for_spreadsheet && looks_like_formula(text)
     }
 
     fn header_line(self, headings: &[(&str, bool)]) -> String {

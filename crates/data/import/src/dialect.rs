@@ -1,4 +1,4 @@
-//! Recognises a dump, and the system that wrote it.
+//! Recognises a script of SQL, and the system that it is for.
 
 use crate::Error;
 
@@ -8,22 +8,68 @@ pub enum Dialect {
     Sqlite,
 }
 
+/// How the comments and statements of each system's tools begin. All marks are in upper case.
+const OF_MYSQL: &[&str] = &["-- MYSQL DUMP", "-- MARIADB DUMP", "-- PHPMYADMIN", "-- ADMINER", "/*!", "/*M!"];
+const OF_SQLITE: &[&str] = &["PRAGMA FOREIGN_KEYS", "BEGIN TRANSACTION;"];
+const OF_POSTGRESQL: &[&str] = &["-- POSTGRESQL DATABASE"];
+
+/// The settings that may precede the first statement. A heading such as `Set name` begins like them, so they prove nothing.
+const SETTINGS: &[&str] = &["SET ", "USE ", "PRAGMA ", "BEGIN;", "BEGIN WORK", "START TRANSACTION"];
+
+const STATEMENTS: &[&str] = &[
+    "CREATE TABLE ",
+    "CREATE DATABASE ",
+    "CREATE SCHEMA ",
+    "DROP TABLE ",
+    "DROP DATABASE ",
+    "DROP SCHEMA ",
+    "DROP VIEW ",
+    "ALTER TABLE ",
+    "LOCK TABLES ",
+    "TRUNCATE TABLE ",
+    "DELETE FROM ",
+    "INSERT INTO ",
+    "INSERT IGNORE ",
+    "INSERT OR IGNORE ",
+    "INSERT OR REPLACE ",
+    "REPLACE INTO ",
+];
+
+/// Syntax that only one of the systems has.
+const ONLY_IN_MYSQL: &[&str] = &["AUTO_INCREMENT", "ENGINE=", "ENGINE = ", "FOREIGN_KEY_CHECKS", "SQL_MODE", "USE `"];
+const ONLY_IN_SQLITE: &[&str] = &[" AUTOINCREMENT", "WITHOUT ROWID"];
+
 impl Dialect {
-    /// The dialect of a file that begins with `start`, if it is a dump.
-    pub(crate) fn of(start: &str) -> Result<Option<Dialect>, Error> {
-        const OF_MYSQL: [&str; 6] = ["-- MySQL dump", "-- MariaDB dump", "-- phpMyAdmin", "-- Adminer", "/*!", "/*M!"];
-        const OF_SQLITE: [&str; 2] = ["PRAGMA foreign_keys", "BEGIN TRANSACTION;"];
-        const OF_ANY: [&str; 3] = ["CREATE TABLE ", "INSERT INTO ", "DROP TABLE "];
-        let is_sql = |line: &&str| !line.starts_with("--") && !line.trim().is_empty();
-        let opening = start.lines().take_while(|line| !is_sql(line)).chain(start.lines().find(is_sql));
-        let has = |marks: &[&str]| opening.clone().any(|line| marks.iter().any(|mark| line.starts_with(mark)));
-        let problem = match () {
-            () if has(&OF_MYSQL) => return Ok(Some(Dialect::MySql)),
-            () if has(&OF_SQLITE) => return Ok(Some(Dialect::Sqlite)),
-            () if has(&["-- PostgreSQL database"]) => "it is a dump of PostgreSQL; load it with psql",
-            () if has(&OF_ANY) => "it is SQL of an unknown system; choose with --dialect mysql or --dialect sqlite",
-            () => return Ok(None),
+    /// The dialect of a file that begins with `start`, if it is SQL. A file whose name says so is never anything else.
+    pub(crate) fn of(start: &str, is_named_sql: bool) -> Result<Option<Dialect>, Error> {
+        let start = start.to_ascii_uppercase();
+        let opening = || std::iter::successors(Some(start.trim_start()), |rest| after_preamble(rest));
+        let opens_with = |marks: &[&str]| opening().any(|rest| begins_with(rest, marks));
+        let has = |marks: &[&str]| marks.iter().any(|mark| start.contains(mark));
+        let problem = match (has(ONLY_IN_MYSQL), has(ONLY_IN_SQLITE)) {
+            _ if opens_with(OF_MYSQL) => return Ok(Some(Dialect::MySql)),
+            _ if opens_with(OF_SQLITE) => return Ok(Some(Dialect::Sqlite)),
+            _ if opens_with(OF_POSTGRESQL) => "it is a dump of PostgreSQL; load it with psql",
+            _ if !is_named_sql && !opens_with(STATEMENTS) => return Ok(None),
+            (true, false) => return Ok(Some(Dialect::MySql)),
+            (false, true) => return Ok(Some(Dialect::Sqlite)),
+            _ => "it is SQL of an unknown system; choose with --dialect mysql or --dialect sqlite, or run it with psql",
         };
         Err(Error::Unreadable(problem.to_owned()))
     }
+}
+
+fn begins_with(text: &str, marks: &[&str]) -> bool {
+    marks.iter().any(|mark| text.starts_with(mark))
+}
+
+/// What follows the comment or the setting at the start of the text.
+fn after_preamble(text: &str) -> Option<&str> {
+    let end = match () {
+        () if text.starts_with("/*") => "*/",
+        () if begins_with(text, &["--", "#"]) => "\n",
+        () if text.starts_with(';') || begins_with(text, SETTINGS) => ";",
+        () => return None,
+    };
+    Some(text.split_once(end)?.1.trim_start())
 }

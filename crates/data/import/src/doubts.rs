@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::shown;
 use crate::layout::Layout;
-use crate::quoting::{self, ESCAPED_NULL};
+use crate::quoting::{self, ESCAPED_NULL, SEPARATORS};
 use crate::{Cell, Error, NO_SEPARATOR, Origin, Record};
 
 /// The note for the first value with each kind of doubt.
@@ -36,8 +36,9 @@ impl Doubts {
                 true if text == ESCAPED_NULL => "was not read as NULL (see --null and --quoting)",
                 true if (is_tsv || is_single) && quoting::has_escape(text) => "keeps its backslashes (see --quoting)",
                 false if joins_rows => "was read as one value, not as several rows (see --quoting)",
-                false if is_tsv && has_bare_value && layout.is_deliberate(cell) && has_needless_quotes(text) => {
-                    "was read without its quotes (see --quoting)"
+                false if is_tsv && has_bare_value && has_needless_quotes(cell, layout) => {
+                    let what = "may have quotes of its own; choose with --quoting csv or --quoting none";
+                    return Err(Error::Unreadable(about(what)));
                 }
                 _ => continue,
             };
@@ -58,6 +59,8 @@ fn has_only_whole_lines(record: &Record, layout: &Layout) -> bool {
 }
 
 /// Spreadsheets quote a comma even in TSV.
-fn has_needless_quotes(text: &str) -> bool {
-    !(quoting::needs_quotes(text, '\t') || text.contains(',') || quoting::is_label_of_totals(text))
+fn has_needless_quotes(cell: &Cell, layout: &Layout) -> bool {
+    let text = cell.text.as_str();
+    let has_reason = quoting::needs_quotes(text, '\t') || text.contains(SEPARATORS) || quoting::mentions_totals(text);
+    layout.is_deliberate(cell) && !has_reason && !layout.is_protected(cell)
 }

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::json_array::{Elements, next_token};
-use crate::source::Lines;
+use crate::json_array::Elements;
+use crate::reference_system::{self, WGS_84};
+use crate::text::Lines;
 use crate::{Cell, Error, Origin, Shape, Source, TableColumn, json};
 
-const WGS_84: u32 = 4326;
+/// The members of a feature that are no columns of their own. Its `bbox` follows from its geometry.
+const STRUCTURAL_MEMBERS: [&str; 4] = ["type", "geometry", "properties", "bbox"];
 
 /// What has been found out about the geometries of a file.
 #[derive(Clone, Debug)]
 pub(crate) struct Features {
     /// The name of the column with the geometry.
     pub column: String,
-    pub srid: u32,
+    srid: u32,
     /// Each type that occurs, and whether it has heights.
     types: BTreeSet<(String, bool)>,
 }
@@ -30,17 +32,21 @@ impl Features {
 
     /// `None` unless the file is a FeatureCollection.
     pub fn of_collection(lines: Lines, table: Option<&[TableColumn]>) -> Result<Option<Features>, Error> {
-        let Some((head, mut elements)) = open_collection(lines)? else { return Ok(None) };
+        let Some(mut elements) = open_collection(lines)? else { return Ok(None) };
         let is_collection = match elements.next_element()? {
             Some((_, first)) => is_feature(&first),
-            None => head.contains("\"FeatureCollection\""),
+            None => elements.sibling("type") == Some("\"FeatureCollection\""),
         };
         let takes_the_document = table.into_iter().flatten().any(|column| column.name == "features");
         if !is_collection || takes_the_document {
             return Ok(None);
         }
-        let head = format!("{head}null}}");
-        Ok(Some(Features::new(table, member(&head, "crs").map_or(Ok(WGS_84), srid_of)?)))
+        Ok(Some(Features::new(table, srid_of(elements.sibling("crs"))?)))
+    }
+
+    /// Call it at the end of a collection, which may name its reference system after its features.
+    pub fn finish(&mut self, collection: &Elements) -> Result<(), Error> {
+        srid_of(collection.sibling("crs")).map(|srid| self.srid = srid)
     }
 
     /// For a feature on each line. That is also JSON Lines, so the file's name or the table must tell.
@@ -49,15 +55,17 @@ impl Features {
         is_meant.then(|| Features::new(table, WGS_84))
     }
 
-    /// Replaces the members of a feature by its id and its properties, and returns its geometry. `None` for any other object.
+    /// Replaces the members of a feature by its id, its own members and its properties, and returns its geometry. `None` for any other object.
     pub fn flatten(&mut self, members: &mut Vec<(String, &str)>) -> Option<Cell> {
         let value = |name: &str| members.iter().find(|(key, _)| key == name).map(|(_, value)| *value);
         value("type").filter(|name| *name == "\"Feature\"")?;
-        let (id, geometry) = (value("id"), value("geometry").filter(|geometry| *geometry != "null"));
-        *members = value("properties").and_then(json::members).unwrap_or_default();
-        if let Some(id) = id.filter(|_| members.iter().all(|(key, _)| key != "id")) {
-            members.insert(0, ("id".to_owned(), id));
+        let geometry = value("geometry").filter(|geometry| *geometry != "null");
+        let properties = value("properties").and_then(json::members).unwrap_or_default();
+        members.retain(|it| !STRUCTURAL_MEMBERS.contains(&it.0.as_str()) && !properties.contains(it));
+        for (key, _) in members.iter_mut().filter(|(key, _)| properties.iter().any(|(other, _)| other == key)) {
+            key.insert_str(0, "feature_");
         }
+        members.extend(properties);
         members.iter_mut().filter(|(key, _)| *key == self.column).for_each(|(key, _)| key.push_str("_property"));
         let Some(geometry) = geometry else { return Some(Cell::default()) };
         self.types.extend(member(geometry, "type").and_then(json::string).map(|name| (name, has_heights(geometry))));
@@ -106,54 +114,18 @@ fn has_heights(geometry: &str) -> bool {
 }
 
 /// Reads the member `crs` of the specification of 2008.
-fn srid_of(crs: &str) -> Result<u32, Error> {
+fn srid_of(crs: Option<&str>) -> Result<u32, Error> {
+    let Some(crs) = crs.filter(|crs| *crs != "null") else { return Ok(WGS_84) };
     let name =
         member(crs, "properties").and_then(|properties| json::string(member(properties, "name")?)).unwrap_or_default();
-    match name.rsplit(':').next().unwrap_or_default() {
-        code if code == "CRS84" || crs == "null" => Ok(WGS_84),
-        code => code.parse().ok().filter(|_| name.to_ascii_uppercase().contains("EPSG:")).ok_or_else(|| {
-            Error::Unreadable(format!(
-                "its reference system \"{name}\" is not one of EPSG; convert the file to EPSG:4326"
-            ))
-        }),
-    }
+    reference_system::srid(&name).ok_or_else(|| {
+        Error::Unreadable(format!("its reference system \"{name}\" is not one of EPSG; convert the file to EPSG:4326"))
+    })
 }
 
-/// The text of a file's object up to the value of its member `features`, and the elements of that. `None` if it has no such array.
-pub(crate) fn open_collection(mut lines: Lines) -> Result<Option<(String, Elements)>, Error> {
-    const HEAD_BYTES_MAX: usize = 1 << 16;
-    let (mut head, mut depth) = (String::new(), 0);
-    let (mut is_in_string, mut is_escaped) = (false, false);
-    while let Some(letter) = if is_in_string { lines.next_char()? } else { next_token(&mut lines)? } {
-        match letter {
-            _ if is_escaped => is_escaped = false,
-            '\\' if is_in_string => is_escaped = true,
-            '"' => is_in_string = !is_in_string,
-            _ if is_in_string => {}
-            '[' if depth == 1 && head.ends_with("\"features\":") => {
-                return Ok(Some((head, Elements::within_object(lines))));
-            }
-            '{' | '[' => depth += 1,
-            '}' | ']' => depth -= 1,
-            _ => {}
-        }
-        head.push(letter);
-        if depth == 0 || !head.starts_with('{') || head.len() > HEAD_BYTES_MAX {
-            break;
-        }
-    }
-    Ok(None)
-}
-
-/// Reads what follows the features, and returns the reference system if it is named there.
-pub(crate) fn read_tail(lines: &mut Lines) -> Result<Option<u32>, Error> {
-    let mut object = "{\"features\":null".to_owned();
-    while let Some(letter) = lines.next_char()?.filter(|_| object.len() < crate::source::RECORD_BYTES_MAX) {
-        object.push(letter);
-    }
-    json::validate(&object)
-        .map_err(|_| Error::Unreadable("the FeatureCollection is not closed, or other text follows it".to_owned()))?;
-    member(object.trim_end(), "crs").map(srid_of).transpose()
+/// The features of a collection. `None` if the file has no such array.
+pub(crate) fn open_collection(lines: Lines) -> Result<Option<Elements>, Error> {
+    Elements::of_member(lines, "features")
 }
 
 #[cfg(test)]
@@ -191,6 +163,15 @@ mod tests {
         }
         assert!(read("", &[POINT], &format!(", {crs}}}")).contains("geometry(Point,3857)\n7|a ] b|SRID=3857;"));
         assert!(read("", &[POINT], "").contains("is not closed"));
+        let url = crs.replace("urn:ogc:def:crs:EPSG::3857", "http://www.opengis.net/def/crs/EPSG/0/25832");
+        assert!(read(&format!("{url},"), &[POINT], "}").contains("SRID=25832;"));
+    }
+
+    #[test]
+    fn a_feature_keeps_its_own_members() {
+        let feature = r#"{"type": "Feature", "id": 7, "title": "a", "properties": {"id": 8}, "geometry": null}"#;
+        let read = crate::tests::read(format!(r#"{{"size": 1, "features": [{feature}]}}"#));
+        assert!(read.starts_with("feature_id bigint|title text|id bigint|") && read.ends_with("7|a|8|NULL"), "{read}");
     }
 
     #[test]

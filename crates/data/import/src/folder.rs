@@ -32,11 +32,13 @@ pub(crate) fn files(path: &Path) -> Result<Vec<PathBuf>, Error> {
     Ok(files)
 }
 
-/// True for the name of a file or folder without data, such as `_SUCCESS`, `.part-0.crc` or `__MACOSX`.
+/// True for the name of a file or folder without data, such as `_SUCCESS`, `.part-0.crc`, `__MACOSX` or `README.md`.
 pub(crate) fn is_auxiliary(name: &str) -> Result<bool, Error> {
     if let Some((_, format)) = TABLE_LOGS.iter().find(|(log, _)| *log == name) {
         let advice = "whose files include deleted rows; export it as plain Parquet";
         return Err(Error::Unreadable(format!("it holds a table of {format}, {advice}")));
     }
-    Ok(name.starts_with('.') || name.starts_with('_') && !name.contains(['=', '.']))
+    let lower = name.to_ascii_lowercase();
+    let is_manual = matches!(lower.trim_end_matches(".md").trim_end_matches(".txt"), "readme" | "license");
+    Ok(is_manual || name.starts_with('.') || name.starts_with('_') && !name.contains(['=', '.']))
 }

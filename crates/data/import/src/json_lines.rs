@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use crate::features::Features;
-use crate::source::Lines;
+use crate::text::Lines;
 use crate::{Cell, Error, Origin, Record, Shape, json};
 
 const EXACT_KEY: &str = "cairn.exact";
@@ -65,7 +65,11 @@ impl Keys {
             let next = self.positions.len();
             let position = *self.positions.entry(key).or_insert(next);
             cells.resize(self.positions.len(), Cell::new(String::new(), Origin::Absent));
-            cells[position] = cell;
+            // Parsers disagree on which value of a repeated key counts.
+            let earlier = std::mem::replace(&mut cells[position], cell);
+            if earlier.problem.is_some() || earlier.origin != Origin::Absent && earlier != cells[position] {
+                cells[position].problem = Some("the object repeats its key with another value".to_owned());
+            }
         };
         for (key, value) in members {
             let exact = exact.remove(&key).filter(|(written, _)| json::are_equal(written, value)).map(|(_, text)| text);
@@ -141,8 +145,7 @@ pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) 
     let mut titles = 0;
     while let Some(line) = lines.next()?.map(trimmed).filter(|_| titles <= TITLES_MAX) {
         if titles == 0 && (matches!(line, "{" | "[") || begins_array(line) && !is_header(line)) {
-            let advice = "it is one JSON document, but no array of objects and no FeatureCollection; extract its rows, as `jq '.rows'` does";
-            return Err(Error::Unreadable(advice.to_owned()));
+            return Err(not_rows("rows"));
         } else if titles == 0 && line.starts_with('{') || json::members(line).is_some_and(|it| !it.is_empty()) {
             return Ok(true);
         } else if !line.is_empty() && is_header(line) {
@@ -151,6 +154,26 @@ pub(crate) fn is_json_lines(mut lines: Lines, is_header: impl Fn(&str) -> bool) 
         titles += usize::from(!line.is_empty() && !is_comment(line));
     }
     Ok(false)
+}
+
+/// Fails for a file that is one object around an array of rows, as APIs return them, unless that array `is_column`.
+pub(crate) fn check_not_wrapped(mut lines: Lines, is_column: impl Fn(&str) -> bool) -> Result<(), Error> {
+    let mut next = || loop {
+        match lines.next()?.map(trimmed) {
+            Some("") => {}
+            line => return Ok::<_, Error>(line.map(str::to_owned)),
+        }
+    };
+    let (Some(object), None) = (next()?, next()?) else { return Ok(()) };
+    let has_rows = |value: &str| value.strip_prefix('[').is_some_and(|it| it.trim_start().starts_with(['{', '[']));
+    let members = json::members(&object).unwrap_or_default();
+    members.iter().find(|(key, value)| has_rows(value) && !is_column(key)).map_or(Ok(()), |(key, _)| Err(not_rows(key)))
+}
+
+fn not_rows(key: &str) -> Error {
+    Error::Unreadable(format!(
+        "it is one JSON document, but no array of objects and no FeatureCollection; extract its rows, as `jq '.{key}'` does"
+    ))
 }
 
 /// True for a JSON array, and for the first line of one.

@@ -11,9 +11,10 @@ use encoding_rs::Encoding;
 use crate::column::{TableColumn, identifier};
 use crate::delimited::RowEnd;
 use crate::error::shown;
+use crate::formula::looks_like_formula;
 use crate::quoting::{self, SEPARATORS};
 use crate::sheet::Sheet;
-use crate::source::Lines;
+use crate::text::Lines;
 use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number};
 
 const SAMPLE_RECORDS: usize = 200;
@@ -38,6 +39,11 @@ pub(crate) struct Layout {
     pub keeps_empty_rows: bool,
     /// The file has a byte order mark, like an export for spreadsheets.
     is_for_spreadsheet: bool,
+    /// All names are quoted, so a row that spells them with quotes is a header too.
+    has_quoted_header: bool,
+    pub is_sheet: bool,
+    /// The rows of a sheet whose formulas add up other rows.
+    total_rows: BTreeSet<u64>,
 }
 
 impl Layout {
@@ -67,7 +73,8 @@ impl Layout {
     pub fn of_sheet(sheet: &Sheet, options: &Options, table: Option<&[TableColumn]>) -> Result<Layout, Error> {
         let first_line = if let Header::OnLine(line) = options.header { line } else { 1 };
         let records = sample_of(sheet.lines()?, first_line, |lines| sheet.next_record(lines))?;
-        let layout = Layout { separator: ';', keeps_empty_rows: options.keeps_empty_rows, ..Layout::default() };
+        let (keeps_empty_rows, total_rows) = (options.keeps_empty_rows, sheet.total_rows.clone());
+        let layout = Layout { separator: ';', keeps_empty_rows, is_sheet: true, total_rows, ..Layout::default() };
         layout.with_header(&records, first_line, options.header, table, true)
     }
 
@@ -105,6 +112,7 @@ impl Layout {
     fn read_header(&mut self, header: &Record) {
         let quoted: Vec<_> = header.cells.iter().map(|it| (it.text.as_str(), it.origin == Origin::Quoted)).collect();
         self.quotes_everything = quoting::quotes_everything(&quoted);
+        self.has_quoted_header = is_all_quoted(header) && !quoting::marks_null_rows(&quoted);
         self.keeps_empty_rows |= quoting::marks_null_rows(&quoted);
         let name = |cell: &Cell| match cell.is_blank() {
             true => String::new(),
@@ -118,7 +126,7 @@ impl Layout {
     pub fn is_protected(&self, cell: &Cell) -> bool {
         self.is_for_spreadsheet
             && cell.origin == Origin::Quoted
-            && cell.text.strip_prefix('\'').is_some_and(quoting::is_formula)
+            && cell.text.strip_prefix('\'').is_some_and(looks_like_formula)
     }
 
     /// True if the value's quotes show that it is meant as data.
@@ -129,16 +137,18 @@ impl Layout {
     pub fn looks_like_totals(&self, record: &Record) -> bool {
         let mut cells = record.cells.iter().filter(|cell| !cell.is_blank());
         let is_label = |cell: &Cell| !self.is_deliberate(cell) && quoting::is_label_of_totals(&cell.text);
-        record.cells.len() > 1 && cells.next().is_some_and(is_label)
+        self.total_rows.contains(&record.line) || record.cells.len() > 1 && cells.next().is_some_and(is_label)
     }
 
+    /// A row whose values happen to be the names has quotes that the header lacks.
     pub fn repeats_header(&self, record: &Record) -> bool {
-        record
-            .cells
-            .iter()
-            .map(|cell| cell.text.trim_start_matches('\u{feff}'))
-            .eq(self.names.iter().map(String::as_str))
+        quoting::spells_header(&self.names, record.cells.iter().map(|cell| cell.text.as_str()))
+            && (self.has_quoted_header || !is_all_quoted(record))
     }
+}
+
+fn is_all_quoted(record: &Record) -> bool {
+    record.cells.iter().all(|cell| cell.origin == Origin::Quoted || cell.text.is_empty())
 }
 
 /// Excel's first line `sep=;`.

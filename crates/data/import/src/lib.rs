@@ -3,7 +3,7 @@
 //!
 //! A file is read twice. [`Plan::of`] finds its encoding, separator and header, and the type and spelling of each column.
 //! [`Plan::rows`] then converts the rows. Where a file can be read in two ways, the error names the flag of `cairn import`
-//! that decides, or a note names the column and an example.
+//! that decides. So does the error for anything that would be dropped or changed: a [`Loss`], or a field without a column.
 //!
 //! The writers of `cairn export` are here too, because they must write only what the readers read back unchanged.
 
@@ -25,20 +25,24 @@ mod dump;
 mod error;
 mod features;
 mod folder;
+mod formula;
 mod json;
 mod json_array;
 mod json_lines;
 mod layout;
+mod narrowing;
 #[cfg(not(feature = "parquet"))]
 mod no_parquet;
 #[cfg(not(feature = "xlsx"))]
 mod no_xlsx;
+mod note;
 mod number;
 mod options;
 mod plan;
 mod profile;
 mod quoting;
 mod records;
+mod reference_system;
 #[cfg(test)]
 mod round_trips;
 mod shape;
@@ -48,6 +52,7 @@ mod spelling;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod text;
 mod totals;
 #[cfg(feature = "xlsx")]
 mod workbook;
@@ -63,11 +68,13 @@ pub use dialect::Dialect;
 #[cfg(feature = "dumps")]
 pub use dump::{Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
+pub use formula::runs_as_formula;
 pub use json_lines::json_line;
 #[cfg(not(feature = "xlsx"))]
 pub use no_xlsx::unpack;
+pub use note::{Loss, Note};
 pub use number::{DecimalMark, Percent};
-pub use options::{Header, NO_SEPARATOR, Options, Quoting, Totals};
+pub use options::{Header, MergedNumbers, NO_SEPARATOR, Options, Quoting, Treatment};
 pub use plan::{Plan, Row, Rows};
 pub use shape::Shape;
 pub use source::{Contents, Source};
@@ -90,6 +97,8 @@ struct Cell {
     origin: Origin,
     /// PostgreSQL's text form of a JSON value, if the file has that too.
     exact: Option<String>,
+    /// Why it makes a bad row if its column is loaded.
+    problem: Option<String>,
 }
 
 /// How a value was written.
@@ -110,7 +119,7 @@ enum Origin {
 
 impl Cell {
     fn new(text: String, origin: Origin) -> Cell {
-        Cell { text, origin, exact: None }
+        Cell { text, origin, exact: None, problem: None }
     }
 
     fn is_blank(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The stand-in for the Parquet reader while the feature `parquet` is off. It cannot be opened.
 
-use crate::{Error, Kind, Record, Shape, Source};
+use crate::{Error, Kind, Note, Record, Shape, Source};
 
 pub(crate) enum ParquetRecords {}
 
@@ -10,6 +10,10 @@ impl ParquetRecords {
     }
 
     pub fn names(&self) -> Vec<String> {
+        match *self {}
+    }
+
+    pub fn notes(&self) -> Vec<Note> {
         match *self {}
     }
 

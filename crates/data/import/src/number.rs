@@ -134,7 +134,14 @@ pub(crate) fn hundredth(number: &str) -> Option<String> {
 
 /// How many digits a number in PostgreSQL's spelling needs after its point.
 pub(crate) fn scale(number: &str) -> usize {
-    number.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len())
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let fraction = mantissa.split_once('.').map_or("", |(_, fraction)| fraction);
+    let zeros = mantissa.bytes().rev().filter(|byte| *byte != b'.').take_while(|byte| *byte == b'0').count();
+    if !mantissa.contains(|digit| matches!(digit, '1'..='9')) {
+        return 0;
+    }
+    let digits = (fraction.len() as i64 - zeros as i64).saturating_sub(exponent.parse().unwrap_or(0));
+    usize::try_from(digits).unwrap_or(0)
 }
 
 /// The digits of a whole number that a spreadsheet has written as `12.0`.

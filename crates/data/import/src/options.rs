@@ -2,7 +2,7 @@
 
 use encoding_rs::Encoding;
 
-use crate::{DateOrder, DecimalMark, Error, Percent};
+use crate::{DateOrder, DecimalMark, Error, Loss, Percent};
 
 /// The separator of a file with one column. No value can hold this character.
 pub const NO_SEPARATOR: char = '\0';
@@ -25,7 +25,10 @@ pub struct Options {
     pub text_columns: Vec<String>,
     pub skipped_columns: Vec<String>,
     pub quoting: Option<Quoting>,
-    pub totals: Option<Totals>,
+    pub totals: Option<Treatment>,
+    pub repeated_headers: Option<Treatment>,
+    pub merged_numbers: Option<MergedNumbers>,
+    pub accepted: Vec<Loss>,
     pub keeps_empty_rows: bool,
     /// A new column then gets the type of most of its values, and the others are bad rows.
     pub skips_bad_rows: bool,
@@ -51,11 +54,18 @@ pub enum Quoting {
     None,
 }
 
-/// What becomes of a last row that looks like totals.
+/// What becomes of the rows that look like totals or like the header. Without a decision they are bad rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Totals {
+pub enum Treatment {
     Load,
     Skip,
+}
+
+/// Which rows get a number whose cell spans several. A key belongs to each of them, but an amount would be multiplied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergedNumbers {
+    Repeat,
+    Once,
 }
 
 impl Options {

@@ -1,6 +1,6 @@
 //! The two passes over a file: the first decides how to read it, and the second converts its rows.
 
-use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
+use encoding_rs::Encoding;
 
 use crate::column::{Column, Kind, TableColumn};
 use crate::doubts::Doubts;
@@ -8,23 +8,24 @@ use crate::error::shown;
 use crate::layout::Layout;
 use crate::profile::Profile;
 use crate::records::{Format, Records};
-use crate::spelling::{Spelling, assumed_zone, counted_days, named_offset, rounded_time};
+use crate::spelling::{Spelling, assumed_zone, counted_days, named_offset};
 use crate::targets::{Fields, Target};
-use crate::totals::Tail;
-use crate::{BadRow, DateOrder, DecimalMark, Error, Options, Origin, Percent, Record, Source, Totals, json_array};
+use crate::totals::{Totals, TotalsFinder};
+use crate::{
+    BadRow, Contents, DateOrder, DecimalMark, Error, Options, Origin, Percent, Record, Source, Treatment, json_array,
+};
 
 /// How a file is read.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub columns: Vec<Column>,
-    /// What was assumed or left out, for the user.
+    /// What was assumed, or left out by a flag, for the user.
     pub notes: Vec<String>,
     source: Source,
     encoding: &'static Encoding,
     format: Format,
     options: Options,
-    /// The line of a final row of totals. Whatever follows it is a footer.
-    totals: Option<u64>,
+    totals: Totals,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,32 +42,25 @@ pub struct Row {
 impl Plan {
     /// `table` has the columns of the table, if that exists.
     pub fn of(source: &Source, options: &Options, table: Option<&[TableColumn]>) -> Result<Plan, Error> {
-        let apparent = source.apparent_encoding()?;
-        if let Some(encoding) = options.encoding()? {
-            return Plan::in_encoding(source, encoding, options, table);
-        }
-        match Plan::in_encoding(source, apparent, options, table) {
-            Err(Error::Encoding { .. }) if apparent == UTF_8 && source.looks_western()? => {
-                let mut plan = Plan::in_encoding(source, WINDOWS_1252, options, table)?;
-                plan.notes.push("the file is not UTF-8, and was read as Windows-1252 (see --encoding)".to_owned());
-                Ok(plan)
+        let (apparent, contents) = (source.apparent_encoding()?, source.contents().unwrap_or(Contents::Text));
+        let (encoding, mut notes) = match options.encoding()? {
+            Some(encoding) => (encoding, Vec::new()),
+            None if matches!(contents, Contents::Parquet | Contents::Zip) => (apparent, Vec::new()),
+            None => {
+                let encoding = source.encoding()?;
+                let note = || format!("the file is not UTF-8, and was read as {} (see --encoding)", encoding.name());
+                (encoding, Vec::from_iter((encoding != apparent).then(note)))
             }
-            plan => plan,
+        };
+        let format = Format::find(source, contents, encoding, options, table)?;
+        if let Format::Parquet { notes: of_files, .. } = &format {
+            notes.extend_from_slice(of_files);
         }
-    }
-
-    fn in_encoding(
-        source: &Source,
-        encoding: &'static Encoding,
-        options: &Options,
-        table: Option<&[TableColumn]>,
-    ) -> Result<Plan, Error> {
-        let format = Format::find(source, encoding, options, table)?;
-        let (columns, notes, totals) = Default::default();
+        let (columns, totals) = Default::default();
         let mut plan =
             Plan { columns, notes, source: source.clone(), encoding, format, options: options.clone(), totals };
         let is_empty_array =
-            matches!(plan.format, Format::JsonArray(_)) && json_array::opening(source.lines(encoding)?)? == "[]";
+            matches!(plan.format, Format::JsonArray(_)) && json_array::opening(source.lines(encoding)?)? == b"[]";
         if table.is_some() && (is_empty_array || source.is_empty_json_lines()) {
             return Ok(plan);
         }
@@ -82,7 +76,7 @@ impl Plan {
             return Err(Error::Unreadable("it has no column to load".to_owned()));
         }
         plan.columns = targets.into_iter().map(|target| plan.column(target, &profiles)).collect();
-        let spelling = Spelling::of_file(&plan.columns, &profiles, options, plan.layout().map(|it| it.separator));
+        let spelling = Spelling::of_file(&plan.columns, &profiles, options, plan.layout());
         let values_decide = table.is_none() && !matches!(plan.format, Format::Parquet { .. });
         for column in &mut plan.columns {
             let profile = &profiles[column.position];
@@ -90,7 +84,6 @@ impl Plan {
             plan.notes.extend(assumed_zone(column, profile));
             plan.notes.extend(named_offset(column, profile));
             plan.notes.extend(counted_days(column, profile));
-            plan.notes.extend(rounded_time(column, profile));
             // The mark decides whether 1.250 is an integer.
             if values_decide && column.kind.is_number() {
                 column.kind = profile.kind(column.mark).0;
@@ -104,39 +97,64 @@ impl Plan {
         if let Format::Delimited(layout) | Format::Sheet(layout, _) = &self.format { Some(layout) } else { None }
     }
 
-    /// The first pass. A final row of totals, its footer and a repeated header say nothing about the types.
+    /// The first pass. Totals, their footer and a repeated header say nothing about the types, unless they are loaded.
     fn profile(&mut self) -> Result<Vec<Profile>, Error> {
         let (mut records, mut profiles, mut doubts) = (self.records()?, Vec::new(), Doubts::default());
-        let (mut tail, mut repeated_header) = (Tail::default(), None::<u64>);
+        let (mut finder, mut repeated_headers, mut rows) = (TotalsFinder::default(), 0, 0);
         let mut note = |record: Record| {
-            if self.layout().is_some_and(|layout| layout.repeats_header(&record)) {
-                repeated_header = repeated_header.or(Some(record.line));
-            } else if record.problem.is_none() {
+            if record.problem.is_none() {
                 profiles.resize_with(profiles.len().max(record.cells.len()), Profile::default);
                 profiles.iter_mut().zip(&record.cells).for_each(|(profile, cell)| profile.note(cell, record.line));
+                rows += 1;
             }
         };
         while let Some(record) = records.next_record()? {
             if let (Format::Delimited(layout), None) = (&self.format, self.options.quoting) {
                 doubts.check(&record, layout)?;
             }
-            match self.layout().filter(|_| self.options.totals != Some(Totals::Load)) {
-                Some(layout) => tail.push(record, layout).for_each(&mut note),
+            match self.layout().filter(|_| self.options.totals != Some(Treatment::Load)) {
+                _ if self.is_repeated_header(&record) => repeated_headers += 1,
+                Some(layout) => finder.push(record, layout).for_each(&mut note),
                 None => note(record),
             }
         }
-        self.totals = tail.line();
-        self.notes.extend(records.finish(&mut self.format).into_iter().chain(doubts.into_notes()));
-        self.notes.extend(repeated_header.map(|line| format!("line {line} repeats the header, and counts as a row")));
-        self.notes.extend(tail.inner_totals.map(|line| format!("line {line} looks like totals, but counts as a row")));
-        let footer = if tail.has_footer() { ", and the footer below them" } else { "" };
-        self.notes.extend(self.skipped_line().map(|line| format!("skipped the totals on line {line}{footer}")));
+        self.totals = finder.finish();
+        self.notes.extend(records.finish(&mut self.format)?.into_iter().chain(doubts.into_notes()));
+        self.note_skipped_rows(repeated_headers);
         profiles.resize_with(self.format.headings().len(), Profile::default);
+        profiles.iter_mut().for_each(|profile| profile.finish(rows));
         Ok(profiles)
     }
 
-    fn skipped_line(&self) -> Option<u64> {
-        self.totals.filter(|_| self.options.totals == Some(Totals::Skip))
+    fn note_skipped_rows(&mut self, repeated_headers: u64) {
+        if self.options.repeated_headers == Some(Treatment::Skip) && repeated_headers > 0 {
+            self.notes.push(format!("repeated headers skipped: {repeated_headers}"));
+        }
+        if self.options.totals == Some(Treatment::Skip) {
+            let Totals { inner, last, has_footer } = &self.totals;
+            let footer = if *has_footer { ", and the footer below them" } else { "" };
+            let subtotals = |line| format!("subtotals skipped: {}, the first on line {line}", inner.len());
+            self.notes.extend(inner.first().map(subtotals));
+            self.notes.extend(last.map(|line| format!("skipped the totals on line {line}{footer}")));
+        }
+    }
+
+    fn is_repeated_header(&self, record: &Record) -> bool {
+        self.options.repeated_headers != Some(Treatment::Load)
+            && self.layout().is_some_and(|layout| layout.repeats_header(record))
+    }
+
+    /// Why a record seems to be no data, and what the user has decided for such records.
+    fn clutter(&self, record: &Record) -> Option<(&'static str, Option<Treatment>)> {
+        const HEADER: &str = "it repeats the header (choose with --repeated-headers skip or --repeated-headers load)";
+        const TOTALS: &str = "it looks like a row of totals (choose with --totals skip or --totals load)";
+        const FOOTER: &str = "it looks like a footer below the totals";
+        let (Totals { inner, last, .. }, line) = (&self.totals, record.line);
+        match () {
+            () if self.is_repeated_header(record) => Some((HEADER, self.options.repeated_headers)),
+            () if *last == Some(line) || inner.contains(&line) => Some((TOTALS, self.options.totals)),
+            () => last.is_some_and(|last| last < line).then_some((FOOTER, self.options.totals)),
+        }
     }
 
     /// The column before its spelling is decided.
@@ -198,24 +216,27 @@ pub struct Rows<'a> {
 impl Rows<'_> {
     /// The outer error ends the file, and the inner one concerns only its row.
     pub fn next_row(&mut self) -> Result<Option<Result<Row, BadRow>>, Error> {
-        let record =
-            self.records.next_record()?.filter(|record| self.plan.skipped_line().is_none_or(|line| record.line < line));
-        Ok(record.map(|record| self.convert(record)))
+        while let Some(mut record) = self.records.next_record()? {
+            match self.plan.clutter(&record) {
+                Some((_, Some(Treatment::Skip))) => continue,
+                Some((problem, _)) => record.problem = Some(problem.to_owned()),
+                None => {}
+            }
+            return Ok(Some(self.convert(record)));
+        }
+        Ok(None)
     }
 
     fn convert(&self, record: Record) -> Result<Row, BadRow> {
-        const TOTALS: &str = "it looks like a row of totals (choose with --totals skip or --totals load)";
-        const FOOTER: &str = "it looks like a footer below the totals";
         let Record { line, raw, mut cells, problem } = record;
-        let tail = self.plan.totals.filter(|totals| *totals <= line);
-        if let Some(problem) = tail.map(|totals| if totals == line { TOTALS } else { FOOTER }).or(problem.as_deref()) {
+        if let Some(problem) = problem {
             return Err(BadRow { line, column: None, problem: format!("{problem}: {}", shown(&raw)), raw });
         }
         let (mut values, mut defaults) = (Vec::with_capacity(self.plan.columns.len()), Vec::new());
         for column in &self.plan.columns {
             let cell = cells.get_mut(column.position).map(std::mem::take).filter(|cell| cell.origin != Origin::Absent);
             defaults.extend((cell.is_none() && column.has_default).then_some(values.len()));
-            match column.convert(cell.unwrap_or_default()) {
+            match column.value(cell.unwrap_or_default(), &self.plan.options.accepted) {
                 Ok(value) => values.push(value),
                 Err(problem) => return Err(BadRow { line, column: Some(column.name.clone()), problem, raw }),
             }

@@ -62,7 +62,12 @@ impl Evidence {
 /// A summary of the values of one column. Its pairs are indexed by [`DecimalMark`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Profile {
-    pub values: u64,
+    /// The values whose type the file does not declare.
+    values: u64,
+    /// All values.
+    pub filled: u64,
+    /// What must be added to the count of the earlier values to give each value, if one number does.
+    counter_start: Option<u64>,
     not_booleans: Tally,
     not_numbers: Tally,
     not_dates: Tally,
@@ -71,9 +76,10 @@ pub(crate) struct Profile {
     /// `None` without any date.
     pub precision: Option<Precision>,
     pub without_zone: Tally,
-    pub with_nanoseconds: Tally,
     has_document: bool,
     has_json_string: bool,
+    /// Some value is a number in JSON or in a sheet, and not a text that spells one.
+    pub has_typed_number: bool,
     has_code: bool,
     /// The values in brackets. If all values have them, the column more likely holds pairs than negative amounts.
     bracketed: u64,
@@ -106,12 +112,19 @@ pub(crate) struct Profile {
 impl Profile {
     /// Stands for a column whose values need no interpretation.
     pub fn of_typed_values() -> Profile {
-        Profile { values: 1, ..Profile::default() }
+        Profile { filled: 1, ..Profile::default() }
     }
 
     pub fn note(&mut self, cell: &Cell, line: u64) {
         let text = cell.text.trim();
-        if text.is_empty() || cell.origin == Origin::Typed {
+        if text.is_empty() {
+            return;
+        }
+        let start = || text.parse::<u64>().ok()?.checked_sub(self.filled);
+        self.counter_start =
+            if self.filled == 0 { start() } else { self.counter_start.filter(|it| start() == Some(*it)) };
+        self.filled += 1;
+        if cell.origin == Origin::Typed {
             return;
         }
         self.values += 1;
@@ -133,13 +146,21 @@ impl Profile {
         self.not_dates.add_if(!is_date, line, text);
     }
 
+    pub fn finish(&mut self, rows: u64) {
+        self.counter_start = self.counter_start.filter(|_| self.filled == rows);
+    }
+
+    /// True if the values are the positions of their rows, from 0 or from 1.
+    pub fn numbers_rows(&self) -> bool {
+        matches!(self.counter_start, Some(0 | 1))
+    }
+
     fn note_date(&mut self, date: &Date, text: &str, line: u64) {
         self.precision = self.precision.max(date.precision);
         self.orders.note(&date.readings, line, text);
         self.short_years.add_if(date.has_short_year, line, text);
         self.short_numeric_dates.add_if(date.has_short_year && !date::names_month(text), line, text);
         self.without_zone.add_if(date.precision.is_some_and(|it| it < Precision::TimeWithZone), line, text);
-        self.with_nanoseconds.add_if(date::has_nanoseconds(text), line, text);
         if date.readings[0] != date.readings[1] {
             self.date_separators.extend(text.chars().find(|letter| !letter.is_ascii_digit()));
         }
@@ -166,6 +187,7 @@ impl Profile {
             return false;
         }
         self.numbers.add_if(!is_special, line, text);
+        self.has_typed_number |= origin == Origin::Json;
         self.has_code |= origin != Origin::Json && number::is_code(text);
         self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
         self.bracketed += u64::from(text.starts_with('('));

@@ -14,11 +14,11 @@ use crate::no_parquet::ParquetRecords;
 #[cfg(not(feature = "xlsx"))]
 use crate::no_xlsx::read_sheet;
 use crate::sheet::Sheet;
-use crate::source::Lines;
 use crate::targets::Fields;
+use crate::text::Lines;
 #[cfg(feature = "xlsx")]
 use crate::workbook::read_sheet;
-use crate::{Cell, Contents, Error, Header, Kind, Options, Origin, Quoting, Record, Shape, Source, TableColumn};
+use crate::{Cell, Contents, Error, Header, Kind, Note, Options, Origin, Quoting, Record, Shape, Source, TableColumn};
 use crate::{delimited, identifier};
 
 #[derive(Clone, Debug)]
@@ -33,22 +33,23 @@ pub(crate) enum Format {
         types: Vec<(Kind, String)>,
         /// The shape of the column that takes each field, if that is known.
         targets: Vec<Option<Shape>>,
+        notes: Vec<String>,
     },
 }
 
 impl Format {
     pub fn find(
         source: &Source,
+        contents: Contents,
         encoding: &'static Encoding,
         options: &Options,
         table: Option<&[TableColumn]>,
     ) -> Result<Format, Error> {
-        let contents = source.contents().ok();
-        if contents == Some(Contents::Zip) {
+        if contents == Contents::Zip {
             let sheet = read_sheet(source, options)?;
             return Ok(Format::Sheet(Layout::of_sheet(&sheet, options, table)?, sheet));
         }
-        if contents == Some(Contents::Parquet) {
+        if contents == Contents::Parquet {
             let records = ParquetRecords::open(source, &[])?;
             let fields = Fields::new(records.names());
             let target = |position| match table {
@@ -56,15 +57,14 @@ impl Format {
                 None => fields.is_among(&options.text_columns, position).then_some(Shape::Scalar),
             };
             let (names, types) = (records.names(), records.types(table.is_none())?);
-            return Ok(Format::Parquet { targets: (0..names.len()).map(target).collect(), names, types });
+            let notes = Note::review(&records.notes(), &options.accepted)?;
+            return Ok(Format::Parquet { targets: (0..names.len()).map(target).collect(), names, types, notes });
         }
-        let is_header = |line: &str| {
-            let name = identifier(line);
-            options.header != Header::Find || table.into_iter().flatten().any(|it| identifier(&it.name) == name)
-        };
+        let is_column = |name: &str| table.into_iter().flatten().any(|it| identifier(&it.name) == identifier(name));
+        let is_header = |line: &str| options.header != Header::Find || is_column(line);
         let opening = json_array::opening(source.lines(encoding)?)?;
         let collection = Features::of_collection(source.lines(encoding)?, table)?;
-        let is_array = opening.starts_with("[{") || opening == "[]" || collection.is_some();
+        let is_array = opening.starts_with(b"[{") || opening == b"[]" || collection.is_some();
         let is_json = options.separator.is_none()
             && (is_array
                 || source.is_empty_json_lines()
@@ -75,12 +75,16 @@ impl Format {
         let flags = [
             ("--quoting", options.quoting.is_some()),
             ("--totals", options.totals.is_some()),
+            ("--repeated-headers", options.repeated_headers.is_some()),
             ("--header", matches!(options.header, Header::OnLine(_))),
             ("--keep-empty-rows", options.keeps_empty_rows),
         ];
         if let Some((flag, _)) = flags.into_iter().find(|(_, is_given)| *is_given) {
             let format = if is_array { "a JSON array" } else { "JSON Lines" };
             return Err(Error::Unreadable(format!("{flag} does not apply to {format}")));
+        }
+        if !is_array && !source.is_named_json_lines() {
+            json_lines::check_not_wrapped(source.lines(encoding)?, is_column)?;
         }
         let keys = Keys::new(collection.or_else(|| Features::of_sequence(source, table)));
         Ok(if is_array { Format::JsonArray(keys) } else { Format::JsonLines(keys) })
@@ -123,8 +127,8 @@ impl Records {
             }
             Format::JsonArray(keys) => {
                 let elements = match features::open_collection(source.lines(encoding)?)? {
-                    Some((_, features)) => features,
-                    None => Elements::new(source.lines(encoding)?)?,
+                    Some(features) => features,
+                    None => Elements::of_file(source.lines(encoding)?)?,
                 };
                 Reader::JsonArray { keys: keys.clone(), elements }
             }
@@ -160,20 +164,20 @@ impl Records {
     }
 
     /// Adds the keys that the pass has found to `format`, and returns its notes.
-    pub fn finish(self, format: &mut Format) -> Vec<String> {
-        match self.reader {
+    pub fn finish(self, format: &mut Format) -> Result<Vec<String>, Error> {
+        Ok(match self.reader {
             Reader::Delimited(records) => records.into_notes(),
             Reader::JsonLines { keys, first_comment, .. } => {
                 *format = Format::JsonLines(keys);
                 Vec::from_iter(first_comment.map(|line| format!("skipped comments, the first on line {line}")))
             }
             Reader::JsonArray { mut keys, elements } => {
-                keys.features.iter_mut().zip(elements.late_srid).for_each(|(features, srid)| features.srid = srid);
+                keys.features.iter_mut().try_for_each(|features| features.finish(&elements))?;
                 *format = Format::JsonArray(keys);
                 Vec::new()
             }
             Reader::Parquet(_) => Vec::new(),
-        }
+        })
     }
 }
 

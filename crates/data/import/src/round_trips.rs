@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::tests::{column, with_source};
-use crate::{DelimitedWriter, Kind, Options, Plan, Quoting, Totals};
+use crate::{DelimitedWriter, Kind, Options, Plan, Quoting, Treatment};
 
 type Values = Vec<Option<String>>;
 
@@ -35,9 +35,10 @@ proptest! {
     fn an_export_is_read_back(rows in rows()) {
         for (separator, is_for_spreadsheet) in [(',', false), ('\t', false), (',', true)] {
             let writer = DelimitedWriter { separator, is_for_spreadsheet };
-            let mut file = writer.header_for_null_rows(&["a".to_owned(), "b".to_owned()]).unwrap();
+            let names = ["a".to_owned(), "b".to_owned()];
+            let mut file = writer.header_for_null_rows(&names).unwrap();
             for row in &rows {
-                file += &writer.row(&[row[0].as_deref(), row[1].as_deref()]);
+                file += &writer.row(&names, &[row[0].as_deref(), row[1].as_deref()]);
             }
             assert_eq!(read_delimited(&file, &Options::default()), rows, "{file:?}");
         }
@@ -50,8 +51,8 @@ proptest! {
         for row in &rows {
             file += &format!("{}\n", joined(row, "\t", "\\N", escaped));
         }
-        let (separator, quoting, totals) = (Some('\t'), Some(Quoting::Backslash), Some(Totals::Load));
-        let options = Options { separator, quoting, totals, ..Options::default() };
+        let (separator, quoting, totals) = (Some('\t'), Some(Quoting::Backslash), Some(Treatment::Load));
+        let options = Options { separator, quoting, totals, repeated_headers: totals, ..Options::default() };
         assert_eq!(read_delimited(&file, &options), rows, "{file:?}");
     }
 

@@ -32,6 +32,14 @@ impl Shape {
         }
     }
 
+    /// True for a composite type, and for an array of one.
+    pub(crate) fn has_fields(&self) -> bool {
+        match self {
+            Shape::Array(element) => element.has_fields(),
+            shape => matches!(shape, Shape::Composite(_)),
+        }
+    }
+
     /// `value` is valid JSON. A string is taken for the text form itself. `None` if the value has another structure.
     pub(crate) fn text_of(&self, value: &str) -> Option<String> {
         match self {

@@ -2,15 +2,25 @@
 //!
 //! Line N of the file is row N of the sheet, as a JSON array of its [`SheetCell`]s.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use encoding_rs::UTF_8;
+use serde::{Deserialize, Serialize};
 
-use crate::source::Lines;
+use crate::text::Lines;
 use crate::{Cell, DelimitedWriter, Error, Origin, Record, Source};
 
-/// The column index of a cell, its text, and whether that is a number or a truth value instead of a string.
-pub(crate) type SheetCell = (usize, String, bool);
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct SheetCell {
+    pub column: usize,
+    pub text: String,
+    /// It is a number or a truth value, and not a string.
+    pub is_typed: bool,
+    /// See [`Cell::problem`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Sheet {
@@ -18,6 +28,8 @@ pub(crate) struct Sheet {
     pub rows: Source,
     /// From the first to the last column that has a value.
     pub columns: Range<usize>,
+    /// The numbers of the rows whose formulas add up other rows.
+    pub total_rows: BTreeSet<u64>,
     pub notes: Vec<String>,
 }
 
@@ -30,12 +42,13 @@ impl Sheet {
     pub fn next_record(&self, lines: &mut Lines) -> Result<Option<Record>, Error> {
         let Some(line) = lines.next()? else { return Ok(None) };
         let mut cells = vec![Cell::default(); self.columns.len()];
-        for (column, text, is_typed) in serde_json::from_str::<Vec<SheetCell>>(line).map_err(std::io::Error::other)? {
-            cells[column - self.columns.start] =
-                Cell::new(text, if is_typed { Origin::Json } else { Origin::Unquoted });
+        let stored: Vec<SheetCell> = serde_json::from_str(line).map_err(std::io::Error::other)?;
+        for SheetCell { column, text, is_typed, problem } in stored {
+            let origin = if is_typed { Origin::Json } else { Origin::Unquoted };
+            cells[column - self.columns.start] = Cell { problem, ..Cell::new(text, origin) };
         }
         let values: Vec<_> = cells.iter().map(|cell| Some(cell.text.as_str()).filter(|it| !it.is_empty())).collect();
-        let raw = DelimitedWriter::CSV.row(&values).trim_end_matches('\n').to_owned();
+        let raw = DelimitedWriter::CSV.row(&[], &values).trim_end_matches('\n').to_owned();
         self.workbook.set_progress(self.rows.position(), self.rows.length());
         Ok(Some(Record { line: lines.number, raw, cells, problem: None }))
     }

@@ -1,21 +1,16 @@
-//! The lines of a file: decompressed, decoded, and split at any kind of line break.
+//! A file that is read in several passes: its compression, its format and its encoding.
 
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use tempfile::TempDir;
 
+use crate::text::{self, Bytes, CHUNK_BYTES, Lines};
 use crate::{Dialect, Error, folder};
-
-/// Bounds the memory that a file without line breaks, or with an unclosed quote, can take.
-pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
-
-const CHUNK_BYTES: usize = 64 << 10;
 
 const PARQUET_MAGIC: &[u8] = b"PAR1";
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
@@ -96,14 +91,14 @@ impl Source {
         if self.path.is_dir() {
             return Ok(Contents::Parquet);
         }
-        let start = self.start(4096)?;
+        let start = self.start(CHUNK_BYTES as u64)?;
         if start.starts_with(ZIP_MAGIC) {
             return Ok(Contents::Zip);
         }
-        if start.starts_with(PARQUET_MAGIC) && start.iter().any(|byte| *byte == 0 || *byte == 0x15) {
+        if start.starts_with(PARQUET_MAGIC) && start.iter().take(4096).any(|byte| *byte == 0 || *byte == 0x15) {
             return Ok(Contents::Parquet);
         }
-        let dialect = Dialect::of(&self.apparent_encoding()?.decode(&start).0)?;
+        let dialect = Dialect::of(&self.apparent_encoding()?.decode(&start).0, self.has_extension(&["sql"]))?;
         Ok(dialect.map_or(Contents::Text, Contents::Dump))
     }
 
@@ -124,7 +119,18 @@ impl Source {
 
     /// True for the export of an empty table as JSON Lines. Other empty files are more likely the result of a failure.
     pub(crate) fn is_empty_json_lines(&self) -> bool {
-        self.path.extension().is_some_and(|it| it == "jsonl" || it == "ndjson") && self.length() == 0
+        self.is_named_json_lines() && self.length() == 0
+    }
+
+    pub(crate) fn is_named_json_lines(&self) -> bool {
+        self.has_extension(&["jsonl", "ndjson"])
+    }
+
+    /// The extension of a compression does not count.
+    fn has_extension(&self, extensions: &[&str]) -> bool {
+        let name = self.path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+        let name = name.trim_end_matches(".gz").trim_end_matches(".zst");
+        name.rsplit_once('.').is_some_and(|(_, extension)| extensions.contains(&extension))
     }
 
     /// True for `.geojson`, `.geojsonl` and the like.
@@ -143,15 +149,15 @@ impl Source {
     }
 
     /// The bytes, converted to UTF-8 if they are UTF-16, as PowerShell saves the output of a program.
-    pub(crate) fn ascii_compatible(&self) -> Result<Box<dyn BufRead + Send>, Error> {
-        Ok(match self.apparent_encoding()? {
-            encoding if encoding == UTF_8 => Box::new(self.bytes()?),
-            encoding => Box::new(BufReader::new(Decoded { lines: self.lines(encoding)?, line: VecDeque::new() })),
-        })
+    pub(crate) fn ascii_compatible(&self) -> Result<Bytes, Error> {
+        match self.apparent_encoding()? {
+            encoding if encoding == UTF_8 => self.bytes(),
+            encoding => Ok(text::decoded(self.bytes()?, encoding)),
+        }
     }
 
     /// The decompressed content.
-    pub(crate) fn bytes(&self) -> Result<BufReader<Box<dyn Read + Send>>, Error> {
+    pub(crate) fn bytes(&self) -> Result<Bytes, Error> {
         self.position.store(0, Ordering::Relaxed);
         let mut file = BufReader::new(Counted { file: self.open()?, position: self.position.clone() });
         let plain: Box<dyn Read + Send> = match file.fill_buf()? {
@@ -176,34 +182,24 @@ impl Source {
         })
     }
 
-    /// True if Windows-1252 gives plausible text: only characters of Western languages, and at most two in a row. Other
-    /// alphabets give runs, and UTF-8 gives pairs that begin with Ã or Â.
-    pub(crate) fn looks_western(&self) -> Result<bool, Error> {
-        const SYMBOLS: &str = "€£°§«»‘’‚“”„–—…©®™µºª²´·\u{a0}";
-        let mut lines = self.lines(WINDOWS_1252)?;
-        while let Some(line) = lines.next()? {
-            for run in line.split(|letter: char| letter.is_ascii()).filter(|run| !run.is_empty()) {
-                let is_western = |letter: char| matches!(letter, 'À'..='ÿ' | 'œ' | 'Œ') || SYMBOLS.contains(letter);
-                let is_utf8 = std::str::from_utf8(&WINDOWS_1252.encode(run).0).is_ok();
-                if run.chars().count() > 2 || !run.chars().all(is_western) || is_utf8 {
-                    return Ok(false);
-                }
-            }
+    /// The encoding of a text file. Only Unicode and Windows-1252 are taken without `--encoding`, because a short sample does
+    /// not tell the other legacy encodings apart.
+    pub(crate) fn encoding(&self) -> Result<&'static Encoding, Error> {
+        let apparent = self.apparent_encoding()?;
+        if apparent != UTF_8 || self.has_utf8_mark()? {
+            return Ok(apparent);
         }
-        Ok(true)
+        match text::guess_encoding(self.bytes()?)? {
+            encoding if encoding == UTF_8 || encoding == WINDOWS_1252 => Ok(encoding),
+            other => Err(Error::Unreadable(format!(
+                "it is not UTF-8; name its encoding, as in --encoding {}, which is the likeliest",
+                other.name().to_lowercase()
+            ))),
+        }
     }
 
     pub(crate) fn lines(&self, encoding: &'static Encoding) -> Result<Lines, Error> {
-        let (input, decoder) = (self.bytes()?, encoding.new_decoder());
-        Ok(Lines {
-            input,
-            decoder,
-            text: String::new(),
-            start: 0,
-            searched: 0,
-            number: 0,
-            state: DecoderState::Reading,
-        })
+        Ok(Lines::new(self.bytes()?, encoding))
     }
 }
 
@@ -217,100 +213,5 @@ impl Read for Counted {
         let count = self.file.read(buffer)?;
         self.position.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
-    }
-}
-
-struct Decoded {
-    lines: Lines,
-    line: VecDeque<u8>,
-}
-
-impl Read for Decoded {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        if self.line.is_empty() {
-            self.line.extend(self.lines.next().map_err(std::io::Error::other)?.unwrap_or_default().as_bytes());
-        }
-        self.line.read(buffer)
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum DecoderState {
-    Reading,
-    Ended,
-    /// The bytes that follow the decoded text are invalid.
-    Malformed,
-}
-
-pub(crate) struct Lines {
-    input: BufReader<Box<dyn Read + Send>>,
-    decoder: Decoder,
-    /// Decoded text. The next line begins at `start`, and has no line break before `searched`.
-    text: String,
-    start: usize,
-    searched: usize,
-    /// The number of the line that was returned last.
-    pub number: u64,
-    state: DecoderState,
-}
-
-impl Lines {
-    /// The next line with its line break.
-    pub fn next(&mut self) -> Result<Option<&str>, Error> {
-        let end = loop {
-            let found = self.text[self.searched..].find(['\n', '\r']).map(|offset| self.searched + offset);
-            self.searched = found.unwrap_or(self.text.len());
-            match (&self.text.as_bytes()[self.searched..], self.state) {
-                ([b'\r', b'\n', ..], _) => break self.searched + 2,
-                // A line feed may follow in the next chunk.
-                ([] | [b'\r'], DecoderState::Reading) => self.fill()?,
-                ([_, ..], _) => break self.searched + 1,
-                ([], DecoderState::Ended) if self.start == self.text.len() => return Ok(None),
-                ([], DecoderState::Ended) => break self.searched,
-                ([], DecoderState::Malformed) => return Err(self.malformed()),
-            }
-        };
-        let line = self.start..end;
-        (self.start, self.searched, self.number) = (end, end, self.number + 1);
-        Ok(Some(&self.text[line]))
-    }
-
-    /// The next character, for a format whose lines may have any length.
-    pub fn next_char(&mut self) -> Result<Option<char>, Error> {
-        loop {
-            match (self.text[self.start..].chars().next(), self.state) {
-                (Some(letter), _) => {
-                    self.start += letter.len_utf8();
-                    (self.searched, self.number) = (self.start, self.number + u64::from(letter == '\n'));
-                    return Ok(Some(letter));
-                }
-                (None, DecoderState::Reading) => self.fill()?,
-                (None, DecoderState::Ended) => return Ok(None),
-                (None, DecoderState::Malformed) => return Err(self.malformed()),
-            }
-        }
-    }
-
-    fn malformed(&self) -> Error {
-        Error::Encoding { line: self.number + 1, encoding: self.decoder.encoding().name() }
-    }
-
-    fn fill(&mut self) -> Result<(), Error> {
-        self.text.drain(..self.start);
-        (self.searched, self.start) = (self.searched - self.start, 0);
-        if self.text.len() > RECORD_BYTES_MAX {
-            return Err(Error::Unreadable(format!("line {} is longer than 64 MiB", self.number + 1)));
-        }
-        let bytes = self.input.fill_buf()?;
-        let is_last = bytes.is_empty();
-        self.text.reserve(self.decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(CHUNK_BYTES));
-        let (result, consumed) = self.decoder.decode_to_string_without_replacement(bytes, &mut self.text, is_last);
-        self.input.consume(consumed);
-        self.state = match result {
-            DecoderResult::Malformed(..) => DecoderState::Malformed,
-            DecoderResult::InputEmpty if is_last => DecoderState::Ended,
-            DecoderResult::InputEmpty | DecoderResult::OutputFull => DecoderState::Reading,
-        };
-        Ok(())
     }
 }

@@ -6,6 +6,7 @@
 //! thousands multiplies the value, so it needs more evidence, and always gets a note.
 
 use crate::error::shown;
+use crate::layout::Layout;
 use crate::number::{self, PERCENT};
 use crate::profile::{Profile, Tally};
 use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, Options, Origin, date};
@@ -18,6 +19,7 @@ pub(crate) struct Spelling<'a> {
     options: &'a Options,
     /// `None` unless the file is delimited.
     separator: Option<char>,
+    is_sheet: bool,
     /// The marks and the orders of the columns that have evidence of their own.
     marks: Vec<DecimalMark>,
     orders: Vec<DateOrder>,
@@ -26,7 +28,7 @@ pub(crate) struct Spelling<'a> {
 }
 
 impl<'a> Spelling<'a> {
-    pub fn of_file(columns: &[Column], profiles: &[Profile], options: &'a Options, separator: Option<char>) -> Self {
+    pub fn of_file(columns: &[Column], profiles: &[Profile], options: &'a Options, layout: Option<&Layout>) -> Self {
         let of_kind = |is_kind: fn(Kind) -> bool| {
             columns.iter().filter(move |column| is_kind(column.kind)).map(|column| &profiles[column.position])
         };
@@ -35,7 +37,8 @@ impl<'a> Spelling<'a> {
         marks.dedup();
         orders.dedup();
         let groups_with_points = of_kind(Kind::is_number).any(|it| it.grouped[DecimalMark::Comma as usize].count > 0);
-        Spelling { options, separator, marks, orders, groups_with_points }
+        let (separator, is_sheet) = (layout.map(|it| it.separator), layout.is_some_and(|it| it.is_sheet));
+        Spelling { options, separator, is_sheet, marks, orders, groups_with_points }
     }
 
     /// Sets the mark or the order of a column. Returns notes where another reading is possible.
@@ -93,11 +96,16 @@ impl<'a> Spelling<'a> {
         let Some(mark) = flag.or_else(found) else {
             return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
         };
+        // The writer had a type for numbers and has not used it, so `1,3` may be a list.
+        if flag.is_none() && mark == DecimalMark::Comma && profile.has_typed_number && profile.with_comma.count > 0 {
+            return Err(refusal(&profile.with_comma, column, "--decimal-mark comma or --text"));
+        }
         column.mark = mark;
         let may_have_fraction = column.kind != Kind::Integer && profile.unit().is_none();
         let is_customary = self.has_decimal_points() && mark == DecimalMark::Point && may_have_fraction;
         let is_guess = flag.is_none() && !profile.marks.is_strong() && !is_customary;
-        let may_be_list = flag.is_none() && is_new && (self.separator != Some(';') || self.marks.len() > 1);
+        let may_be_list =
+            flag.is_none() && is_new && (self.is_sheet || self.separator != Some(';') || self.marks.len() > 1);
         let examples = [
             Some(&profile.maybe_grouped[mark as usize]),
             (column.kind != Kind::Money || of_currency.is_none()).then_some(&profile.grouped[mark as usize]),
@@ -129,8 +137,8 @@ impl<'a> Spelling<'a> {
             _ if example.matches('.').count() > 1 => None,
             (None, [Point]) => Some(Point),
             (None, []) => {
-                // Databases write TSV with decimal points.
-                let is_customary = self.has_decimal_points() || self.separator == Some('\t') && !is_integer;
+                // Databases write TSV with decimal points, but no program writes the integer 1 as 1.000.
+                let is_customary = (self.has_decimal_points() || self.separator == Some('\t')) && !is_integer;
                 (is_customary && multiplied(Point) == 0).then_some(Point)
             }
             (None, _) => None,
@@ -144,8 +152,7 @@ impl<'a> Spelling<'a> {
             return Err(refusal(&profile.short_numeric_dates, column, FLAGS));
         }
         column.order = flag.or_else(|| self.order(profile)).ok_or_else(|| refusal(ambiguous, column, FLAGS))?;
-        // Dates in one spelling say little about the order of those in another.
-        let is_guess = flag.is_none() && (!profile.orders.is_strong() || profile.date_separators.len() > 1);
+        let is_guess = flag.is_none() && !profile.orders.is_strong();
         let guess = was_read(ambiguous, column, "--date-order and --text").filter(|_| is_guess);
         Ok(guess.or_else(|| was_read(&profile.short_years, column, "--text")))
     }
@@ -155,7 +162,8 @@ impl<'a> Spelling<'a> {
         let own = profile.orders.choose(ORDERS);
         let Some((_, example)) = &profile.orders.ambiguous.first else { return own.or(Some(DateOrder::DayFirst)) };
         match (own, &self.orders[..]) {
-            _ if profile.orders.is_contradictory() => None,
+            // Dates in one spelling say little about the order of those in another.
+            _ if profile.orders.is_contradictory() || profile.date_separators.len() > 1 => None,
             // By custom, a date with points begins with the day.
             (Some(DateOrder::MonthFirst), _) if date::has_points(example) => own.filter(|_| profile.orders.is_strong()),
             (Some(_), _) => own,
@@ -186,12 +194,6 @@ pub(crate) fn named_offset(column: &Column, profile: &Profile) -> Option<String>
 pub(crate) fn counted_days(column: &Column, profile: &Profile) -> Option<String> {
     was_read(&profile.numbers, column, "--text, which counts seconds instead of days")
         .filter(|_| column.kind == Kind::Interval)
-}
-
-/// A note if a column of timestamps cannot keep all digits of its values.
-pub(crate) fn rounded_time(column: &Column, profile: &Profile) -> Option<String> {
-    let (line, text) = profile.with_nanoseconds.first.as_ref().filter(|_| column.kind.is_timestamp())?;
-    Some(format!("line {line}, column {}: {} was rounded to microseconds (see --text)", column.name, shown(text)))
 }
 
 /// A note with the first of the values, and what has become of it.

@@ -11,6 +11,9 @@ const NAME_BYTES_MAX: usize = 63;
 
 const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
 
+/// The headings that programs give to the numbers of the rows, as identifiers.
+const COUNTER_HEADINGS: [&str; 6] = ["", "id", "index", "row", "unnamed_0", "index_level_0"];
+
 /// The fields of a file, by position.
 pub(crate) struct Fields {
     /// Empty for a field without a name.
@@ -91,7 +94,7 @@ impl Fields {
                 return Err(Error::Unreadable(format!("it has no column {name}, which {flag} names")));
             }
         }
-        let is_used = |position: &usize| !self.headings[*position].is_empty() || profiles[*position].values > 0;
+        let is_used = |position: &usize| !self.headings[*position].is_empty() || profiles[*position].filled > 0;
         let target = |position: usize| {
             let is_literal = self.is_among(&options.text_columns, position);
             Target { position, name: self.names[position].clone(), existing: None, is_literal }
@@ -111,12 +114,13 @@ impl Fields {
             }
             return Ok(targets);
         };
-        self.match_columns(targets, table, options.header, notes)
+        self.match_columns(targets, profiles, table, options.header, notes)
     }
 
     fn match_columns<'a>(
         &self,
         fields: Vec<Target<'a>>,
+        profiles: &[Profile],
         table: &'a [TableColumn],
         header: Header,
         notes: &mut Vec<String>,
@@ -130,10 +134,7 @@ impl Fields {
                         "field {number} has values, but the table has fewer columns"
                     )));
                 }
-                None if heading.is_empty() => {
-                    notes.push(format!("left out field {number}, which has no name in the header"))
-                }
-                None => unknown.push(shown(heading)),
+                None => unknown.push(field.position),
                 Some(column) if column.is_generated => {
                     notes.push(format!("left out the generated column {}", column.name))
                 }
@@ -146,32 +147,55 @@ impl Fields {
                 Some(column) => targets.push(Target { name: column.name.clone(), existing: Some(column), ..field }),
             }
         }
-        check_unmatched(&unknown.join(", "), &targets, table, notes).map(|()| targets)
+        let is_unfilled = |it: &&TableColumn| !it.is_generated && !targets.iter().any(|target| target.name == it.name);
+        let unfilled: Vec<&TableColumn> = table.iter().filter(is_unfilled).collect();
+        self.check_unknown(unknown, profiles, &unfilled, notes)?;
+        let without_default = names_of(unfilled.iter().filter(|column| !column.has_default));
+        notes.extend(without_default.map(|names| format!("the file has no values for {names}")));
+        Ok(targets)
+    }
+
+    /// Fails if a field that the table lacks has values. The numbers of the rows are none, unless they may be meant for one of
+    /// the `unfilled` columns.
+    fn check_unknown(
+        &self,
+        mut unknown: Vec<usize>,
+        profiles: &[Profile],
+        unfilled: &[&TableColumn],
+        notes: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        let label = |position: usize| match self.headings[position].as_str() {
+            "" => format!("field {}", position + 1),
+            heading => shown(heading),
+        };
+        unknown.retain(|position| {
+            let has_counter_heading = COUNTER_HEADINGS.contains(&identifier(&self.headings[*position]).as_str());
+            let reason = match &profiles[*position] {
+                profile if profile.filled == 0 => "has no values",
+                profile if profile.numbers_rows() && has_counter_heading && unfilled.is_empty() => {
+                    "only numbers the rows"
+                }
+                _ => return true,
+            };
+            notes.push(format!("left out {}, which {reason}", label(*position)));
+            false
+        });
+        if unknown.is_empty() {
+            return Ok(());
+        }
+        let labels: Vec<String> = unknown.iter().map(|position| label(*position)).collect();
+        let flags: Vec<String> =
+            unknown.iter().map(|it| format!("--skip-column {}", shown(&self.names[*it]))).collect();
+        let lacked = names_of(unfilled.iter()).map(|names| format!(", and the file has none for {names}"));
+        Err(Error::Unreadable(format!(
+            "the table has no column for {}{}; make the names agree, or leave the values out with {}",
+            labels.join(", "),
+            lacked.unwrap_or_default(),
+            flags.join(" ")
+        )))
     }
 }
 
-/// Fails if a field that the table lacks may be meant for a column that the file lacks.
-fn check_unmatched(
-    unknown: &str,
-    targets: &[Target<'_>],
-    table: &[TableColumn],
-    notes: &mut Vec<String>,
-) -> Result<(), Error> {
-    let unfilled = |is_listed: fn(&TableColumn) -> bool| {
-        let columns =
-            table.iter().filter(|column| is_listed(column) && !targets.iter().any(|it| it.name == column.name));
-        Some(columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")).filter(|it| !it.is_empty())
-    };
-    if !unknown.is_empty() {
-        if let Some(unfilled) = unfilled(|column| !column.is_generated && column.sequence.is_none()) {
-            return Err(Error::Unreadable(format!(
-                "the table has no column {unknown}, and the file has no column {unfilled}; \
-                 make the names agree, or use --skip-column"
-            )));
-        }
-        notes.push(format!("left out {unknown}, which the table does not have"));
-        notes.extend(unfilled(|column| column.sequence.is_some()).map(|it| format!("a sequence has filled {it}")));
-    }
-    notes.extend(unfilled(|column| !column.has_default).map(|it| format!("the file has no values for {it}")));
-    Ok(())
+fn names_of<'a>(columns: impl Iterator<Item = &'a &'a TableColumn>) -> Option<String> {
+    Some(columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
 }

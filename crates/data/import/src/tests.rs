@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use crate::{
-    DateOrder, DecimalMark, Header, Kind, Options, Percent, Plan, Quoting, Shape, Source, TableColumn, Totals,
+    DateOrder, DecimalMark, Header, Kind, Loss, Options, Percent, Plan, Quoting, Shape, Source, TableColumn, Treatment,
 };
 
 const CLEAN: &str = "no,guest,paid,arrived\n7,Åse Brønn,1250.75,2025-02-17\n8,\"Roy, Amélie\",-3.50,2025-03-04\n";
@@ -91,9 +91,28 @@ fn encodings_and_compression_are_found() {
         assert_eq!(read(&bytes), READ);
     }
     let cyrillic = encoding_rs::WINDOWS_1251.encode("city\nКазань\n").0;
-    assert!(read(&cyrillic).starts_with("line 2 is not valid UTF-8"));
+    assert!(read(&cyrillic).contains("--encoding windows-1251"));
     let options = Options { encoding: Some("cp1251".into()), ..Options::default() };
     assert_eq!(read_with(&cyrillic, &options, None), "city text\nКазань");
+    assert!(read(encoding_rs::WINDOWS_1250.encode("city\nWrocław\n").0).contains("--encoding"));
+    for text in ["£5", "Hélène", "Málaga", "5 µm"] {
+        assert_eq!(read(encoding_rs::WINDOWS_1252.encode(&format!("a\n{text}\n")).0), format!("a text\n{text}"));
+    }
+}
+
+#[test]
+fn malformed_bytes_are_never_replaced() {
+    let utf16 =
+        |units: &[u16]| Vec::from_iter([0xfeff, 97, 10].iter().chain(units).flat_map(|unit| unit.to_le_bytes()));
+    assert_eq!(read(utf16(&[0xfffd])), "a text\n\u{fffd}");
+    for (bytes, problem) in [
+        (&b"a\nJos\xe9\nJos\xc3\xa9\n"[..], "line 2 is not valid UTF-8"),
+        (b"a\nJos\xc3\xa9\nJos\xc3", "line 3 is not valid UTF-8"),
+        (b"[{\"a\":\"\xc3\xa9\"},\n{\"a\":\"\xe9\"}]", "line 2 is not valid UTF-8"),
+        (&utf16(&[0xd800, 10]), "line 2 is not valid UTF-16LE"),
+    ] {
+        assert!(read(bytes).starts_with(problem), "{}", read(bytes));
+    }
 }
 
 #[test]
@@ -102,6 +121,8 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
     let comma = || Options { decimal_mark: Some(DecimalMark::Comma), ..none() };
     let text = |name: &str| Options { text_columns: vec![name.to_owned()], ..none() };
     let quoting = |style| Options { quoting: Some(style), ..none() };
+    let totals = |treatment| Options { totals: Some(treatment), ..none() };
+    let headers = |treatment| Options { repeated_headers: Some(treatment), ..none() };
     for (text, flag, options, expected) in [
         ("a;b\nx;1.250\n", "--decimal-mark", Options { decimal_mark: Some(DecimalMark::Comma), ..none() }, "x|1250"),
         (
@@ -124,10 +145,26 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
         ("a\tb\n1\t\"x\n2\t12\"\n", "--quoting", quoting(Quoting::None), "1|\"x\n2|12\""),
         ("a\tb\n1\t\"x\n2\t12\"\n", "--quoting", quoting(Quoting::Csv), "1|x\n2\t12"),
         ("a\tb\n\\N\t\\\\N\\t \n\\N\t\\N\n", "--quoting", quoting(Quoting::Backslash), "NULL|\\N\t \nNULL|NULL"),
-        ("a,b\nx,1\nTotal,2\n", "--totals", Options { totals: Some(Totals::Load), ..none() }, "x|1\nTotal|2"),
-        ("a,b\nx,1\nTotal,1\nBy,Al\n\nPage 1\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "x|1"),
-        ("a,b\nx,1\nTotal,1\nPage 1,\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "x|1"),
-        ("\"a\",\"b\"\n7,1\n\"Sum\",1\n", "--totals", Options { totals: Some(Totals::Skip), ..none() }, "7|1"),
+        ("a\tb\nx\t\"Heroes\"\n", "--quoting", quoting(Quoting::None), "x|\"Heroes\""),
+        ("b\n17.02.2025\n18.02.2025\n03/04/2025\n", "--date-order", text("b"), "17.02.2025\n18.02.2025\n03/04/2025"),
+        ("a,b\nx,1\nSubtotal,1\ny,2\n", "--totals", totals(Treatment::Skip), "x|1\ny|2"),
+        (
+            "a;b\nx;1,5\nx;1\nx Total;2,5\ny;2\nTotal Oil;3\n",
+            "--totals",
+            totals(Treatment::Skip),
+            "x|1.5\nx|1\ny|2\nTotal Oil|3",
+        ),
+        ("a,b\nx,1\n\u{feff}A,B\nz,2\n", "--repeated-headers", headers(Treatment::Skip), "x|1\nz|2"),
+        ("a,b\nx,y\na,b\n", "--repeated-headers", headers(Treatment::Load), "x|y\na|b"),
+        ("a,b\nx,1\nTotal,2\n", "--totals", Options { totals: Some(Treatment::Load), ..none() }, "x|1\nTotal|2"),
+        (
+            "a,b\nx,1\nTotal,1\nBy,Al\n\nPage 1\n",
+            "--totals",
+            Options { totals: Some(Treatment::Skip), ..none() },
+            "x|1",
+        ),
+        ("a,b\nx,1\nTotal,1\nPage 1,\n", "--totals", Options { totals: Some(Treatment::Skip), ..none() }, "x|1"),
+        ("\"a\",\"b\"\n7,1\n\"Sum\",1\n", "--totals", Options { totals: Some(Treatment::Skip), ..none() }, "7|1"),
     ] {
         assert!(read(text).contains(flag), "{text}: {}", read(text));
         assert_eq!(read_with(text.as_bytes(), &options, None).split_once('\n').unwrap().1, expected);
@@ -160,9 +197,9 @@ fn text_stays_as_it_is_written() {
 fn columns_of_a_table_are_matched_by_name() {
     let table = [column("id", Kind::Integer), column("Tag list", Kind::Array)];
     let read = |text: &str| read_with(text.as_bytes(), &Options::default(), Some(&table));
-    assert_eq!(read("TAG_LIST,extra,ID\n{a},x,12.0\n"), "Tag list text[]|id bigint\n{a}|12");
+    assert_eq!(read("TAG_LIST,extra,ID\n{a},,12.0\n"), "Tag list text[]|id bigint\n{a}|12");
     assert_eq!(read("{\"id\":1,\"tag list\":[\"a\\\"\",null]}"), "id bigint|Tag list text[]\n1|{\"a\\\"\",NULL}");
-    assert!(read("id,tags\n1,{a}\n").starts_with("the table has no column \"tags\""));
+    assert!(read("id,tags\n1,{a}\n").starts_with("the table has no column for \"tags\""));
 }
 
 #[test]
@@ -171,8 +208,16 @@ fn a_field_without_a_column_is_reported() {
     let options = Options { header: Header::Absent, ..Options::default() };
     assert!(read_with(b"1,a\n2,b\n", &options, Some(&table)).starts_with("field 2 has values"));
     assert_eq!(read_with(b"1,\n2,\n", &options, Some(&table)), "id bigint\n1\n2");
-    let plan = with_source(b",id\na,1\n", |source| Plan::of(source, &Options::default(), Some(&table)).unwrap());
-    assert_eq!(plan.notes, ["left out field 1, which has no name in the header"]);
+    let read = |text: &str, table: &[TableColumn]| read_with(text.as_bytes(), &Options::default(), Some(table));
+    for (text, name) in [(",id\na,1\n", "column1"), ("id,iban\n1,DE02\n", "iban"), ("{\"id\":7,\"n\":1}", "n")] {
+        assert!(read(text, &table).ends_with(&format!("--skip-column \"{name}\"")), "{}", read(text, &table));
+        let options = Options { skipped_columns: vec![name.to_owned()], ..Options::default() };
+        assert!(read_with(text.as_bytes(), &options, Some(&table)).starts_with("id bigint\n"));
+    }
+    assert_eq!(notes(",id\n0,7\n1,8\n", Some(&table)), "left out field 1, which only numbers the rows");
+    let serial = TableColumn { has_default: true, sequence: Some("s".to_owned()), ..column("key", Kind::Integer) };
+    assert!(read(",id\n0,7\n1,8\n", &[serial, table[0].clone()]).contains("the file has none for key"));
+    assert!(read("{\"id\":1,\"id\":2}", &table).contains("repeats its key"));
 }
 
 #[test]
@@ -199,7 +244,6 @@ fn a_guess_names_its_column_and_an_example() {
         ("b\n02.03.2025\n", "column b: \"02.03.2025\" was read as 2025-03-02"),
         ("b\n14.2.2020\n", "column b: \"14.2.2020\" was read as 2020-02-14"),
         ("a\tb\nx\t1,2\n", "column b: \"1,2\" was read as 1.2"),
-        ("b\n17.02.2025\n18.02.2025\n03/04/2025\n", "column b: \"03/04/2025\" was read as 2025-04-03"),
         ("a,b\nx,\"2001,3,4\"\n", "column b: \"2001,3,4\" was read as 2001-03-04"),
         ("b\n4711-1-2\n", "column b: \"4711-1-2\" was read as 4711-01-02"),
         ("b\n2025-01-01 10:00\n2025-01-01 10:00+02\n", "\"2025-01-01 10:00\" was read in the session's time zone"),
@@ -208,17 +252,21 @@ fn a_guess_names_its_column_and_an_example() {
         ("a;b\nx;1.250,5\ny;inf\n", "column b: \"inf\" was read as Infinity"),
         ("b\n1\n2\nthree\n", "line 4, column b: \"three\" makes the column text"),
         ("a\tb\nx\tC:\\\\temp\n", "keeps its backslashes"),
-        ("a\tb\nx\t\"Heroes\"\n", "column b: \"Heroes\" was read without its quotes"),
         ("a,b\nx,\\N\n", "was not read as NULL"),
         ("b\n\"Rock\n12\"\n", "not as several rows"),
-        ("a,b\nx,1\nTotal,1\ny,2\n", "line 3 looks like totals"),
         ("a,b\n1,2\n,\n", "empty rows skipped: 1"),
         ("# Monday\n{\"a\":1}\n", "skipped comments"),
     ] {
         assert!(notes(text, None).contains(note), "{text}: {}", notes(text, None));
     }
     assert_eq!(notes(CLEAN, None), "");
-    assert!(notes("n\n1.000\n500\n", Some(&[column("n", Kind::Integer)])).contains("\"1.000\" was read as 1 "));
+}
+
+#[test]
+fn an_integer_with_a_point_needs_a_flag() {
+    let read = |options| read_with(b"n\n1.000\n500\n", &options, Some(&[column("n", Kind::Integer)]));
+    assert!(read(Options::default()).contains("--decimal-mark"));
+    assert_eq!(read(Options { decimal_mark: Some(DecimalMark::Comma), ..Options::default() }), "n bigint\n1000\n500");
 }
 
 #[test]
@@ -296,7 +344,7 @@ fn any_two_written_texts_are_read_back() {
         for (separator, is_for_spreadsheet) in [(',', false), ('\t', false), (',', true)] {
             let writer = crate::DelimitedWriter { separator, is_for_spreadsheet };
             let marked = writer.header_for_null_rows(names).filter(|_| row.iter().all(Option::is_none));
-            let file = marked.unwrap_or_else(|| writer.header(names)) + &writer.row(&row);
+            let file = marked.unwrap_or_else(|| writer.header(names)) + &writer.row(names, &row);
             let read = read_with(file.as_bytes(), &Options::default(), Some(&table));
             let expected = row.iter().map(|value| value.unwrap_or("NULL")).collect::<Vec<_>>().join("|");
             assert_eq!(read.split_once('\n').map(|it| it.1), Some(expected.as_str()), "{file:?}: {read}");
@@ -323,8 +371,23 @@ fn a_file_without_a_header_may_lack_the_generated_columns() {
 }
 
 #[test]
-fn the_header_of_an_appended_file_gets_a_note() {
-    assert_eq!(notes("a,b\nx,y\n\u{feff}a,b\nz,w\n", None), "line 3 repeats the header, and counts as a row");
+fn a_script_is_never_taken_for_a_table() {
+    let dialect = |text: &str| with_source(text.as_bytes(), Source::contents).map_err(|error| error.to_string());
+    for start in
+        ["/* A shop;\n of tools */", "# A shop\n\nset names utf8; USE shop;", "BEGIN;", "-- A\n/**/ SET a = 1;"]
+    {
+        assert!(dialect(&format!("{start}\ncreate table t (n int);")).unwrap_err().contains("--dialect"), "{start}");
+        for (clause, system) in [("auto_increment", crate::Dialect::MySql), ("autoincrement", crate::Dialect::Sqlite)] {
+            let script = format!("{start}\ncreate table t (n integer primary key {clause});");
+            assert_eq!(dialect(&script), Ok(crate::Contents::Dump(system)), "{script}");
+        }
+    }
+    for table in ["Set name;Year\nA;1\n", "Use case,Create table\n", "# Guests\nname\n"] {
+        assert_eq!(dialect(table), Ok(crate::Contents::Text), "{table}");
+    }
+    let mut file = tempfile::Builder::new().suffix(".SQL").tempfile().unwrap();
+    file.write_all(b"GRANT ALL ON t TO ann;\n").unwrap();
+    assert!(Source::new(file.path().to_owned()).contents().is_err());
 }
 
 #[test]
@@ -376,12 +439,25 @@ fn only_titles_are_skipped_above_the_names_of_a_table() {
 }
 
 #[test]
-fn rounded_nanoseconds_get_a_note() {
-    let file = "at\n2025-02-17 10:00:00.123456000Z\n17.02.2025 10:00:00.1234567Z\n";
-    let note = "line 3, column at: \"17.02.2025 10:00:00.1234567Z\" was rounded to microseconds (see --text)";
-    assert_eq!(notes(file, None), note);
-    assert_eq!(notes(file, Some(&[column("at", Kind::TimestampTz)])), note);
-    assert_eq!(notes(file, Some(&[column("at", Kind::Text)])), "");
+fn a_value_is_rounded_or_truncated_only_if_that_is_accepted() {
+    for (kind, scale, value, loss) in [
+        (Kind::TimestampTz, None, "17.02.2025 10:00:00.1234567Z", Some(Loss::Rounding)),
+        (Kind::TimestampTz, None, "2025-02-17 10:00:00.123456000+01", None),
+        (Kind::Timestamp, Some(0), "2025-02-17 10:00:00.5", Some(Loss::Rounding)),
+        (Kind::Timestamp, None, "2025-02-17 10:00-05:00", Some(Loss::Truncation)),
+        (Kind::Timestamp, None, "2025-02-17 10:00 Europe/Berlin", Some(Loss::Truncation)),
+        (Kind::Timestamp, None, "Mon Feb 17 10:00:00 +0000 2025", None),
+        (Kind::Date, None, "2025-02-17 00:01", Some(Loss::Truncation)),
+        (Kind::Date, None, "2/17/2025 12:00:00 AM", None),
+        (Kind::Numeric, Some(2), "1.5e-2", Some(Loss::Rounding)),
+        (Kind::Numeric, Some(2), "1.25750E2", None),
+        (Kind::Money, None, "0.125", Some(Loss::Rounding)),
+    ] {
+        let (file, table) = (format!("v\n{value}\n"), [TableColumn { scale, ..column("v", kind) }]);
+        let read = |accepted| read_with(file.as_bytes(), &Options { accepted, ..Options::default() }, Some(&table));
+        assert!(read(Vec::from_iter(loss)).starts_with("v "), "{value}: {}", read(Vec::from_iter(loss)));
+        assert!(loss.is_none_or(|loss| read(Vec::new()).contains(loss.name())), "{value}");
+    }
 }
 
 #[test]
@@ -413,10 +489,11 @@ fn a_json_array_is_read_to_its_end() {
     assert_eq!(read_with(b" [ ]\n", &Options::default(), Some(&[column("a", Kind::Text)])), "");
     assert_eq!(read("[id],[name]\n1,a\n"), "id bigint|name text\n1|a");
     for (text, problem) in [
-        (r#"[{"a":1},{"a":2}"#, "line 2: the JSON array is not closed"),
+        (r#"[{"a":1},{"a":2}"#, "line 1: the JSON array is not closed"),
         ("[{\"a\":1}]\n[{\"a\":2}]", "line 2: text follows the end"),
         (r#"[{"a":1},{"a":2},3]"#, "line 3: it is not a JSON object"),
-        (r#"[{"a":1} {"a":2},{"a":3}]"#, "line 1: it is not a complete JSON object"),
+        (r#"[{"a":1} {"a":2},{"a":3}]"#, "line 1: a comma is missing"),
+        ("[{\"a\":1},\n{\"a\":tru}]", "line 2: it is not valid JSON"),
     ] {
         assert!(read(text).starts_with(problem), "{text}: {}", read(text));
     }
@@ -468,7 +545,9 @@ fn an_offset_after_gmt_is_east_of_greenwich() {
 
 #[test]
 fn a_json_array_without_objects_is_not_a_header() {
-    for text in [r#"[["a","b"],["x",2]]"#, "[[\"a\",\"b\"],\n[\"x\",2]]\n", "[1,2,3]\n"] {
+    for text in
+        [r#"{"count":1,"results":[{"a":1}]}"#, r#"[["a","b"],["x",2]]"#, "[[\"a\",\"b\"],\n[\"x\",2]]\n", "[1,2,3]\n"]
+    {
         assert!(read(text).contains("no array of objects"), "{text}: {}", read(text));
     }
     let options = Options { header: Header::Absent, ..Options::default() };

@@ -1,5 +1,9 @@
 //! Decodes one sheet of an Excel workbook. Its cells are streamed, but strings, styles and merged ranges are in memory.
 
+mod cell;
+mod formulas;
+mod number_format;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Read, Write};
@@ -9,9 +13,11 @@ use std::path::Path;
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
 use zip::ZipArchive;
 
+use self::cell::{Position, cell_name};
+use self::formulas::Formulas;
 use crate::error::{listed, shown};
 use crate::sheet::{Sheet, SheetCell};
-use crate::{Error, Options, Percent, Source, date};
+use crate::{Error, Loss, MergedNumbers, Note, Options, Percent, Source, date, number};
 
 type Workbook = Xlsx<BufReader<File>>;
 
@@ -34,19 +40,21 @@ pub(crate) fn read_sheet(source: &Source, options: &Options) -> Result<Sheet, Er
     let name = choose_sheet(&mut workbook, options.sheet.as_deref())?;
     let merged = workbook.merge_cells_by_sheet_name(&name).map_err(damaged)?;
     let merged = merged.into_iter().filter(|it| it.end.0 > it.start.0).map(|it| (it.start, it.end.0)).collect();
-    let mut decoder = Decoder { percent: options.percent, merged, ..Decoder::default() };
+    let mut decoder = Decoder { options: options.clone(), merged, ..Decoder::default() };
     let rows = Source::temporary(|folder| {
         let path = folder.join("rows");
         decoder.write_rows(&mut workbook, &name, &path).map(|()| path)
     })?;
-    let has_placeholders = decoder.has_zeros && needs_recalculation(source)?;
-    if (decoder.has_blanks || has_placeholders)
-        && let Some(position) = check_formulas(&mut workbook, &name, has_placeholders)?
+    let formulas = read_formulas(&mut workbook, &name)?;
+    let mut notes: Vec<Note> = decoder.notes.into_values().map(Note::info).collect();
+    if needs_recalculation(source)?
+        && let Some(position) = formulas.placeholder()?
     {
-        decoder.note(position, "0", "but its formula may not have been computed");
+        let text = format!("cell {} is 0, but its formula may not have been computed", cell_name(position));
+        notes.push(Note::loss(Loss::StaleFormulas, text));
     }
-    let (columns, notes) = (decoder.columns.unwrap_or_default(), decoder.notes.into_values().collect());
-    Ok(Sheet { workbook: source.clone(), rows, columns, notes })
+    let (columns, notes) = (decoder.columns.unwrap_or_default(), Note::review(&notes, &options.accepted)?);
+    Ok(Sheet { workbook: source.clone(), rows, columns, total_rows: formulas.total_rows, notes })
 }
 
 fn damaged(error: impl Into<XlsxError>) -> Error {
@@ -106,56 +114,22 @@ fn needs_recalculation(source: &Source) -> Result<bool, Error> {
     Ok(xml.contains(r#"fullCalcOnLoad="1""#) || xml.contains(r#"fullCalcOnLoad="true""#))
 }
 
-/// Fails for a formula without a result. Libraries write formulas without computing them, and store nothing or 0.
-///
-/// With `has_placeholders`, 0 counts as a result only if another formula has a real one. The first such 0 is returned.
-fn check_formulas(workbook: &mut Workbook, sheet: &str, has_placeholders: bool) -> Result<Option<(u32, u32)>, Error> {
-    let refusal = |position: (u32, u32)| {
-        let advice = "has a formula without a result; open the workbook in a spreadsheet, recalculate it, and save it";
-        Error::Unreadable(format!("cell {} {advice}", cell_name(position)))
-    };
-    let mut cells = workbook.worksheet_cells_reader(sheet).map_err(damaged)?;
-    let (mut first_zero, mut has_result) = (None::<(u32, u32)>, false);
+/// This is a pass of its own, because the library gives a cell either with its style or with its formula.
+fn read_formulas(workbook: &mut Workbook, sheet: &str) -> Result<Formulas, Error> {
+    let (mut cells, mut formulas) = (workbook.worksheet_cells_reader(sheet).map_err(damaged)?, Formulas::default());
     while let Some(cell) = cells.next_cell_with_formula().map_err(damaged)? {
-        match &cell.value {
-            _ if cell.formula.is_none() => {}
-            DataRef::Empty => return Err(refusal(cell.pos)),
-            DataRef::String(text) if text.is_empty() => {}
-            value if has_placeholders && is_zero(value) => first_zero = first_zero.or(Some(cell.pos)),
-            _ => has_result = true,
-        }
+        cell.formula.iter().try_for_each(|formula| formulas.add(cell.pos, formula, &cell.value))?;
     }
-    match first_zero {
-        Some(position) if !has_result => Err(refusal(position)),
-        _ => Ok(first_zero),
-    }
-}
-
-fn is_zero(value: &DataRef<'_>) -> bool {
-    match value {
-        DataRef::Float(number) => *number == 0.0,
-        DataRef::DateTime(moment) => moment.as_f64() == 0.0,
-        _ => false,
-    }
-}
-
-/// As in `AB12`.
-fn cell_name((row, column): (u32, u32)) -> String {
-    let places = std::iter::successors(Some(column), |rest| (rest / 26).checked_sub(1));
-    let letters: Vec<char> = places.map(|rest| char::from(b'A' + (rest % 26) as u8)).collect();
-    format!("{}{}", String::from_iter(letters.into_iter().rev()), u64::from(row) + 1)
+    Ok(formulas)
 }
 
 #[derive(Default)]
 struct Decoder {
-    percent: Option<Percent>,
+    options: Options,
     /// Those that have values.
     columns: Option<Range<usize>>,
-    /// Some cell is stored without a value.
-    has_blanks: bool,
-    has_zeros: bool,
     /// The last row of each merged range of several rows, by its first cell.
-    merged: BTreeMap<(u32, u32), u32>,
+    merged: BTreeMap<Position, u32>,
     /// The first cell and the last row of the merged ranges that reach the current row, by column index.
     spanning: BTreeMap<usize, (SheetCell, u32)>,
     /// The first note of each kind in each column.
@@ -173,13 +147,12 @@ impl Decoder {
         while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(damaged)? {
             let format = cells.styles().get(style).and_then(|style| style.number_format.as_ref());
             let position = cell.get_position();
-            let (text, is_typed) =
-                self.text(cell.get_value(), format.map_or("", |it| it.format_code.as_str()), position);
-            if text.is_empty() {
+            let cell = self.cell(cell.get_value(), format.map_or("", |it| it.format_code.as_str()), position);
+            if cell.text.is_empty() {
                 continue;
             }
             let column = position.1 as usize;
-            let is_repeated = position.0 == written && row.last().is_some_and(|last| last.0 >= column);
+            let is_repeated = position.0 == written && row.last().is_some_and(|last| last.column >= column);
             if !(written..ROWS_MAX).contains(&position.0) || position.1 >= COLUMNS_MAX || is_repeated {
                 return Err(Error::Unreadable(format!("cell {} is out of order or range", cell_name(position))));
             }
@@ -189,7 +162,7 @@ impl Decoder {
             }
             let known = self.columns.take().unwrap_or(column..column + 1);
             self.columns = Some(known.start.min(column)..known.end.max(column + 1));
-            row.push((column, text, is_typed));
+            row.push(SheetCell { column, ..cell });
         }
         end_row(self.with_merged_cells(row, written))?;
         Ok(file.flush()?)
@@ -202,65 +175,69 @@ impl Decoder {
         }
         self.spanning.retain(|_, (_, last_row)| *last_row >= index);
         for cell in &row {
-            if let Some(last_row) = self.merged.get(&(index, cell.0 as u32)) {
-                self.spanning.insert(cell.0, (cell.clone(), *last_row));
+            if let Some(last_row) = self.merged.get(&(index, cell.column as u32)) {
+                self.spanning.insert(cell.column, (cell.clone(), *last_row));
             }
         }
-        let is_missing = |cell: &&SheetCell| row.binary_search_by_key(&cell.0, |own| own.0).is_err();
+        let is_missing = |cell: &&SheetCell| row.binary_search_by_key(&cell.column, |own| own.column).is_err();
         let repeated: Vec<SheetCell> = self.spanning.values().map(|it| &it.0).filter(is_missing).cloned().collect();
-        for (column, text, _) in &repeated {
-            self.note((index, *column as u32), &shown(text), "as it is merged with the cell above");
-        }
-        row.extend(repeated);
+        row.extend(repeated.into_iter().filter_map(|cell| self.repeat(cell, index)));
         row
     }
 
-    /// The text of a value, and whether it is a number or a truth value.
-    fn text(&mut self, value: &DataRef<'_>, format: &str, position: (u32, u32)) -> (String, bool) {
-        self.has_zeros |= is_zero(value);
+    /// What a merged cell gives to a further row.
+    fn repeat(&mut self, mut cell: SheetCell, row: u32) -> Option<SheetCell> {
+        const CHOICE: &str = "choose with --merged-numbers repeat or --merged-numbers once";
+        let amount = number::split_unit(&cell.text).map_or_else(|| cell.text.clone(), |(_, amount)| amount);
+        let is_number = number::readings(&amount) != [None, None] && (cell.is_typed || !number::is_code(&amount));
+        match self.options.merged_numbers {
+            Some(MergedNumbers::Once) if is_number => return None,
+            None if is_number => cell.problem = Some(format!("{} is merged with the cell above ({CHOICE})", cell.text)),
+            _ => self.note((row, cell.column as u32), &shown(&cell.text), "as it is merged with the cell above"),
+        }
+        Some(cell)
+    }
+
+    fn cell(&mut self, value: &DataRef<'_>, format: &str, position: Position) -> SheetCell {
         match value {
-            DataRef::Empty => {
-                self.has_blanks = true;
-                (String::new(), false)
-            }
+            DataRef::Empty => SheetCell::default(),
             DataRef::Int(number) => self.number(*number as f64, format, position),
             DataRef::Float(number) => self.number(*number, format, position),
-            DataRef::Bool(value) => (value.to_string(), true),
+            DataRef::Bool(value) => SheetCell { is_typed: true, ..string(value.to_string()) },
+            DataRef::DateTime(it) if number_format::has_digits(format) => self.number(it.as_f64(), format, position),
             DataRef::DateTime(moment) => self.moment(moment, format, position),
-            DataRef::SharedString(text) => ((*text).to_owned(), false),
-            DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => (text.clone(), false),
-            DataRef::Error(error) => (error.to_string(), false),
+            DataRef::SharedString(text) => string((*text).to_owned()),
+            DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => string(text.clone()),
+            DataRef::Error(error) => string(error.to_string()),
         }
     }
 
     /// The stored value counts, not the digits that its format shows. Only the zeros before a code are kept.
-    fn number(&mut self, number: f64, format: &str, position: (u32, u32)) -> (String, bool) {
-        // Text within quotes or after a backslash is literal.
-        let is_percentage = format.split('"').step_by(2).any(|part| part.replace("\\%", "").contains('%'));
-        let number = if is_percentage && self.percent == Some(Percent::Number) { number * 100.0 } else { number };
+    fn number(&mut self, number: f64, format: &str, position: Position) -> SheetCell {
+        let (is_percentage, percent) = (number_format::is_percentage(format), self.options.percent);
+        let number = if is_percentage && percent == Some(Percent::Number) { number * 100.0 } else { number };
         let is_integer = number.fract() == 0.0;
         // The further digits are the noise of binary arithmetic.
         let rounded: f64 = if is_integer { number } else { format!("{number:.14e}").parse().unwrap_or(number) };
         let text = rounded.to_string();
-        let doubt = match () {
-            () if is_percentage && self.percent.is_none() => Some("as it is a percentage (see --percent)"),
-            () if number.abs() >= EXACT_INTEGER_MAX => Some("but a spreadsheet keeps only 15 digits"),
-            () => None,
-        };
-        if let Some(doubt) = doubt {
-            self.note(position, &text, doubt);
+        if is_percentage && percent.is_none() {
+            self.note(position, &text, "as it is a percentage (see --percent)");
         }
-        let is_padded = is_integer && number >= 0.0 && format.len() > text.len() && format.bytes().all(|it| it == b'0');
-        if is_padded { (format!("{text:0>width$}", width = format.len()), false) } else { (text, number.is_finite()) }
+        let doubt = || format!("{text} may be rounded, as a spreadsheet keeps only 15 digits");
+        let is_long = number.abs() >= EXACT_INTEGER_MAX;
+        let problem = is_long.then(|| Loss::Rounding.problem(&self.options.accepted, doubt)).flatten();
+        let width = if is_integer && number >= 0.0 { number_format::padded_width(format, number) } else { 0 };
+        let is_typed = width <= text.len() && number.is_finite();
+        SheetCell { is_typed, problem, ..string(format!("{text:0>width$}")) }
     }
 
     /// A value that has the format of a date, a time or a duration. Outside the calendar, it is a number.
-    fn moment(&mut self, moment: &ExcelDateTime, format: &str, position: (u32, u32)) -> (String, bool) {
+    fn moment(&mut self, moment: &ExcelDateTime, format: &str, position: Position) -> SheetCell {
         let days = moment.as_f64();
         if moment.is_duration() && days.abs() < DAYS_MAX || (0.0..1.0).contains(&days) {
-            return (date::days_text(days), false);
+            return string(date::days_text(days));
         }
-        let is_time = shows_only_time(format);
+        let is_time = number_format::shows_only_time(format);
         let text = match () {
             () if is_time && days.abs() < DURATION_DAYS_MAX => date::days_text(days),
             () if (1.0..DAYS_MAX).contains(&days) => timestamp_text(moment),
@@ -271,19 +248,17 @@ impl Decoder {
         } else if days.fract() > 0.5 && !text.contains(':') {
             self.note(position, &text, "as its time was rounded up to midnight");
         }
-        (text, false)
+        string(text)
     }
 
-    fn note(&mut self, position: (u32, u32), text: &str, doubt: &'static str) {
+    fn note(&mut self, position: Position, text: &str, doubt: &'static str) {
         let note = || format!("cell {} was read as {text}, {doubt}", cell_name(position));
         self.notes.entry((position.1, doubt)).or_insert_with(note);
     }
 }
 
-/// True for a format such as `h:mm`. Text within quotes or brackets is no part of a date.
-fn shows_only_time(format: &str) -> bool {
-    let codes = || format.split(['"', '[', ']']).step_by(2);
-    codes().any(|it| it.contains(['h', 'H', 's', 'S'])) && !codes().any(|it| it.contains(['d', 'D', 'y', 'Y']))
+fn string(text: String) -> SheetCell {
+    SheetCell { text, ..SheetCell::default() }
 }
 
 fn timestamp_text(moment: &ExcelDateTime) -> String {

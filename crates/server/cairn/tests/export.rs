@@ -4,8 +4,8 @@ use crate::process::operator::Operator;
 
 /// A file's name, and the flags of its export.
 const FORMATS: &[(&str, &str)] = &[
-    ("a.csv", ""),
-    ("a.tsv", ""),
+    ("a.csv", "--verbatim"),
+    ("a.tsv", "--verbatim"),
     ("sheet.csv", "--spreadsheet"),
     ("a.jsonl", ""),
     #[cfg(feature = "parquet")]
@@ -47,12 +47,25 @@ fn rows_that_look_like_clutter_come_back() {
     for query in [
         "SELECT * FROM (VALUES ('x', 1.250), (NULL, NULL), ('', NULL), ('Total', 1.250)) v (\"Up ($)\", up)",
         "SELECT * FROM (VALUES ('a;b'), (NULL), ('c;d'), ('e,f')) v (tags)",
+        "SELECT * FROM (VALUES ('x', '1'), ('k', 'N'), ('Total', '1'), ('y', '2'), ('y total', '2')) v (k, n)",
         "SELECT 1 AS \"{n\", 2 AS \"=m\" WHERE false",
     ] {
         check_round_trips(&operator, &format!("CREATE TABLE a AS {query}"));
     }
     let export = "cairn export - --spreadsheet --query \"SELECT '=1+1' AS a, -2.5 AS b, ' @x' AS c, '-1+1' AS d\"";
     operator.prints(export, "\u{feff}a,b,c,d\n\"'=1+1\",-2.5,\"' @x\",\"'-1+1\"\n");
+}
+
+#[test]
+fn an_export_stops_only_for_text_that_a_spreadsheet_would_run() {
+    let operator = Operator::new();
+    let harmless = "SELECT -1 AS n, '+49 30 1234' AS phone, '@ann' AS who, interval '-1 day' AS ago";
+    operator.prints(&format!("cairn export - --query \"{harmless}\""), "-1,+49 30 1234,@ann,-1 days\n");
+    let export = "cairn export a.csv --query \"VALUES ('a'), ('=1+1')\"";
+    operator.fails_with(export, "row 2 of column column1 as a formula; protect such text with --spreadsheet, or");
+    operator.fails_with("cat a.csv*", "No such file");
+    operator.fails_with("cairn export - --format tsv --query 'SELECT 1 AS \"@SUM(1)\"'", "--verbatim");
+    operator.prints(&format!("{export} --verbatim; cat a.csv"), "a\n=1+1\n");
 }
 
 #[test]

@@ -57,8 +57,9 @@ DELETE FROM Parent WHERE id = 9;
 INSERT INTO child VALUES (1), (7);
 CREATE VIEW v AS SELECT 1;
 END
-sqlite3 a.db .dump | gzip > a.sql.gz; cairn import a.sql.gz 2>&1";
-    let printed = operator.shell(import).unwrap();
+sqlite3 a.db .dump | gzip > a.sql.gz; cairn import a.sql.gz";
+    operator.fails_with(import, "allow that with --accept missing-rules");
+    let printed = operator.shell("cairn import a.sql.gz --accept missing-rules 2>&1").unwrap();
     for line in ["left out FOREIGN KEY (parent)", "left out view v", "imported 3 rows into 2 tables"] {
         assert!(printed.contains(line), "{printed}");
     }
@@ -120,13 +121,14 @@ fn an_import_into_a_partition_moves_the_sequences_of_its_ancestors() {
 #[cfg_attr(not(feature = "dumps"), ignore = "needs the feature dumps")]
 fn a_dump_of_mysql_keeps_its_defaults_checks_and_generated_values() {
     let operator = Operator::new();
-    let import = "cairn import - --dialect mysql 2>&1 <<'END'
+    let import = "cairn import - --dialect mysql <<'END'
 CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, n tinyint unsigned NOT NULL DEFAULT 200, paid tinyint(1), day date,
   net int AS (n * n * paid), gross int AS (net * 2), big tinyint(1) AS (gross > 9),
   label varchar(30) AS (concat(id, '/', day)), hash char(40) AS (sha1(id)), CHECK (paid = 1 OR NOT n));
 INSERT INTO t (paid, day) VALUES (1, '2025-02-17');
 END";
-    let printed = operator.shell(import).unwrap();
+    operator.fails_with(import, "allow that with --accept generated-columns");
+    let printed = operator.shell(&import.replace("<<", "--accept generated-columns 2>&1 <<")).unwrap();
     assert!(printed.contains("t.label is not computed automatically, and stays NULL in new rows"), "{printed}");
     assert!(printed.contains("t.hash is not computed automatically, and is NULL in every row"), "{printed}");
     let more = "echo 'INSERT INTO t (id, n, paid) VALUES (NULL, 0, 0);' | cairn import - --dialect mysql
@@ -184,5 +186,24 @@ fn a_percentage_that_its_column_would_round_needs_a_flag() {
         let import = format!("printf '{column}\\n7%%\\n12.5%%\\n' | cairn import - --table t");
         operator.fails_with(&import, "\"12.5%\" can be read in two ways; choose with --percent");
         operator.prints(&format!("{import} --percent number; psql -XAtc 'SELECT max({column}) FROM t'"), "12.50");
+    }
+}
+
+#[test]
+fn a_value_that_its_column_would_change_needs_a_flag() {
+    let operator = Operator::new();
+    let setup = "CREATE TYPE event AS (at timestamptz, n int);
+        CREATE TABLE t (n numeric(5,2), day date, at timestamp(0), e event)";
+    operator.prints(&format!("cairn sql -c '{setup}'"), "CREATE TABLE");
+    for (column, value, flag) in [
+        ("n", "1.2345", "--accept rounding"),
+        ("day", "2025-02-17 10:00", "--accept truncation"),
+        ("at", "2025-02-17 10:00:00.5", "--accept rounding"),
+        ("at", "2025-02-17 10:00+01", "--accept truncation"),
+        ("e", "(2025-02-17 10:00 GMT+1,1)", "--text e"),
+    ] {
+        let import = format!("printf '{column}\\n\"{value}\"\\n' | cairn import - --table t");
+        operator.fails_with(&import, flag.trim_end_matches(" e"));
+        operator.prints(&format!("{import} {flag}"), "imported 1 row");
     }
 }

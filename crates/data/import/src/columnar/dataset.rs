@@ -3,22 +3,30 @@
 //! The columns of the files are matched by name. A folder named `KEY=VALUE`, as Hive and Spark write them, adds a column to the
 //! files below it that lack one of that name.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
 
 use super::reader::ParquetFile;
 use crate::error::shown;
-use crate::{Cell, Error, Kind, Origin, Record, Shape, Source, date, folder};
+use crate::{Cell, Error, Kind, Loss, Note, Origin, Record, Shape, Source, date, folder};
 
 /// The value of a partition of NULLs.
 const NULL_PARTITION: &str = "__HIVE_DEFAULT_PARTITION__";
+
+/// The same for DuckDB up to 1.4. For other writers it is a string, unless the other values are numbers or dates.
+const AMBIGUOUS_NULL: &str = "NULL";
 
 pub(crate) struct ParquetRecords {
     source: Source,
     fields: Vec<Field>,
     /// The first difference between the types of the files.
     conflict: Option<String>,
+    /// The first file that both lacks a column of the earlier ones and has a new one. It is probably another table.
+    stranger: Option<PathBuf>,
+    /// The names of the folders of each file that are not of the form `KEY=VALUE`.
+    bare_folders: BTreeSet<PathBuf>,
     targets: Vec<Option<Shape>>,
     unread: std::vec::IntoIter<PathBuf>,
     current: Option<Part>,
@@ -56,6 +64,8 @@ impl ParquetRecords {
             source: source.clone(),
             fields: Vec::new(),
             conflict: None,
+            stranger: None,
+            bare_folders: BTreeSet::new(),
             targets: targets.to_vec(),
             unread: files.clone().into_iter(),
             current: None,
@@ -63,10 +73,32 @@ impl ParquetRecords {
             row_count: 0,
         };
         for path in files {
-            let count = records.open_part(path)?.file.row_count();
-            records.row_count = records.row_count.saturating_add(count);
+            let earlier = records.fields.iter().filter(|field| field.stored.is_some()).map(|field| field.name.clone());
+            let earlier: BTreeSet<String> = earlier.collect();
+            let Part { path, file, .. } = records.open_part(path)?;
+            records.row_count = records.row_count.saturating_add(file.row_count());
+            let (own, relative) =
+                (BTreeSet::from_iter(file.names()), path.strip_prefix(source.path()).unwrap_or(&path));
+            if !own.is_subset(&earlier) && !own.is_superset(&earlier) {
+                records.stranger.get_or_insert_with(|| relative.to_owned());
+            }
+            let folders = relative.parent().into_iter().flatten();
+            records.bare_folders.insert(folders.filter(|name| !name.to_string_lossy().contains('=')).collect());
         }
         Ok(records)
+    }
+
+    /// What is lost when the files become one table. A folder that holds all files is only the name of that table.
+    pub fn notes(&self) -> Vec<Note> {
+        let mixed = self.stranger.iter().map(|file| {
+            let text = format!("{} has other columns than the files before it, and joins their table", file.display());
+            Note::loss(Loss::MixedFiles, text)
+        });
+        let unnamed = self.bare_folders.last().filter(|_| self.bare_folders.len() > 1).map(|folder| {
+            let text = format!("no column gets the names of folders such as {}, unlike KEY=VALUE", folder.display());
+            Note::loss(Loss::FolderNames, text)
+        });
+        mixed.chain(unnamed).collect()
     }
 
     pub fn names(&self) -> Vec<String> {
@@ -125,8 +157,10 @@ impl ParquetRecords {
         for (name, value) in partition(relative)?.into_iter().filter(|(name, _)| !names.contains(name)) {
             let position = self.position(&name, &[]);
             shared.resize(self.fields.len(), absent.clone());
-            if value == NULL_PARTITION {
-                shared[position] = Cell::default();
+            if value == NULL_PARTITION || value == AMBIGUOUS_NULL {
+                let has_strings = self.fields[position].in_folders.is_none_or(|kind| kind == Kind::Text);
+                let is_string = value == AMBIGUOUS_NULL && has_strings && !file.is_from_duckdb();
+                shared[position] = if is_string { Cell::new(value, Origin::Quoted) } else { Cell::default() };
                 continue;
             }
             let (kind, field) = (kind_of(&value), &mut self.fields[position]);

@@ -4,6 +4,7 @@
 //! truncates `INT96` timestamps.
 
 mod arrow_types;
+mod conventions;
 mod cursor;
 mod dataset;
 mod footer;

@@ -6,9 +6,11 @@ use std::path::Path;
 
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader, SerializedFileReader};
+use parquet::schema::types::Type;
 use serde_json::Value;
 
 use super::arrow_types;
+use super::conventions::{Conventions, RangeIndex};
 use super::cursor::Cursor;
 use super::footer;
 use super::padding::Padding;
@@ -21,6 +23,10 @@ const BATCH_RECORDS: usize = 256;
 pub struct ParquetFile {
     file: SerializedFileReader<File>,
     fields: Vec<(String, Node)>,
+    /// For each field: why its values cannot be read.
+    problems: Vec<Option<String>>,
+    /// It follows the fields.
+    index: Option<RangeIndex>,
     cursors: Vec<Cursor>,
     /// For each cursor.
     paddings: Vec<Option<Padding>>,
@@ -45,13 +51,22 @@ impl ParquetFile {
                 node.refine(types);
             }
         }
+        let metadata = file.metadata().file_metadata();
+        let conventions = Conventions::of(metadata);
+        let types = metadata.schema().get_fields();
+        let problems = fields.iter_mut().zip(types).map(|((_, node), ty)| apply(&conventions, ty, node)).collect();
+        let index = conventions.range_index().filter(|index| fields.iter().all(|(name, _)| *name != index.name));
         let (cursors, paddings) = (Vec::new(), Vec::new());
-        Ok(ParquetFile { file, fields, cursors, paddings, next_group: 0, unloaded: 0, loaded: 0 })
+        Ok(ParquetFile { file, fields, problems, index, cursors, paddings, next_group: 0, unloaded: 0, loaded: 0 })
     }
 
     /// Prepares a field for the shape of the column that takes it.
     pub fn adapt(&mut self, field: usize, target: &crate::Shape) {
-        self.fields[field].1.adapt_to(target);
+        self.fields.get_mut(field).into_iter().for_each(|(_, node)| node.adapt_to(target));
+    }
+
+    pub fn is_from_duckdb(&self) -> bool {
+        self.file.metadata().file_metadata().created_by().is_some_and(|writer| writer.starts_with("DuckDB"))
     }
 
     pub fn row_count(&self) -> u64 {
@@ -59,12 +74,13 @@ impl ParquetFile {
     }
 
     pub fn names(&self) -> Vec<String> {
-        self.fields.iter().map(|(name, _)| name.clone()).collect()
+        self.fields.iter().map(|(name, _)| name).chain(self.index.iter().map(|it| &it.name)).cloned().collect()
     }
 
     /// The kind and the SQL type of each column.
     pub fn types(&self) -> Vec<(Kind, String)> {
-        self.fields.iter().map(|(_, node)| node.column_type()).collect()
+        let index = self.index.iter().map(|_| (Kind::Integer, Kind::Integer.sql_type().to_owned()));
+        self.fields.iter().map(|(_, node)| node.column_type()).chain(index).collect()
     }
 
     /// Only its cells and its problem are set.
@@ -94,16 +110,34 @@ impl ParquetFile {
     fn assemble(&mut self) -> Result<Record, ParquetError> {
         self.loaded -= 1;
         let mut record = Record::default();
-        for (name, node) in &self.fields {
+        for ((name, node), problem) in self.fields.iter().zip(&self.problems) {
             let mut assembler =
                 Assembler { cursors: &mut self.cursors, paddings: &mut self.paddings, has_invalid_value: false };
-            record.cells.push(assembler.cell(node)?);
+            let cell = assembler.cell(node)?;
+            record.cells.push(Cell { problem: problem.clone().filter(|_| !cell.is_blank()), ..cell });
             if assembler.has_invalid_value {
                 record.problem = Some(format!("the value of {name} is invalid or out of range"));
             }
         }
+        if let Some(index) = &mut self.index {
+            record.cells.push(Cell::new(index.next.to_string(), Origin::Typed));
+            index.next += index.step;
+        }
         Ok(record)
     }
+}
+
+/// Gives a top-level field the type that its writer means. Returns the problem of its values if that cannot be read.
+fn apply(conventions: &Conventions<'_>, field: &Type, node: &mut Node) -> Option<String> {
+    if conventions.is_from_spark() {
+        node.assume_utc();
+    }
+    match (conventions.scalar_of(field), &mut node.shape) {
+        (Err(what), _) => return Some(format!("it has {what}, which is not supported (see --skip-column)")),
+        (Ok(Some(meant)), Shape::Scalar(scalar)) => *scalar = meant,
+        (Ok(_), _) => {}
+    }
+    None
 }
 
 /// The library panics on some damaged files.
@@ -131,7 +165,7 @@ impl Assembler<'_> {
             let has_strings = matches!(&node.shape, Shape::List { element, .. }
                 if matches!(element.shape, Shape::Scalar(Scalar::Text | Scalar::Json)));
             let exact = (has_strings && text != "[]").then(|| Kind::Array.shape().text_of(&text)).flatten();
-            return Ok(Cell { text, origin: Origin::Json, exact });
+            return Ok(Cell { text, origin: Origin::Json, exact, problem: None });
         };
         let origin = if matches!(scalar, Scalar::Text | Scalar::Json) { Origin::Quoted } else { Origin::Typed };
         Ok(self.text(scalar, node.columns.start)?.map(|text| Cell::new(text, origin)).unwrap_or_default())

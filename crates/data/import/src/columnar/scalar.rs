@@ -24,20 +24,46 @@ const PRECISION_MAX: i32 = 1000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scalar {
     Boolean,
-    Integer { bits: u8, is_signed: bool },
+    Integer {
+        bits: u8,
+        is_signed: bool,
+    },
     Float16,
     Float,
     Double,
-    Decimal { precision: i32, scale: i32 },
+    Decimal {
+        precision: i32,
+        scale: i32,
+    },
     Date,
-    Time { per_second: i64 },
-    Timestamp { per_second: i64, is_utc: bool },
-    Duration { per_second: i64 },
+    Time {
+        per_second: i64,
+    },
+    Timestamp {
+        per_second: i64,
+        is_utc: bool,
+    },
+    /// The timestamp of Impala and Spark, whose type does not say whether it is in UTC.
+    Int96 {
+        is_utc: bool,
+    },
+    /// A month, a quarter or a year of pandas, counted from 1970. It is read as its first day.
+    Period {
+        months: i64,
+    },
+    Duration {
+        per_second: i64,
+    },
     Interval,
     Text,
     Json,
     Uuid,
     Binary,
+    /// In the format WKB. The SRID 0 is an unknown system.
+    Geometry {
+        srid: u32,
+        is_spherical: bool,
+    },
 }
 
 impl Scalar {
@@ -82,7 +108,7 @@ impl Scalar {
             (_, Physical::BOOLEAN) => Scalar::Boolean,
             (_, Physical::INT32) => integer(32, true),
             (_, Physical::INT64) => integer(64, true),
-            (_, Physical::INT96) => Scalar::Timestamp { per_second: MICROS, is_utc: false },
+            (_, Physical::INT96) => Scalar::Int96 { is_utc: false },
             (_, Physical::FLOAT) => Scalar::Float,
             (_, Physical::DOUBLE) => Scalar::Double,
             (_, Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY) => Scalar::Binary,
@@ -100,6 +126,8 @@ impl Scalar {
             Scalar::Time { .. } => "time",
             Scalar::Duration { .. } | Scalar::Interval => "interval",
             Scalar::Uuid => "uuid",
+            Scalar::Geometry { is_spherical: false, .. } => "geometry",
+            Scalar::Geometry { is_spherical: true, .. } => "geography",
             _ => self.kind().sql_type(),
         };
         name.to_owned()
@@ -110,14 +138,17 @@ impl Scalar {
             Scalar::Boolean => Kind::Boolean,
             Scalar::Integer { .. } => Kind::Integer,
             Scalar::Float16 | Scalar::Float | Scalar::Double | Scalar::Decimal { .. } => Kind::Numeric,
-            Scalar::Date => Kind::Date,
-            Scalar::Timestamp { is_utc: false, .. } => Kind::Timestamp,
-            Scalar::Timestamp { is_utc: true, .. } => Kind::TimestampTz,
+            Scalar::Date | Scalar::Period { .. } => Kind::Date,
+            Scalar::Timestamp { is_utc: false, .. } | Scalar::Int96 { is_utc: false } => Kind::Timestamp,
+            Scalar::Timestamp { is_utc: true, .. } | Scalar::Int96 { is_utc: true } => Kind::TimestampTz,
             Scalar::Json => Kind::Json,
             Scalar::Binary => Kind::Binary,
-            Scalar::Time { .. } | Scalar::Duration { .. } | Scalar::Interval | Scalar::Text | Scalar::Uuid => {
-                Kind::Text
-            }
+            Scalar::Time { .. }
+            | Scalar::Duration { .. }
+            | Scalar::Interval
+            | Scalar::Text
+            | Scalar::Uuid
+            | Scalar::Geometry { .. } => Kind::Text,
         }
     }
 
@@ -127,7 +158,13 @@ impl Scalar {
             Values::Boolean(values) => Some(values.get(index)?.to_string()),
             Values::Int32(values) => self.text_of_integer((*values.get(index)?).into()),
             Values::Int64(values) => self.text_of_integer(*values.get(index)?),
-            Values::Int96(values) => self.text_of_integer(values.get(index)?.to_micros()),
+            Values::Int96(values) => {
+                // The count of nanoseconds would overflow in 2262.
+                let value = values.get(index)?;
+                let nanos = (u64::from(value.data()[1]) << 32 | u64::from(value.data()[0])).cast_signed() % 1_000;
+                let since_epoch = SignedDuration::from_micros(value.to_micros()) + SignedDuration::from_nanos(nanos);
+                timestamp_text(since_epoch, self == Scalar::Int96 { is_utc: true })
+            }
             Values::Float(values) => Some(float_text(values.get(index)?)),
             Values::Double(values) => Some(float_text(values.get(index)?)),
             Values::Bytes(values) => self.text_of_bytes(values.get(index)?.data()),
@@ -148,8 +185,10 @@ impl Scalar {
             Scalar::Time { per_second } if value == 24 * 3600 * per_second => "24:00:00".to_owned(),
             Scalar::Time { per_second } => civil::Time::MIN.checked_add(duration(per_second)).ok()?.to_string(),
             Scalar::Timestamp { .. } if value.saturating_abs() == i64::MAX => infinity(),
-            Scalar::Timestamp { per_second, is_utc } => {
-                moment_text(duration(per_second), |time| format!(" {time}{}", if is_utc { "+00" } else { "" }))?
+            Scalar::Timestamp { per_second, is_utc } => timestamp_text(duration(per_second), is_utc)?,
+            Scalar::Period { months } => {
+                let since_epoch = jiff::Span::new().try_months(value.checked_mul(months)?).ok()?;
+                EPOCH.date().checked_add(since_epoch).ok()?.to_string()
             }
             Scalar::Duration { per_second } => date::duration_text(value, per_second),
             _ => value.to_string(),
@@ -166,6 +205,8 @@ impl Scalar {
                 format!("{months} months {days} days {} milliseconds", millis as u32)
             }
             (Scalar::Uuid, ([_, _, _, _], [])) => [0..4, 4..6, 6..8, 8..10, 10..16].map(|it| hex(&bytes[it])).join("-"),
+            (Scalar::Geometry { srid: 0, .. }, _) => hex(bytes),
+            (Scalar::Geometry { srid, .. }, _) => format!("SRID={srid};{}", hex(bytes)),
             (Scalar::Binary, _) => format!("\\x{}", hex(bytes)),
             _ => return None,
         })
@@ -186,6 +227,10 @@ fn half_to_single(bits: u16) -> f32 {
         _ => (1024.0 + fraction) * 2_f32.powi(exponent - 25),
     };
     if bits >> 15 == 1 { -magnitude } else { magnitude }
+}
+
+fn timestamp_text(since_epoch: SignedDuration, is_utc: bool) -> Option<String> {
+    moment_text(since_epoch, |time| format!(" {time}{}", if is_utc { "+00" } else { "" }))
 }
 
 fn moment_text(since_epoch: SignedDuration, time_text: impl Fn(civil::Time) -> String) -> Option<String> {

@@ -129,11 +129,27 @@ impl Node {
         }
     }
 
-    /// Reads bytes as text unless they go to a `bytea`. Impala and old versions of Hive do not mark their strings.
+    /// Takes the `INT96` timestamps for instants.
+    pub fn assume_utc(&mut self) {
+        match &mut self.shape {
+            Shape::Scalar(Scalar::Int96 { is_utc }) => *is_utc = true,
+            Shape::Scalar(_) => {}
+            Shape::List { element, .. } => element.assume_utc(),
+            Shape::Struct(fields) => fields.iter_mut().for_each(|(_, node)| node.assume_utc()),
+        }
+    }
+
+    /// Reads bytes as text unless they go to a `bytea` or a geometry. Impala and old versions of Hive do not mark their strings.
+    /// An `INT96` is in UTC for a `timestamptz`, and a `timestamp` ignores that zone.
     pub fn adapt_to(&mut self, target: &crate::Shape) {
         use crate::Shape as Target;
         match (&mut self.shape, target) {
+            (Shape::Scalar(scalar @ Scalar::Geometry { .. }), Target::Bytes) => *scalar = Scalar::Binary,
             (_, Target::Bytes) => {}
+            (Shape::Scalar(Scalar::Int96 { is_utc }), Target::Timestamp) => *is_utc = true,
+            (Shape::Scalar(scalar @ Scalar::Binary), Target::Spatial) => {
+                *scalar = Scalar::Geometry { srid: 0, is_spherical: false };
+            }
             (Shape::Scalar(scalar), _) if *scalar == Scalar::Binary => *scalar = Scalar::Text,
             (Shape::List { element, .. }, Target::Array(inner)) => {
                 let is_dimension = matches!(element.shape, Shape::List { is_map: false, .. });

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use parquet::data_type::Int32Type;
+use parquet::data_type::{ByteArrayType, DataType, Int32Type, Int64Type, Int96, Int96Type};
+use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
 
 use super::{ExportColumn, ExportType, ParquetWriter};
 use crate::tests::{column, read, read_source, read_with};
+use crate::{Kind, Loss, Options, Shape, TableColumn};
 
 fn written(ty: ExportType, is_array: bool, values: &[Option<&str>]) -> Result<Vec<u8>, crate::Error> {
     let mut file = Vec::new();
@@ -138,12 +140,94 @@ fn a_folder_is_one_table_with_the_columns_of_its_partitions() {
     assert_eq!(read(None), "the folder has no Parquet files");
     add("year=2024/city=S%C3%A3o%2FP/a.parquet", &file(ExportType::Int4, "1"));
     add("year=2025/city=__HIVE_DEFAULT_PARTITION__/v=9/b.parquet", &file(ExportType::Int4, "2"));
+    add("README.md", b"Sales");
     assert_eq!(read(None), "v integer|year bigint|city text\n1|2024|São/P\n2|2025|NULL");
+    add("year=NULL/city=NULL/c.parquet", &file(ExportType::Int4, "3"));
+    assert!(read(None).ends_with("\n3|NULL|NULL") && read(None).contains("year bigint"), "{}", read(None));
     add("z.parquet", &file(ExportType::Float8, "0.5"));
     assert!(read(None).contains("is double precision in z.parquet, but integer"));
-    assert_eq!(read(Some(&[column("v", crate::Kind::Numeric)])), "v numeric\n1\n2\n0.5");
+    let table = [column("v", Kind::Numeric), column("year", Kind::Integer), column("city", Kind::Text)];
+    assert!(read(Some(&table)).ends_with("\n0.5|NULL|NULL"));
+    assert!(read(Some(&table[..2])).ends_with("--skip-column \"city\""));
     add("notes.txt", b"no data at all");
     assert!(read(None).starts_with("notes.txt: "));
     add("_delta_log/0.json", b"");
     assert!(read(None).contains("Delta Lake"));
+}
+
+/// A file whose columns all have these values, with one entry of metadata.
+fn with_metadata<T: DataType>(schema: &str, values: &[T::T], key: &str, entry: &str) -> Vec<u8> {
+    let (mut file, schema) = (Vec::new(), parse_message_type(&format!("message m {{ {schema} }}")).unwrap());
+    let mut writer = SerializedFileWriter::new(&mut file, Arc::new(schema), Arc::default()).unwrap();
+    let mut group = writer.next_row_group().unwrap();
+    while let Some(mut column) = group.next_column().unwrap() {
+        column.typed::<T>().write_batch(values, None, None).unwrap();
+        column.close().unwrap();
+    }
+    group.close().unwrap();
+    writer.append_key_value_metadata(KeyValue::new(key.to_owned(), entry.to_owned()));
+    writer.close().unwrap();
+    file
+}
+
+#[test]
+fn the_metadata_of_pandas_has_its_index_and_its_periods() {
+    let file = |name: &str, stop: i32, period: &str| {
+        let index = format!(r#"{{"kind": "range", "name": {name}, "start": 101, "stop": {stop}, "step": 2}}"#);
+        let column = format!(r#"{{"field_name": "p", "numpy_type": "period[{period}]"}}"#);
+        let entry = format!(r#"{{"index_columns": [{index}], "columns": [{column}]}}"#);
+        with_metadata::<Int64Type>("required int64 p;", &[660, -1], "pandas", &entry)
+    };
+    assert_eq!(read(file("\"id\"", 104, "M")), "p date|id bigint\n2025-01-01|101\n1969-12-01|103");
+    assert_eq!(read(file("null", 105, "Q-DEC")), "p date\n2135-01-01\n1969-10-01");
+    assert_eq!(read(file("\"id\"", 999, "D")), "p date\n1971-10-23\n1969-12-31");
+    assert!(read(file("null", 105, "W-SUN")).contains("period[W-SUN] of pandas, which is not supported"));
+}
+
+#[test]
+fn an_int96_is_an_instant_for_spark_and_for_a_column_with_a_zone() {
+    let file = |key: &str, nanos: u32| {
+        with_metadata::<Int96Type>("required int96 at;", &[Int96::from(vec![nanos, 0, 2_440_588])], key, "4")
+    };
+    assert_eq!(read(file("org.apache.spark.version", 0)), "at timestamptz\n1970-01-01 00:00:00+00");
+    assert_eq!(read(file("other", 0)), "at timestamp\n1970-01-01 00:00:00");
+    assert!(read(file("other", 1)).contains("--accept rounding"));
+    let table = [TableColumn { shape: Shape::Timestamp, ..column("at", Kind::TimestampTz) }];
+    assert!(read_with(&file("other", 0), &Options::default(), Some(&table)).ends_with("00:00:00+00"));
+}
+
+#[test]
+fn geometries_are_read_and_variants_are_refused() {
+    let file = |schema: &str, crs: &str| {
+        let entry = format!(r#"{{"columns": {{"g": {{"encoding": "WKB"{crs}}}}}}}"#);
+        with_metadata::<ByteArrayType>(schema, &["\x01".into()], "geo", &entry)
+    };
+    let shape = |crs: &str| read(file("required binary g;", crs));
+    assert_eq!(shape(""), "g geometry\nSRID=4326;01");
+    assert_eq!(shape(r#", "crs": {"id": {"authority": "EPSG", "code": 3857}}"#), "g geometry\nSRID=3857;01");
+    assert!(shape(r#", "crs": {"name": "Mars"}"#).contains("not one of EPSG"));
+    let table = [TableColumn { shape: Shape::Spatial, ..column("b", Kind::Text) }];
+    assert_eq!(read_with(&file("required binary b;", ""), &Options::default(), Some(&table)), "b text\n01");
+    let variant = "required group v { required binary value; required binary metadata; }";
+    assert!(read(file(variant, "")).contains("column v: it has the type VARIANT"));
+}
+
+#[test]
+fn files_of_other_tables_and_folders_without_a_key_need_a_flag() {
+    for (files, loss) in [
+        ([("all/customers.parquet", "a"), ("all/orders.parquet", "b")], Loss::MixedFiles),
+        ([("2024/0.parquet", "a"), ("2025/0.parquet", "a")], Loss::FolderNames),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, column) in files {
+            let path = folder.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, with_metadata::<Int32Type>(&format!("required int32 {column};"), &[1], "", ""))
+                .unwrap();
+        }
+        let source = crate::Source::new(folder.path().to_owned());
+        let read = |accepted| read_source(&source, &Options { accepted, ..Options::default() }, None);
+        assert!(read(Vec::new()).ends_with(loss.name()), "{}", read(Vec::new()));
+        assert!(read(vec![loss]).starts_with("a integer"));
+    }
 }

@@ -13,7 +13,7 @@ use super::table::{DumpTable, Step};
 use super::types::Contents;
 use super::{Database, Dump, is_system_table};
 use crate::error::shown;
-use crate::{Dialect, Error};
+use crate::{Dialect, Error, Loss};
 
 /// The kinds of objects whose code is in the other system's language.
 const PROGRAMS: [&str; 5] = ["VIEW", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"];
@@ -269,7 +269,9 @@ impl FirstPass<'_> {
     fn leave_out(&mut self, kind: &str, name: &str) {
         let subject = format!("{kind} {name}");
         if !self.dump.left_out.iter().any(|step| step.subject == subject) {
-            self.dump.left_out.push(Step { subject, sql: None, is_required: false });
+            // A statement that needs a missing view or routine fails.
+            let loss = matches!(kind, "trigger" | "event").then_some(Loss::MissingRules);
+            self.dump.left_out.push(Step { subject, sql: None, is_required: false, loss });
         }
     }
 

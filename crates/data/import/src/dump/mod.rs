@@ -22,7 +22,7 @@ use self::insert::Literal;
 pub use self::rows::{DumpRows, RowShape};
 use self::statements::{Statement, Statements};
 pub use self::table::{DumpTable, Step};
-use crate::{Dialect, Error, Options, Source};
+use crate::{Dialect, Error, Loss, Note, Options, Source};
 
 /// The databases in which MySQL keeps its own state.
 const SYSTEM_DATABASES: [&str; 2] = ["mysql", "sys"];
@@ -34,18 +34,20 @@ pub struct Dump {
     /// Of the text values. `None` is UTF-8.
     encoding: Option<&'static Encoding>,
     nulls: Vec<String>,
+    accepted: Vec<Loss>,
     /// The objects other than tables.
     left_out: Vec<Step>,
     assumes_utc: bool,
 }
 
 impl Dump {
-    /// Of the options, only the encoding and the NULL values apply.
+    /// Of the options, only the encoding, the NULL values and the accepted losses apply.
     pub fn of(source: &Source, dialect: Dialect, options: &Options) -> Result<Dump, Error> {
         // UTF-16 is converted before it is read, whatever the dump says about itself.
         let encoding = if source.apparent_encoding()? == UTF_8 { options.encoding()? } else { Some(UTF_8) };
         let (source, nulls, tables, left_out) = (source.clone(), options.nulls.clone(), Vec::new(), Vec::new());
-        let mut dump = Dump { tables, source, dialect, encoding, nulls, left_out, assumes_utc: false };
+        let accepted = options.accepted.clone();
+        let mut dump = Dump { tables, source, dialect, encoding, nulls, accepted, left_out, assumes_utc: false };
         FirstPass::run(&mut dump).map(|()| dump)
     }
 
@@ -68,18 +70,16 @@ impl Dump {
     }
 
     /// What follows the rows, in order.
-    pub fn steps(self) -> Vec<Step> {
+    pub fn steps(&self) -> Vec<Step> {
         let (own, foreign) =
             (self.tables.iter().flat_map(DumpTable::steps), self.tables.iter().flat_map(DumpTable::foreign_keys));
-        own.chain(foreign).chain(self.left_out).collect()
+        own.chain(foreign).chain(self.left_out.iter().cloned()).collect()
     }
 
-    /// What was assumed or changed, for the user.
-    pub fn notes(&self) -> Vec<String> {
-        let zone =
-            self.assumes_utc.then(|| "the dump names no time zone, so its timestamps were read as UTC".to_owned());
-        let rounded = self.tables.iter().flat_map(DumpTable::rounding_notes);
-        self.tables.iter().flat_map(DumpTable::notes).chain(rounded).chain(zone).collect()
+    /// What is assumed or changed, for the user.
+    pub fn notes(&self) -> Vec<Note> {
+        let zone = || Note::info("the dump names no time zone, so its timestamps were read as UTC".to_owned());
+        self.tables.iter().flat_map(DumpTable::notes).chain(self.assumes_utc.then(zone)).collect()
     }
 
     fn encoding(&self) -> &'static Encoding {
@@ -87,7 +87,7 @@ impl Dump {
     }
 
     fn statements(&self) -> Result<Statements, Error> {
-        Ok(Statements::new(self.source.ascii_compatible()?, self.dialect))
+        Ok(Statements::new(Box::new(self.source.ascii_compatible()?), self.dialect))
     }
 }
 

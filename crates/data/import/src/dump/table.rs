@@ -10,7 +10,7 @@ use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, las
 use super::expression::{Operand, Scope, constant, is_integer, quote_name, quote_text};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, DeclaredType, Form};
-use crate::{Dialect, Kind, TableColumn};
+use crate::{Dialect, Kind, Loss, Note, TableColumn};
 
 /// Bounds the expression of a generated column, which can double with each column that it uses.
 const EXPRESSION_BYTES_MAX: usize = 64 << 10;
@@ -37,6 +37,7 @@ pub struct DumpTable {
 }
 
 /// A statement that completes a table.
+#[derive(Clone)]
 pub struct Step {
     /// For a message.
     pub subject: String,
@@ -44,6 +45,8 @@ pub struct Step {
     pub sql: Option<String>,
     /// If it finds duplicates, the table has rows that the dump would have discarded.
     pub is_required: bool,
+    /// What it means to leave it out. `None` if no result changes, as without a plain index.
+    pub loss: Option<Loss>,
 }
 
 /// A column that values are loaded into.
@@ -51,6 +54,9 @@ pub struct Step {
 pub(super) struct Destination {
     pub name: String,
     pub form: Form,
+    /// These decide whether a value would be rounded or truncated.
+    pub kind: Kind,
+    pub scale: Option<usize>,
     /// NULL stands for the next value of the column's sequence.
     pub has_sequence: bool,
     /// The declared type, if that is an enum or a set of MySQL.
@@ -120,8 +126,11 @@ impl DumpTable {
         let Some(existing) = &self.existing else {
             let (column, _, ty) = declared.ok_or_else(missing)?;
             let is_generated = column.generated.is_some() && self.generations().contains_key(name);
+            let kinds = [Kind::Date, Kind::Timestamp, Kind::TimestampTz];
             return Ok((!is_generated).then(|| Destination {
                 name: name.to_owned(),
+                kind: kinds.into_iter().find(|kind| kind.sql_type() == ty.sql).unwrap_or(Kind::Text),
+                scale: None,
                 form: ty.form,
                 has_sequence: false,
                 labelled,
@@ -141,6 +150,8 @@ impl DumpTable {
         Ok((!column.is_generated).then(|| Destination {
             name: column.name.clone(),
             form,
+            kind: column.kind,
+            scale: column.scale,
             has_sequence: column.sequence.is_some(),
             labelled,
         }))
@@ -208,21 +219,22 @@ impl DumpTable {
     }
 
     /// Where the new table differs from the dump's.
-    pub(super) fn notes(&self) -> Vec<String> {
+    pub(super) fn notes(&self) -> Vec<Note> {
         let Some(table) = self.new_table() else {
-            return vec![format!("table {} exists, and only its rows were loaded", self.name)];
+            return vec![Note::info(format!("table {} exists, and only its rows were loaded", self.name))];
         };
         let (mut notes, generations, scope) = (Vec::new(), self.generations(), self.scope());
         for (column, contents, ty) in self.columns() {
-            let mut note = |what: String| notes.push(format!("column {}.{} {what}", self.name, column.name));
+            let about = |what: String| format!("column {}.{} {what}", self.name, column.name);
+            let mut note = |loss: Option<Loss>, what: String| notes.push(Note { text: about(what), loss });
             if ty.is_fallback {
-                note(format!("is declared as {}, but its values need the type {}", column.ty.name, ty.sql));
+                note(None, format!("is declared as {}, but its values need the type {}", column.ty.name, ty.sql));
             }
             if ty.is_unknown {
-                note(format!("has the unknown type {}, and became {}", column.ty.name, ty.sql));
+                note(None, format!("has the unknown type {}, and became {}", column.ty.name, ty.sql));
             }
             if column.not_null && contents.has_null {
-                note("is declared NOT NULL, but has NULL values".to_owned());
+                note(None, "is declared NOT NULL, but has NULL values".to_owned());
             }
             if let Some(expr) = column.generated.as_ref().filter(|_| !generations.contains_key(column.name.as_str())) {
                 let values = match self.not_generated.contains(&column.name) {
@@ -230,32 +242,21 @@ impl DumpTable {
                     true => "stays NULL in new rows",
                     false => "is NULL in every row",
                 };
-                note(format!("is not computed automatically, and {values}: {expr}"));
+                note(Some(Loss::GeneratedColumns), format!("is not computed automatically, and {values}: {expr}"));
             }
             let is_computed = generations.contains_key(column.name.as_str())
                 || self.not_generated.contains(&column.name) && !contents.is_given;
             if let Some(expr) = column.generated.as_ref().filter(|_| is_computed)
                 && !(is_integer(&ty.sql) && scope.has_only_integers(expr))
             {
-                note(format!("was computed by PostgreSQL's rules, so its values may have changed: {expr}"));
+                let what = format!("is computed by PostgreSQL's rules, so its values may change: {expr}");
+                note(Some(Loss::GeneratedColumns), what);
             }
             if column.auto_increment && first_id(table, column, contents, &ty).is_none() {
-                note("is not filled automatically, because its type has no larger value".to_owned());
+                note(None, "is not filled automatically, because its type has no larger value".to_owned());
             }
         }
         notes
-    }
-
-    /// A note for each column of timestamps that cannot keep all digits of its values.
-    pub(super) fn rounding_notes(&self) -> Vec<String> {
-        let is_timestamp = |name: &str, ty: &ColumnType| match &self.existing {
-            Some(existing) => existing.iter().any(|it| it.name.to_lowercase() == name && it.kind.is_timestamp()),
-            None => ty.sql.starts_with("timestamp"),
-        };
-        self.columns()
-            .filter(|(column, contents, ty)| contents.has_nanoseconds && is_timestamp(&column.name, ty))
-            .map(|(column, ..)| format!("column {}.{} was rounded to microseconds", self.name, column.name))
-            .collect()
     }
 
     pub(super) fn defaults(&self) -> Vec<Step> {
@@ -275,7 +276,11 @@ impl DumpTable {
     /// All but the foreign keys, which need the unique indexes of other tables.
     pub(super) fn steps(&self) -> Vec<Step> {
         let Some(table) = self.new_table() else { return Vec::new() };
-        let mut steps: Vec<Step> = table.left_out.iter().map(|clause| self.step(clause, None)).collect();
+        let left_out = |clause: &String| {
+            let is_index = ["FULLTEXT", "SPATIAL"].iter().any(|kind| clause.starts_with(kind));
+            Step { loss: (!is_index).then_some(Loss::MissingRules), ..self.step(clause, None) }
+        };
+        let mut steps: Vec<Step> = table.left_out.iter().map(left_out).collect();
         self.columns().for_each(|(column, contents, _)| self.add_column_steps(column, contents, &mut steps));
         for rule in &table.rules {
             match rule {
@@ -286,8 +291,10 @@ impl DumpTable {
                 Rule::Index { name, unique, columns, predicate } => {
                     let keys = columns.iter().map(IndexColumn::to_string).collect::<Vec<_>>().join(", ");
                     let subject = format!("the {}index on ({keys})", if *unique { "unique " } else { "" });
-                    let is_required = *unique && self.resolves_conflicts;
-                    let mut add = |sql: Option<String>| steps.push(Step { is_required, ..self.step(&subject, sql) });
+                    let (is_required, loss) =
+                        (*unique && self.resolves_conflicts, unique.then_some(Loss::MissingRules));
+                    let mut add =
+                        |sql: Option<String>| steps.push(Step { is_required, loss, ..self.step(&subject, sql) });
                     let limits_prefixes = *unique
                         && self.dialect == Dialect::MySql
                         && columns.iter().any(|key| prefix_length(key).is_some());
@@ -312,7 +319,12 @@ impl DumpTable {
     }
 
     fn step(&self, what: &str, sql: Option<String>) -> Step {
-        Step { subject: format!("{what} in table {}", self.name), sql, is_required: false }
+        Step {
+            subject: format!("{what} in table {}", self.name),
+            sql,
+            is_required: false,
+            loss: Some(Loss::MissingRules),
+        }
     }
 
     fn alter(&self, action: &str) -> String {
@@ -320,19 +332,28 @@ impl DumpTable {
     }
 
     fn add_column_steps(&self, column: &ColumnDefinition, contents: &Contents, steps: &mut Vec<Step>) {
-        let (name, mut add) = (quote_name(&column.name), |what: &str, sql: Option<String>| {
-            steps.push(self.step(&format!("{what} of column {}", column.name), sql));
+        let (name, mut add) = (quote_name(&column.name), |what: &str, loss, sql: Option<String>| {
+            steps.push(Step { loss, ..self.step(&format!("{what} of column {}", column.name), sql) });
         });
         if self.not_generated.contains(&column.name) && !contents.is_given {
             let value = self.expressions().remove(column.name.as_str());
-            add("the values", value.map(|value| format!("UPDATE {} SET {name} = {value}", self.sql_name())));
+            let update = value.map(|value| format!("UPDATE {} SET {name} = {value}", self.sql_name()));
+            add("the values", Some(Loss::GeneratedColumns), update);
         }
         if column.ty.name == "enum" {
             let labels = column.ty.arguments.iter().map(|label| quote_text(label)).collect::<Vec<_>>().join(", ");
-            add("the list of labels", Some(self.alter(&format!("ADD CHECK ({name} IN ({labels}))"))));
+            add(
+                "the list of labels",
+                Some(Loss::MissingRules),
+                Some(self.alter(&format!("ADD CHECK ({name} IN ({labels}))"))),
+            );
         }
         if let Some(text) = &column.comment {
-            add("the comment", Some(format!("COMMENT ON COLUMN {}.{name} IS {}", self.sql_name(), quote_text(text))));
+            add(
+                "the comment",
+                None,
+                Some(format!("COMMENT ON COLUMN {}.{name} IS {}", self.sql_name(), quote_text(text))),
+            );
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::Dump;
 use crate::tests::{column, with_source};
-use crate::{Contents, Dialect, Error, Kind, Options};
+use crate::{Contents, Dialect, Error, Kind, Loss, Note, Options};
 
 /// The statements, rows and notes, or the first problem.
 fn read(bytes: impl AsRef<[u8]>) -> String {
@@ -15,7 +15,7 @@ fn read(bytes: impl AsRef<[u8]>) -> String {
             let values = |row: crate::Row| row.values.into_iter().map(|it| it.unwrap_or("NULL".to_owned()));
             lines.push(row.map_or_else(|bad| bad.to_string(), |row| values(row).collect::<Vec<_>>().join("|")));
         }
-        lines.extend(dump.notes());
+        lines.extend(dump.notes().into_iter().map(|note| note.text));
         lines.extend(dump.steps().into_iter().map(|step| step.sql.unwrap_or(format!("without {}", step.subject))));
         Ok::<_, Error>(lines.join("\n").replace('"', ""))
     });
@@ -233,15 +233,15 @@ fn a_generated_column_gets_a_note_unless_it_has_only_integers() {
     let sqlite = "BEGIN TRANSACTION;\nCREATE TABLE t (r REAL, n INT, a TEXT AS (r || ''), b INT AS (n > 1)); COMMIT;";
     for dump in [mysql, sqlite] {
         let read = read(dump);
-        assert!(read.contains("column t.a was computed by PostgreSQL's rules") && !read.contains("t.b"), "{read}");
+        assert!(read.contains("column t.a is computed by PostgreSQL's rules") && !read.contains("t.b"), "{read}");
     }
 }
 
 #[test]
-fn rounded_nanoseconds_get_a_note() {
+fn nanoseconds_are_not_rounded_unasked() {
     let dump = "BEGIN TRANSACTION;\nCREATE TABLE t (a DATETIME, b TEXT);
         INSERT INTO t VALUES ('2025-02-17 10:00:00.1234567', '2025-02-17 10:00:00.1234567'); COMMIT;";
-    assert!(read(dump).ends_with("1234567\ncolumn t.a was rounded to microseconds"), "{}", read(dump));
+    assert!(read(dump).ends_with("(allow that with --accept rounding)"), "{}", read(dump));
 }
 
 #[test]
@@ -325,4 +325,18 @@ ALTER TABLE t ALTER a SET DEFAULT to_char((CURRENT_TIMESTAMP AT TIME ZONE 'UTC')
 ALTER TABLE t ALTER b SET DEFAULT to_char((CURRENT_TIMESTAMP AT TIME ZONE 'UTC'), 'YYYY-MM-DD')
 ALTER TABLE t ALTER c SET DEFAULT (CURRENT_TIMESTAMP AT TIME ZONE 'UTC')::timestamp";
     assert_eq!(read(dump), expected);
+}
+
+#[test]
+fn what_is_left_out_is_a_loss_unless_it_fails_loudly_or_changes_no_result() {
+    with_source(MYSQL, |source| {
+        let steps = Dump::of(source, Dialect::MySql, &Options::default()).unwrap().steps();
+        let losses = steps.iter().filter(|step| step.loss == Some(Loss::MissingRules));
+        assert_eq!(Vec::from_iter(losses.map(|step| step.subject.as_str())), ["trigger log"]);
+    });
+    with_source(b"CREATE TABLE t (a int, b text AS (sha1(a)));", |source| {
+        let notes = Dump::of(source, Dialect::MySql, &Options::default()).unwrap().notes();
+        assert!(Note::review(&notes, &[Loss::Rounding]).unwrap_err().to_string().ends_with("generated-columns"));
+        assert!(Note::review(&notes, &[Loss::GeneratedColumns]).unwrap()[0].contains("is NULL in every row"));
+    });
 }

@@ -32,8 +32,6 @@ pub struct Contents {
     /// The precision of the texts that are ISO dates, and whether there are others.
     dates: Precision,
     has_other_text: bool,
-    /// A text of SQLite has a time with more than six decimals.
-    pub has_nanoseconds: bool,
     /// A time of MySQL is negative, or a day or longer.
     has_duration: bool,
 }
@@ -100,7 +98,6 @@ impl Contents {
     fn note_text(&mut self, bytes: &[u8]) {
         let Ok(text) = std::str::from_utf8(bytes) else { return self.has_binary = true };
         self.has_text = true;
-        self.has_nanoseconds |= date::has_nanoseconds(text);
         let is_iso = !self.has_other_text && matches!(bytes, [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]);
         match is_iso.then(|| date::precision(text)).flatten() {
             Some(precision) => self.dates = self.dates.max(precision),

@@ -2,14 +2,16 @@
 
 use crate::archive::tests::zipped;
 use crate::tests::{column, read, read_with, with_source};
-use crate::{Kind, Options, Percent, Plan, TableColumn, Totals};
+use crate::{Kind, Loss, MergedNumbers, Options, Percent, Plan, TableColumn, Treatment};
 
 const RELATION: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
-/// The styles 1 to 5 are a date, a percentage, a postal code, a duration and a time of day.
-const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/></numFmts><cellXfs>
+/// The styles 1 to 5 are a date, a percentage, a postal code, a duration and a time of day. 6 has a unit, and 7 is a longer code.
+const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/>
+    <numFmt numFmtId="165" formatCode="0.00 kg"/><numFmt numFmtId="166" formatCode="[&lt;=99999]00000;00000\-0000"/>
+    </numFmts><cellXfs>
     <xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="46"/>
-    <xf numFmtId="20"/></cellXfs></styleSheet>"#;
+    <xf numFmtId="20"/><xf numFmtId="165"/><xf numFmtId="166"/></cellXfs></styleSheet>"#;
 
 /// A workbook with the sheets One and Two.
 fn workbook(one: &str, two: &str) -> Vec<u8> {
@@ -60,7 +62,7 @@ fn cells_keep_their_values_below_a_title_and_above_totals() {
     ];
     let file = workbook(&rows.concat(), "");
     assert!(read(&file).starts_with("line 7: it looks like a row of totals"));
-    let options = Options { totals: Some(Totals::Skip), ..Options::default() };
+    let options = Options { totals: Some(Treatment::Skip), ..Options::default() };
     let expected = "paid numeric|day timestamp|rate numeric|zip text|took text\n\
         1.125|2025-02-17|0.125|01067|36:00:00\n0.3|2025-02-17 18:00:00|NULL|NULL|NULL";
     assert_eq!(read_with(&file, &options, None), expected);
@@ -79,6 +81,7 @@ fn a_workbook_that_leaves_a_doubt_is_refused() {
     assert!(read(&file[..file.len() / 2]).contains("damaged"));
     for (cell, problem) in [
         ("<c><f>1+1</f><v/></c>", "cell A2 has a formula without a result"),
+        ("0:1234567890123450", "--accept rounding"),
         ("1.250", "can be read in two ways"),
         (r#"<c r="A1"><v>1</v></c>"#, "cell A1 is out of order"),
     ] {
@@ -99,8 +102,9 @@ fn a_placeholder_is_not_the_result_of_a_formula() {
     assert_eq!(read(file(["0:7", ZERO], "")), "n bigint\n7\n0");
     assert_eq!(read(file(["0:7", "0:0"], RECALCULATE)), "n bigint\n7\n0");
     let mixed = file(["<c><f>3+4</f><v>7</v></c>", ZERO], RECALCULATE);
-    assert_eq!(read(&mixed), "n bigint\n7\n0");
-    assert_eq!(notes(&mixed, None), ["cell A3 was read as 0, but its formula may not have been computed"]);
+    assert!(read(&mixed).ends_with("may not have been computed; allow that with --accept stale-formulas"));
+    let options = Options { accepted: vec![Loss::StaleFormulas], ..Options::default() };
+    assert_eq!(read_with(&mixed, &options, None), "n bigint\n7\n0");
 }
 
 #[test]
@@ -114,7 +118,11 @@ fn a_merged_cell_fills_the_rows_that_it_spans() {
     ];
     let merged = r#"<mergeCells><mergeCell ref="A2:A3"/><mergeCell ref="C4:XFD1048576"/></mergeCells>"#;
     let file = workbook_with(&rows.concat(), "", merged);
-    assert_eq!(read(&file), "region text|city text|n bigint\nN|a|1\nN|b|NULL\nNULL|c|3\nNULL|d|3");
+    assert!(read(&file).starts_with("line 6, column n: 3 is merged with the cell above (choose with --merged-numbers"));
+    for (merged, last) in [(MergedNumbers::Repeat, "3"), (MergedNumbers::Once, "NULL")] {
+        let read = read_with(&file, &Options { merged_numbers: Some(merged), ..Options::default() }, None);
+        assert_eq!(read, format!("region text|city text|n bigint\nN|a|1\nN|b|NULL\nNULL|c|3\nNULL|d|{last}"));
+    }
     let notes = notes(&file, None).join("\n");
     assert!(notes.contains("cell A3 was read as \"N\", as it is merged with the cell above"), "{notes}");
 }
@@ -140,4 +148,40 @@ fn a_time_that_differs_from_its_format_gets_a_note() {
         assert_eq!(read(&file).lines().nth(1), Some(value));
         assert_eq!(notes(&file, None), [format!("cell A2 was read as {value}, {doubt}")]);
     }
+}
+
+#[test]
+fn a_formula_that_adds_up_its_column_makes_a_row_of_totals() {
+    let file = |formula: &str| {
+        let last = row(4, &["<c/>", &format!("<c><f>{formula}</f><v>7</v></c>")]);
+        workbook(&[row(1, &["item", "n"]), row(2, &["a", "0:3"]), row(3, &["b", "0:4"]), last].concat(), "")
+    };
+    let options = Options { totals: Some(Treatment::Skip), ..Options::default() };
+    for formula in ["SUM(B2:B3)", "$B$2+B3", "ROUND(SUBTOTAL(9,B2:B3),2)", "SUBTOTAL(109,Table1[n])"] {
+        assert!(read(file(formula)).starts_with("line 4: it looks like a row of totals"), "{formula}");
+        assert_eq!(read_with(&file(formula), &options, None), "item text|n bigint\na|3\nb|4");
+    }
+    for formula in ["B3+3", "SUM(A$2:A4)", "B3+A4", "SUM(Two!B2:B3)", "MAX(B$1:B3)+3"] {
+        assert!(read(file(formula)).ends_with("\nNULL|7"), "{formula}");
+    }
+}
+
+#[test]
+fn a_format_pads_a_code_and_makes_no_date_of_a_unit() {
+    let rows = [row(1, &["kg", "zip"]), row(2, &["6:1234.5", "7:21341234"]), row(3, &["6:0.5", "7:2134"])];
+    assert_eq!(read(workbook(&rows.concat(), "")), "kg numeric|zip text\n1234.5|021341234\n0.5|02134");
+    for (format, has_digits) in
+        [("#,##0 EUR", true), ("General g", true), ("mm:ss.000", false), ("[$-409]d\"0\"", false)]
+    {
+        assert_eq!(super::number_format::has_digits(format), has_digits, "{format}");
+    }
+    for (format, width) in [("000-00-0000", 9), ("0#\\ ##\\ ##", 6), ("#,##0", 0), ("00.00", 0), ("\"No. \"000", 3)] {
+        assert_eq!(super::number_format::padded_width(format, 7.0), width, "{format}");
+    }
+}
+
+#[test]
+fn a_text_with_a_comma_beside_numbers_needs_a_flag() {
+    let file = workbook(&[row(1, &["n"]), row(2, &["0:2"]), row(3, &["1,3"])].concat(), "");
+    assert!(read(&file).ends_with("\"1,3\" can be read in two ways; choose with --decimal-mark comma or --text"));
 }

@@ -27,7 +27,7 @@ impl BadRows {
         let line = row.line.to_string();
         let fields = [Some(line.as_str()), row.column.as_deref(), Some(&row.problem), Some(&row.raw)];
         self.file
-            .write_all(DelimitedWriter::CSV.row(&fields).as_bytes())
+            .write_all(DelimitedWriter::CSV.row(&[], &fields).as_bytes())
             .map_err(|error| unwritable(&self.path, &error))
     }
 

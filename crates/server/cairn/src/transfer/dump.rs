@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use import::{Dump, RowShape, Step};
+use import::{Dump, Loss, Note, RowShape, Step};
 use sqlstate::ErrorKind;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -17,6 +17,7 @@ pub async fn load(
     client: &Client,
     mut dump: Dump,
     loader: &mut Loader<'_>,
+    accepted: &[Loss],
 ) -> Result<(Vec<String>, Vec<Table>), Failure> {
     let describe = |error| connect::describe(&error);
     client
@@ -40,7 +41,10 @@ pub async fn load(
         client.batch_execute(&statement).await.map_err(failed)?;
     }
     let mut notes = dump.notes();
-    run_steps(client, dump.defaults(), &mut notes).await?;
+    let (steps, untranslated): (Vec<Step>, Vec<Step>) = dump.steps().into_iter().partition(|step| step.sql.is_some());
+    run_steps(client, [dump.defaults(), untranslated].concat(), &mut notes).await?;
+    // Most losses are known now, so the user need not wait for the rows to learn of them.
+    Note::review(&notes, accepted).map_err(|error| loader.unreadable(error))?;
     let (mut rows, mut current) = (dump.rows().map_err(|error| loader.unreadable(error))?, None::<Arc<RowShape>>);
     while let Some((shape, row)) = rows.next_row().map_err(|error| loader.unreadable(error))? {
         if current.as_ref().is_none_or(|current| !Arc::ptr_eq(current, &shape)) {
@@ -50,13 +54,13 @@ pub async fn load(
         loader.add(row).await?;
     }
     loader.flush().await?;
-    run_steps(client, dump.steps(), &mut notes).await?;
-    Ok((notes, existing))
+    run_steps(client, steps, &mut notes).await?;
+    Ok((Note::review(&notes, accepted).map_err(|error| loader.unreadable(error))?, existing))
 }
 
-/// A step that fails usually costs only a note. Old data often violates constraints that its system did not check.
-async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<String>) -> Result<(), Failure> {
-    for Step { subject, sql, is_required } in steps {
+/// A step that fails is left out, and gets a note. Old data often violates constraints that its system did not check.
+async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<Note>) -> Result<(), Failure> {
+    for Step { subject, sql, is_required, loss } in steps {
         let refusal = match sql {
             Some(sql) => match attempt(client, &sql).await? {
                 Some((code, why)) if is_required && code == SqlState::UNIQUE_VIOLATION => {
@@ -68,7 +72,7 @@ async fn run_steps(client: &Client, steps: Vec<Step>, notes: &mut Vec<String>) -
             },
             None => Some("it has no translation".to_owned()),
         };
-        notes.extend(refusal.map(|why| format!("left out {subject}: {why}")));
+        notes.extend(refusal.map(|why| Note { text: format!("left out {subject}: {why}"), loss }));
     }
     Ok(())
 }

@@ -42,6 +42,9 @@ pub struct Arguments {
     /// Make CSV or TSV safe for spreadsheets: add a byte order mark, and an apostrophe before text that looks like a formula
     #[arg(long)]
     spreadsheet: bool,
+    /// Write CSV or TSV unchanged even if a spreadsheet would run some text as a formula
+    #[arg(long, conflicts_with = "spreadsheet")]
+    verbatim: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -57,7 +60,7 @@ enum Format {
 
 #[derive(Clone, Copy)]
 enum Writer {
-    Delimited(DelimitedWriter),
+    Delimited { writer: DelimitedWriter, refuses_formulas: bool },
     JsonLines,
     Parquet,
 }
@@ -77,11 +80,15 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             path.display()
         ))
     })?;
-    let delimited = |separator| DelimitedWriter { separator, is_for_spreadsheet: arguments.spreadsheet };
+    let delimited = |separator| Writer::Delimited {
+        writer: DelimitedWriter { separator, is_for_spreadsheet: arguments.spreadsheet },
+        refuses_formulas: !(arguments.spreadsheet || arguments.verbatim),
+    };
     let writer = match format {
-        Format::Csv => Writer::Delimited(delimited(',')),
-        Format::Tsv => Writer::Delimited(delimited('\t')),
+        Format::Csv => delimited(','),
+        Format::Tsv => delimited('\t'),
         _ if arguments.spreadsheet => return Err(Failure::new("--spreadsheet applies only to CSV and TSV")),
+        _ if arguments.verbatim => return Err(Failure::new("--verbatim applies only to CSV and TSV")),
         Format::Jsonl => Writer::JsonLines,
         Format::Parquet => Writer::Parquet,
     };
@@ -137,7 +144,7 @@ async fn write_file(client: &Client, query: &str, writer: Writer, path: &Path) -
     let write = async {
         partial.inherit_permissions()?;
         let Written { rows, null_rows_under } = write_rows(client, query, writer, &partial.file).await?;
-        if let (Writer::Delimited(writer), Some(names)) = (writer, null_rows_under) {
+        if let (Writer::Delimited { writer, .. }, Some(names)) = (writer, null_rows_under) {
             match writer.header_for_null_rows(&names) {
                 Some(header) => partial.replace_header(&writer.header(&names), &header)?,
                 None => eprintln!("{NULL_ROWS}"),
@@ -154,7 +161,9 @@ async fn write_rows(client: &Client, query: &str, writer: Writer, out: impl Writ
     // The subquery admits exactly one statement. The line break ends a comment in it.
     let (from, out) = (format!("FROM ({query}\n) AS exported"), BufWriter::new(out));
     let rows = match writer {
-        Writer::Delimited(writer) => return write_delimited(client, &from, writer, out).await,
+        Writer::Delimited { writer, refuses_formulas } => {
+            return write_delimited(client, &from, writer, refuses_formulas, out).await;
+        }
         Writer::JsonLines => write_json_lines(client, &from, out).await?,
         #[cfg(feature = "parquet")]
         Writer::Parquet => super::parquet::write(client, &format!("SELECT * {from}"), out).await?,
@@ -168,6 +177,7 @@ async fn write_delimited(
     client: &Client,
     from: &str,
     writer: DelimitedWriter,
+    refuses_formulas: bool,
     mut out: impl Write,
 ) -> Result<Written, Failure> {
     let describe = |error| connect::describe(&error);
@@ -177,13 +187,19 @@ async fn write_delimited(
         let line = match message {
             SimpleQueryMessage::RowDescription(columns) => {
                 names = columns.iter().map(|column| column.name().to_owned()).collect();
+                if refuses_formulas {
+                    check_formulas(0, &names, names.iter().map(|name| Some(name.as_str())))?;
+                }
                 writer.header(&names)
             }
             SimpleQueryMessage::Row(row) => {
                 let values: Vec<Option<&str>> = (0..row.len()).map(|at| row.get(at)).collect();
                 has_null_row |= values.iter().all(Option::is_none);
                 rows += 1;
-                writer.row(&values)
+                if refuses_formulas {
+                    check_formulas(rows, &names, values.iter().copied())?;
+                }
+                writer.row(&names, &values)
             }
             _ => continue,
         };
@@ -191,6 +207,22 @@ async fn write_delimited(
     }
     out.flush()?;
     Ok(Written { rows, null_rows_under: has_null_row.then_some(names) })
+}
+
+/// Row 0 is the header. Protecting a formula unasked would change the data for every reader that is no spreadsheet.
+fn check_formulas<'a>(
+    row: u64,
+    names: &[String],
+    values: impl Iterator<Item = Option<&'a str>>,
+) -> Result<(), Failure> {
+    let Some((name, _)) = names.iter().zip(values).find(|(_, value)| value.is_some_and(import::runs_as_formula)) else {
+        return Ok(());
+    };
+    let place = if row == 0 { "the name".to_owned() } else { format!("row {row}") };
+    Err(Failure::new(format!(
+        "a spreadsheet would run {place} of column {name} as a formula; \
+         protect such text with --spreadsheet, or write it unchanged with --verbatim"
+    )))
 }
 
 async fn write_json_lines(client: &Client, from: &str, mut out: impl Write) -> Result<u64, Failure> {

@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use import::{
-    Contents, DateOrder, DecimalMark, Dialect, Header, Options, Percent, Plan, Quoting, Source, Totals, identifier,
+    Contents, DateOrder, DecimalMark, Dialect, Header, Loss, MergedNumbers, Options, Percent, Plan, Quoting, Source,
+    Treatment, identifier,
 };
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
@@ -69,9 +71,18 @@ pub struct Arguments {
     /// Leave out this column of the file; may be repeated
     #[arg(long, value_name = "COLUMN")]
     skip_column: Vec<String>,
-    /// What to do with a last row that begins with a word such as Total
+    /// What to do with rows of totals and subtotals
     #[arg(long, value_name = "ACTION", value_parser = ["skip", "load"])]
     totals: Option<String>,
+    /// What to do with rows that repeat the header
+    #[arg(long, value_name = "ACTION", value_parser = ["skip", "load"])]
+    repeated_headers: Option<String>,
+    /// Decides whether a number in a merged cell belongs to each of its rows, or only to the first
+    #[arg(long, value_name = "ACTION", value_parser = ["repeat", "once"])]
+    merged_numbers: Option<String>,
+    /// Load the file although that drops or changes what the error has named; may be repeated
+    #[arg(long, value_name = "LOSS", value_delimiter = ',', value_parser = loss())]
+    accept: Vec<Loss>,
     /// Load a row whose fields are all empty as a row of NULLs
     #[arg(long)]
     keep_empty_rows: bool,
@@ -91,11 +102,18 @@ fn separator(text: &str) -> Result<char, &'static str> {
     letter.filter(|letter| !matches!(letter, '"' | '\r' | '\n')).ok_or("it must be one character, \"tab\" or \"none\"")
 }
 
+fn loss() -> impl TypedValueParser<Value = Loss> {
+    let named = |name: String| Loss::ALL.into_iter().find(|loss| loss.name() == name).expect("the name is listed");
+    PossibleValuesParser::new(Loss::ALL.map(Loss::name)).map(named)
+}
+
 impl Arguments {
     fn options(&self) -> Options {
         let mark = |mark: &str| if mark == "point" { DecimalMark::Point } else { DecimalMark::Comma };
         let order = |order: &str| if order == "day-first" { DateOrder::DayFirst } else { DateOrder::MonthFirst };
         let percent = |value: &str| if value == "fraction" { Percent::Fraction } else { Percent::Number };
+        let treatment = |action: &str| if action == "skip" { Treatment::Skip } else { Treatment::Load };
+        let merged = |action: &str| if action == "once" { MergedNumbers::Once } else { MergedNumbers::Repeat };
         Options {
             encoding: self.encoding.clone(),
             separator: self.separator,
@@ -112,7 +130,10 @@ impl Arguments {
                 "backslash" => Quoting::Backslash,
                 _ => Quoting::None,
             }),
-            totals: self.totals.as_deref().map(|action| if action == "skip" { Totals::Skip } else { Totals::Load }),
+            totals: self.totals.as_deref().map(treatment),
+            repeated_headers: self.repeated_headers.as_deref().map(treatment),
+            merged_numbers: self.merged_numbers.as_deref().map(merged),
+            accepted: self.accept.clone(),
             keeps_empty_rows: self.keep_empty_rows,
             skips_bad_rows: self.skip_bad_rows.is_some(),
         }
@@ -138,6 +159,8 @@ impl Arguments {
             ("--no-header", self.no_header, has_header),
             ("--quoting", self.quoting.is_some(), is_text),
             ("--totals", self.totals.is_some(), has_header),
+            ("--repeated-headers", self.repeated_headers.is_some(), has_header),
+            ("--merged-numbers", self.merged_numbers.is_some(), contents == Contents::Zip),
             ("--keep-empty-rows", self.keep_empty_rows, has_header),
             ("--sheet", self.sheet.is_some(), contents == Contents::Zip),
             ("--percent", self.percent.is_some(), !is_dump),
@@ -227,7 +250,7 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
 async fn import_dump(client: &Client, arguments: &Arguments, source: &Source, dialect: Dialect) -> Result<(), Failure> {
     let dump = import::Dump::of(source, dialect, &arguments.options()).map_err(|error| arguments.unreadable(error))?;
     let (tables, mut loader) = (dump.tables.len() as u64, begin(client, arguments, source).await?);
-    let (notes, existing) = super::dump::load(client, dump, &mut loader).await?;
+    let (notes, existing) = super::dump::load(client, dump, &mut loader, &arguments.accept).await?;
     let loaded = commit(client, loader, &notes, &existing).await?;
     println!("imported {} into {}", counted(loaded, "row"), counted(tables, "table"));
     Ok(())

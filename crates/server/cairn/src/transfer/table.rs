@@ -19,7 +19,9 @@ const COLUMNS: &str = "
     SELECT a.attname::text, t.typname::text, t.oid, a.attrelid::regclass::text,
            a.atthasdef OR a.attidentity <> '' OR own.typdefault IS NOT NULL, a.attgenerated <> '',
            CASE WHEN a.attidentity <> '' THEN pg_get_serial_sequence(a.attrelid::regclass::text, a.attname::text) END,
-           pg_get_expr(d.adbin, d.adrelid), information_schema._pg_numeric_scale(t.oid, base.typmod)
+           pg_get_expr(d.adbin, d.adrelid),
+           coalesce(information_schema._pg_numeric_scale(t.oid, base.typmod),
+                    information_schema._pg_datetime_precision(t.oid, base.typmod))
     FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
     JOIN pg_attribute a ON a.attrelid = $1::oid AND a.attnum = base.attnum
     JOIN pg_type own ON own.oid = a.atttypid
@@ -99,9 +101,10 @@ pub fn shape_of(ty: &Type) -> Shape {
 }
 
 fn has_zone(ty: &Type) -> bool {
-    use types::Kind::{Array, Domain, Multirange, Range};
+    use types::Kind::{Array, Composite, Domain, Multirange, Range};
     match ty.kind() {
         Array(inner) | Domain(inner) | Multirange(inner) | Range(inner) => has_zone(inner),
+        Composite(fields) => fields.iter().any(|field| has_zone(field.type_())),
         _ => *ty == Type::TIMETZ || *ty == Type::TIMESTAMPTZ,
     }
 }
@@ -133,7 +136,7 @@ pub fn require_distinct_names(columns: &[tokio_postgres::Column]) -> Result<(), 
 
 pub fn create_statement(table: &str, columns: &[Column]) -> String {
     let definition = |column: &Column| format!("{} {}", escape_identifier(&column.name), column.sql_type);
-    let is_spatial = columns.iter().any(|column| column.sql_type.starts_with("geometry"));
+    let is_spatial = columns.iter().any(|column| column.sql_type.starts_with("geo"));
     let extension = if is_spatial { "CREATE EXTENSION IF NOT EXISTS postgis; " } else { "" };
     format!("{extension}CREATE TABLE {table} ({})", columns.iter().map(definition).collect::<Vec<_>>().join(", "))
 }
