@@ -69,7 +69,7 @@ pub struct Knobs {
     pub disk_reserve: Reloadable,
     /// How long the disk may stall before the node stops, so that its replicas are replaced.
     pub disk_stall_timeout: Duration,
-    /// True if leaders use leases. Otherwise every read asks a quorum, and nothing is assumed about clocks.
+    /// The switch of all leases. Without them every statement and every read asks a quorum, and nothing is assumed about clocks.
     pub leader_lease: bool,
     /// Appends that no commit waits for are sent in batches.
     pub defers_appends: bool,

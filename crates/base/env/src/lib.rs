@@ -15,6 +15,7 @@ mod caches;
 pub mod cork;
 mod fast_paths;
 mod knobs;
+mod lease;
 mod metrics;
 mod os;
 mod pinned;
@@ -33,6 +34,7 @@ pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, mome
 pub use caches::{CacheSwitches, Caching};
 pub use fast_paths::{FastPath, FastPathMode, FastPaths};
 pub use knobs::{Knobs, Reloadable};
+pub use lease::{LeaseEnd, LeaseTime};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};
 pub use os::Os;
 pub use pinned::{PinnedCharge, PinnedMemory, PinnedMemoryExceeded};
@@ -75,7 +77,7 @@ impl std::ops::Add<Duration> for Mono {
 /// The clocks, tasks and randomness of a process. [`Os`] and the simulator implement it.
 pub trait Host: Send + Sync + 'static {
     fn mono(&self) -> Mono;
-    /// Unix time in milliseconds. A hint only: no safety rule may depend on it.
+    /// Unix time in milliseconds. No safety rule may depend on it, but it can end a lease early ([`LeaseTime`]).
     fn wall_ms(&self) -> u64;
     /// Like `wall_ms` in microseconds, if the clock has that resolution.
     fn wall_micros(&self) -> u64 {

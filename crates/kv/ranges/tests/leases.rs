@@ -89,6 +89,17 @@ async fn without_leases_nothing_is_answered_without_a_quorum() {
     assert!(cluster.ask_node(leader, "a").await.is_none());
 }
 
+/// A machine has resumed, and only its wall clock shows the pause.
+#[tokio::test(start_paused = true)]
+async fn a_lease_ends_when_the_wall_clock_jumps_ahead() {
+    let (cluster, client, leader) = with_leader(13).await;
+    client.get("a").await.unwrap();
+    cluster.isolate(leader, true);
+    assert!(cluster.ask_node(leader, "a").await.is_some());
+    cluster.step_wall_clock(leader, 1_000);
+    assert!(cluster.ask_node(leader, "a").await.is_none());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_lease_is_renewed_while_it_is_used() {
     let (cluster, client, leader) = with_leader(12).await;

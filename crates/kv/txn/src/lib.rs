@@ -153,7 +153,7 @@ pub use error::{Conflict, TxnError, TxnResult};
 pub use footprint::CommitReport;
 pub use forward::{Forwarded, Forwarding, ProxyReply, ProxyTicket, WrittenRow};
 pub use hold::{Keep, LockHandle, TxnSummary};
-pub use lease::Lease;
+pub use lease::{Lease, Renewal};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use env::Mono;
+use env::{LeaseTime, Mono};
 use keyspace::Key;
 
 use crate::{CatalogTimestamp, ReadProtection};
@@ -16,12 +16,12 @@ const BOUND_SECONDS_MAX: u64 = 12;
 pub(crate) struct Fetched {
     pub timestamp: CatalogTimestamp,
     /// The timestamp sees all commits that were acknowledged by this moment.
-    requested: Mono,
+    requested: LeaseTime,
     _protection: ReadProtection,
 }
 
 impl Fetched {
-    pub fn new(timestamp: CatalogTimestamp, requested: Mono, protection: ReadProtection) -> Fetched {
+    pub fn new(timestamp: CatalogTimestamp, requested: LeaseTime, protection: ReadProtection) -> Fetched {
         Fetched { timestamp, requested, _protection: protection }
     }
 }
@@ -40,8 +40,8 @@ pub(crate) struct RecentSnapshot {
 }
 
 impl RecentSnapshot {
-    pub fn within(&self, bound: Duration, now: Mono) -> Option<CatalogTimestamp> {
-        self.current.as_ref().filter(|it| now.since(it.requested) < bound).map(|it| it.timestamp)
+    pub fn within(&self, bound: Duration, now: LeaseTime) -> Option<CatalogTimestamp> {
+        self.current.as_ref().filter(|it| now.is_before(it.requested + bound)).map(|it| it.timestamp)
     }
 
     /// An unsettled timestamp is not kept, because each reader would have to ask for the catalog version.
@@ -92,7 +92,11 @@ mod tests {
         let (readers, mut recent) = (Readers::default(), RecentSnapshot::default());
         let after = |seconds: u64| Mono(0) + Duration::from_secs(seconds);
         let fetched = |at: Timestamp, unsettled: bool| {
-            Fetched::new(CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled }, after(0), readers.protect(at))
+            Fetched::new(
+                CatalogTimestamp { at, catalog: Timestamp::ZERO, unsettled },
+                LeaseTime::default(),
+                readers.protect(at),
+            )
         };
         // A report also covers the previous one.
         let oldest_read = || readers.report().max(readers.report());
@@ -106,7 +110,7 @@ mod tests {
         let bounds = [59, 60, 90].map(|now| recent.tightest_bound(after(now)).map(|bound| bound.as_secs()));
         assert_eq!(bounds, [Some(1), Some(BOUND_SECONDS_MAX), None]);
         recent.advance(fetched(Timestamp(30), false));
-        assert!(recent.within(Duration::MAX, after(90)).is_none());
+        assert!(recent.within(Duration::MAX, LeaseTime::default()).is_none());
         assert_eq!(oldest_read(), Timestamp(100));
     }
 }

@@ -1,7 +1,7 @@
 //! Reads of bounded staleness, which need no message while they are in steady use.
 //!
-//! A timestamp sees every commit that was acknowledged before it was requested, so its staleness is measured on this node's
-//! monotonic clock alone. A background task keeps one recent timestamp ready:
+//! A timestamp sees every commit that was acknowledged before it was requested, so its staleness is measured on this node
+//! alone, like a lease. A background task keeps one recent timestamp ready:
 //!
 //! ```text
 //!   fetch a timestamp ─► let it age ─► close it at the local replicas in use ─► publish it ─► again
@@ -9,7 +9,7 @@
 //!
 //! It ages because closing it pushes the commits of all transactions that began before it.
 //!
-//! A bound below one second reads current data at the leaders. While the primary region is unreachable, open sessions
+//! With a bound below one second, or with leases off, each read fetches a timestamp. While the primary region is unreachable, open sessions
 //! can keep reading the ranges that were in use until the bound has passed, and roles other than superusers for at most
 //! a minute.
 
@@ -39,13 +39,13 @@ pub struct StaleSnapshot {
 impl TxnClient {
     pub fn stale_snapshot(&self, bound: Duration) -> BoxFuture<'_, TxnResult<StaleSnapshot>> {
         Box::pin(async move {
-            let (shared, now) = (&self.shared, self.shared.env.now());
-            if bound < LOCAL_BOUND_MIN {
+            let (shared, now) = (&self.shared, self.shared.env.lease_time());
+            if bound < LOCAL_BOUND_MIN || !shared.env.uses_leases() {
                 return Ok(StaleSnapshot { timestamp: shared.fresh().await?, bound });
             }
             let (starts_task, recent) = {
                 let mut recent = shared.recent.lock();
-                (recent.note_demand(bound, now), recent.within(bound, now))
+                (recent.note_demand(bound, now.mono), recent.within(bound, now))
             };
             if starts_task {
                 shared.env.spawn("recent snapshot", keep_recent(shared.env.clone(), Arc::downgrade(shared)).map(drop));
@@ -70,7 +70,7 @@ impl TxnClient {
             recent.readers += 1;
             recent.readers % u64::from(Timestamp::SPACING)
         };
-        let settled = (snapshot.bound >= LOCAL_BOUND_MIN).then_some(at);
+        let settled = (snapshot.bound >= LOCAL_BOUND_MIN && self.shared.env.uses_leases()).then_some(at);
         self.open(TxnId(at.0 + offset), snapshot.timestamp, settled, TxnOptions { as_of: Some(at), ..options })
     }
 }
@@ -97,7 +97,7 @@ async fn keep_recent(env: Env, client: Weak<Client>) -> Option<()> {
 }
 
 async fn fetch(client: &Client) -> TxnResult<Fetched> {
-    let requested = client.env.now();
+    let requested = client.env.lease_time();
     let timestamp = client.fresh().await?;
     Ok(Fetched::new(timestamp, requested, client.router.readers.protect(timestamp.at)))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use env::sync::Mutex;
-use env::{Env, Mono};
+use env::{BoxFuture, Env, Mono};
 use keyspace::cluster_version::V9;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
@@ -17,6 +17,7 @@ use rpc::disks::{DiskReport, SlowNode};
 use rpc::{KvError, Transport, codec};
 use storage::{Batch, Durability, Engine, Family};
 use tokio::sync::{Notify, watch};
+use txn::Renewal;
 
 /// The key of the other nodes' addresses, by which a restarted node finds them.
 pub const PEERS_KEY: &[u8] = b"n/neighbours";
@@ -167,34 +168,51 @@ impl Heartbeat {
             tokio::select! {
                 biased;
                 _stopped = stopping.wait_for(|stopping| *stopping) => return,
-                () = rest => {}
+                () = self.renew_on_demand(rest, &mut reported) => {}
+            }
+        }
+    }
+
+    /// Sends the heartbeats that confirmations wait for while leases are off, until `rest` is over.
+    async fn renew_on_demand(&self, mut rest: BoxFuture<'static, ()>, reported: &mut Reported) {
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut rest => return,
+                () = self.txn.lease().until_wanted() => self.renew_lease(reported, None).await,
             }
         }
     }
 
     async fn heartbeat_once(&self, reported: &mut Reported) {
-        let (env, leader) = (&self.env, self.placement.leader());
         if let Some(hint) = self.store.leader_view(keyspace::SYSTEM_RANGE).and_then(|view| view.leader) {
-            leader.hint(hint);
+            self.placement.leader().hint(hint);
         }
         self.report_locality(&mut reported.locality).await;
         self.report_disk(&mut reported.disk).await;
-        let life = *self.contact.life.lock();
         // Read before the statuses, so that a change in between is reported again.
-        let marks = self.store.marks();
+        self.renew_lease(reported, Some(self.store.marks())).await;
+        self.report_trouble(reported).await;
+    }
+
+    /// Sends the heartbeat itself. It reports replicas only if it is given their `marks`.
+    async fn renew_lease(&self, reported: &mut Reported, marks: Option<Vec<(RangeId, StatusMark)>>) {
+        let (env, leader) = (&self.env, self.placement.leader());
+        let life = *self.contact.life.lock();
         let oldest_read = self.sql.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
         let report = |versions: Versions, replicas: Vec<ReplicaStatus>| {
             let (node, info) = (self.node, self.info.clone());
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
         };
         // The lease starts with the attempt that is acknowledged.
-        let sent = Mutex::new(env.now());
+        let renewal = Mutex::new(Renewal::default());
         let backlog = Mutex::new(Vec::new());
         let ask = |versions: Versions| {
-            *sent.lock() = env.now();
+            *renewal.lock() = self.txn.lease().begin_renewal(env);
+            let Some(marks) = &marks else { return report(versions, Vec::new()) };
             // Thousands of idle ranges need not be reported twice a second.
             let due = match reported.replicas.knows(leader.leader()) {
-                true => reported.replicas.news(&marks).collect(),
+                true => reported.replicas.news(marks).collect(),
                 false => marks.iter().map(|(range, _)| *range).collect(),
             };
             let (replicas, left_out) = reported.replicas.next_page(due, |range| self.store.status(range));
@@ -220,8 +238,10 @@ impl Heartbeat {
         }
         match answer {
             Ok(ClusterReply::Heartbeat { nodes, sessions_over, version, .. }) => {
-                reported.replicas.record(leader.leader(), marks);
-                reported.replicas.backlog = std::mem::take(&mut *backlog.lock());
+                if let Some(marks) = marks {
+                    reported.replicas.record(leader.leader(), marks);
+                    reported.replicas.backlog = std::mem::take(&mut *backlog.lock());
+                }
                 let was_silent =
                     self.contact.last().is_some_and(|last| env.now().since(last) >= env.knobs().node_expiry / 2);
                 self.contact.note_response(env.now());
@@ -229,18 +249,20 @@ impl Heartbeat {
                 let silent = nodes.iter().filter(|info| !info.live).map(|info| info.node);
                 self.store.learn_silent(silent.collect());
                 self.learn_version(version).await;
+                let mut was_dead = false;
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node).is_none_or(|known| *known < before) {
                         if node == self.node {
                             self.sql.locks.end_lost_sessions(before);
+                            was_dead = before > life;
                         }
                         self.store.end_sessions(node, before);
                         self.contact.sessions_over.lock().insert(node, before);
                         reported.sessions_over.insert(node, before);
                     }
                 }
-                let sent = *sent.lock();
-                if self.txn.lease().renew(sent) || was_silent {
+                let renewal = *renewal.lock();
+                if self.txn.lease().renew(renewal, was_dead) || was_silent {
                     self.contact.restored.notify_one();
                 }
                 self.learn(&nodes).await;
@@ -255,6 +277,11 @@ impl Heartbeat {
             }
             Err(error) => tracing::info!(%error, "the system range's leader does not answer"),
         }
+    }
+
+    /// Reports damaged replicas and waits for locks.
+    async fn report_trouble(&self, reported: &mut Reported) {
+        let (env, leader) = (&self.env, self.placement.leader());
         let damaged: Vec<(RangeId, ReplicaId)> =
             self.store.defects().into_iter().map(|(range, replica, _)| (range, replica)).collect();
         if !damaged.is_empty() {

@@ -38,6 +38,7 @@ mod lock_counts;
 mod lost_locks;
 mod on_disk;
 mod online_rewrites;
+mod paused_machine;
 mod piped_client;
 mod pipelines;
 mod prepared_transactions;

@@ -9,7 +9,7 @@ use catalog_store::SchemaAnnouncements;
 use env::{BoxFuture, FastPath, FastPaths};
 use keyspace::TxnId;
 use keyspace::cluster_version::V9;
-use txn::{Announced, ChangeAnnouncer, LockMode, TxnError, TxnResult};
+use txn::{Announced, ChangeAnnouncer, TxnError, TxnResult};
 
 use crate::Locks;
 use crate::tables::{Announcer, CATALOG_CHANGES, NOTICE_MODE};
@@ -33,7 +33,8 @@ impl CatalogChanges {
         let is_pending = !fast_paths.take(FastPath::AnnouncedChange)
             // Nodes of earlier versions announce nothing.
             || self.locks.node.txn.cluster_version() < V9
-            || tables.were_announced() && tables.is_against(CATALOG_CHANGES, LockMode::AccessExclusive, TxnId(0));
+            || self.locks.node.txn.lease().is_off()
+            || tables.were_announced() && tables.may_be_changing(CATALOG_CHANGES);
         // The counter is read last, so that an announcement is found either pending or ended.
         SchemaAnnouncements { is_pending, ended: tables.ends() }
     }

@@ -159,7 +159,7 @@ impl<'a> Evaluation<'a> {
                 moment!(&self.shared.env, "read_and_not_confirmed");
                 self.shared.env.hesitate().await;
             }
-            if !leadership.is_leased(|| self.shared.env.now()) && !self.ask_quorum(ticket.term).await {
+            if !leadership.is_leased(|| self.shared.env.lease_time()) && !self.ask_quorum(ticket.term).await {
                 return false;
             }
         }

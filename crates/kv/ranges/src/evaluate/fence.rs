@@ -119,7 +119,7 @@ impl<'f> Fenced<'f> {
     pub fn confirm_at_once(self, ticket: &Ticket, oldest: Timestamp) -> KvResult<bool> {
         let Evaluation { replica, shared, .. } = self.request;
         replica.check_gc_threshold(oldest)?;
-        let is_certain = ticket.sole_voter || replica.leadership.is_leased(|| shared.env.now());
+        let is_certain = ticket.sole_voter || replica.leadership.is_leased(|| shared.env.lease_time());
         Ok(is_certain && replica.leadership.holds(ticket))
     }
 }

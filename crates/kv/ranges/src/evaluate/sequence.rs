@@ -77,7 +77,7 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
 pub fn allocate_at_once(request: &Evaluation<'_>, sequence: &SequenceRequest) -> Option<Allocation> {
     let (SequenceRequest { key, options, count }, leadership) = (sequence, &request.replica.leadership);
     let ticket = point::ticket_at_once(request).filter(|_| point::is_ready(request, key))?;
-    if !ticket.sole_voter && !leadership.is_leased(|| request.shared.env.now()) {
+    if !ticket.sole_voter && !leadership.is_leased(|| request.shared.env.lease_time()) {
         return None;
     }
     let counter = request.replica.sequences.get(key)?;

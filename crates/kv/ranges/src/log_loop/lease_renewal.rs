@@ -26,7 +26,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use env::{Mono, probe};
+use env::{LeaseTime, probe};
 use tokio::sync::oneshot;
 
 pub struct LeaseRenewal {
@@ -45,7 +45,7 @@ pub struct LeaseRenewal {
 
 struct PendingConfirmation {
     context: u64,
-    asked: Mono,
+    asked: LeaseTime,
     replies: Vec<oneshot::Sender<bool>>,
 }
 
@@ -72,8 +72,8 @@ impl LeaseRenewal {
         self.renews = self.lease.is_some() && self.forfeited_in != Some(term);
     }
 
-    /// The request to send now, if one is due. It must not be sent before `now`.
-    pub fn ask(&mut self, now: Mono) -> Option<u64> {
+    /// The request to send now, if one is due. Its lease starts when `clock` is read here.
+    pub fn ask(&mut self, clock: impl FnOnce() -> LeaseTime) -> Option<u64> {
         if self.waiting.is_empty() && !self.renews {
             return None;
         }
@@ -83,13 +83,13 @@ impl LeaseRenewal {
         self.renews = false;
         self.context += 1;
         let replies = std::mem::take(&mut self.waiting);
-        self.asked.push_back(PendingConfirmation { context: self.context, asked: now, replies });
+        self.asked.push_back(PendingConfirmation { context: self.context, asked: clock(), replies });
         Some(self.context)
     }
 
     /// Records that a quorum has confirmed this request of `term` and all earlier ones. Returns the end of the
     /// resulting lease.
-    pub fn answered(&mut self, context: u64, term: u64, now: Mono) -> Option<Mono> {
+    pub fn answered(&mut self, context: u64, term: u64, clock: impl FnOnce() -> LeaseTime) -> Option<LeaseTime> {
         let mut asked = None;
         while self.asked.front().is_some_and(|question| question.context <= context) {
             let question = self.asked.pop_front()?;
@@ -101,7 +101,7 @@ impl LeaseRenewal {
         if self.forfeited_in == Some(term) && !env::sabotage("lease_after_a_transfer") {
             return None;
         }
-        let from = if env::sabotage("lease_from_the_response") { asked.map(|_| now) } else { asked };
+        let from = if env::sabotage("lease_from_the_response") { asked.map(|_| clock()) } else { asked };
         Some(from? + self.lease?)
     }
 
@@ -132,12 +132,16 @@ impl LeaseRenewal {
 mod tests {
     use super::*;
 
-    const LEASE: Duration = Duration::from_nanos(100);
+    const LEASE: Duration = Duration::from_micros(100);
+
+    fn at(micros: u64) -> LeaseTime {
+        LeaseTime::default() + Duration::from_micros(micros)
+    }
 
     fn asked_by_somebody(lease_renewal: &mut LeaseRenewal, now: u64) -> (u64, oneshot::Receiver<bool>) {
         let (reply, told) = oneshot::channel();
         lease_renewal.wait(reply);
-        (lease_renewal.ask(Mono(now)).unwrap(), told)
+        (lease_renewal.ask(|| at(now)).unwrap(), told)
     }
 
     #[test]
@@ -146,19 +150,19 @@ mod tests {
         let (first, mut told_first) = asked_by_somebody(&mut lease_renewal, 10);
         let (second, mut told_second) = asked_by_somebody(&mut lease_renewal, 20);
         // Confirming the second request also confirms the first.
-        assert_eq!(lease_renewal.answered(second, 6, Mono(70)), Some(Mono(120)));
+        assert_eq!(lease_renewal.answered(second, 6, || at(70)), Some(at(120)));
         assert_eq!((told_first.try_recv(), told_second.try_recv()), (Ok(true), Ok(true)));
-        assert_eq!(lease_renewal.answered(first, 6, Mono(80)), None);
+        assert_eq!(lease_renewal.answered(first, 6, || at(80)), None);
     }
 
     #[test]
     fn an_idle_range_requests_no_lease() {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
-        assert_eq!(lease_renewal.ask(Mono(10)), None);
+        assert_eq!(lease_renewal.ask(|| at(10)), None);
         lease_renewal.renew(6);
-        let context = lease_renewal.ask(Mono(20)).unwrap();
-        assert_eq!(lease_renewal.ask(Mono(30)), None);
-        assert_eq!(lease_renewal.answered(context, 6, Mono(40)), Some(Mono(120)));
+        let context = lease_renewal.ask(|| at(20)).unwrap();
+        assert_eq!(lease_renewal.ask(|| at(30)), None);
+        assert_eq!(lease_renewal.answered(context, 6, || at(40)), Some(at(120)));
     }
 
     #[test]
@@ -167,9 +171,9 @@ mod tests {
         let (before, mut told) = asked_by_somebody(&mut lease_renewal, 10);
         lease_renewal.invalidate_requests();
         let (after, _) = asked_by_somebody(&mut lease_renewal, 20);
-        assert_eq!(lease_renewal.answered(before, 6, Mono(30)), None);
+        assert_eq!(lease_renewal.answered(before, 6, || at(30)), None);
         assert_eq!(told.try_recv(), Ok(true));
-        assert_eq!(lease_renewal.answered(after, 6, Mono(40)), Some(Mono(120)));
+        assert_eq!(lease_renewal.answered(after, 6, || at(40)), Some(at(120)));
     }
 
     #[test]
@@ -177,24 +181,24 @@ mod tests {
         let mut lease_renewal = LeaseRenewal::new(Some(LEASE));
         let (before, _) = asked_by_somebody(&mut lease_renewal, 10);
         lease_renewal.forfeit(6);
-        assert_eq!(lease_renewal.answered(before, 6, Mono(20)), None);
+        assert_eq!(lease_renewal.answered(before, 6, || at(20)), None);
         let (after, mut told) = asked_by_somebody(&mut lease_renewal, 30);
-        assert_eq!(lease_renewal.answered(after, 6, Mono(40)), None);
+        assert_eq!(lease_renewal.answered(after, 6, || at(40)), None);
         assert_eq!(told.try_recv(), Ok(true), "the question itself is answered");
         lease_renewal.renew(6);
-        assert_eq!(lease_renewal.ask(Mono(50)), None, "nothing is to be won by asking");
+        assert_eq!(lease_renewal.ask(|| at(50)), None, "nothing is to be won by asking");
         lease_renewal.clear();
         let (later, _) = asked_by_somebody(&mut lease_renewal, 60);
-        assert_eq!(lease_renewal.answered(later, 7, Mono(70)), Some(Mono(160)));
+        assert_eq!(lease_renewal.answered(later, 7, || at(70)), Some(at(160)));
     }
 
     #[test]
     fn without_leases_a_confirmation_serves_only_its_request() {
         let mut lease_renewal = LeaseRenewal::new(None);
         lease_renewal.renew(6);
-        assert_eq!(lease_renewal.ask(Mono(10)), None);
+        assert_eq!(lease_renewal.ask(|| at(10)), None);
         let (context, mut told) = asked_by_somebody(&mut lease_renewal, 20);
-        assert_eq!(lease_renewal.answered(context, 6, Mono(30)), None);
+        assert_eq!(lease_renewal.answered(context, 6, || at(30)), None);
         assert_eq!(told.try_recv(), Ok(true));
     }
 }

@@ -553,18 +553,18 @@ impl Peer {
         }
     }
 
-    /// Starts one read-index round for all requests since the last turn. `now` was read before.
-    pub fn ask_for_confirmation(&mut self, now: Mono) {
-        if let Some(context) = self.lease_renewal.ask(now) {
+    /// Starts one read-index round for all requests since the last turn.
+    pub fn ask_for_confirmation(&mut self) {
+        if let Some(context) = self.lease_renewal.ask(|| self.env.lease_time()) {
             self.consensus.read_index(context);
         }
     }
 
-    pub fn confirmed(&mut self, context: u64, now: Mono) {
+    pub fn confirmed(&mut self, context: u64) {
         let term = self.consensus.term();
         // A leader that stepped down in this turn has already failed its requests.
         let leads = self.consensus.is_leader() && self.replica.leadership.view().leads;
-        if let Some(until) = self.lease_renewal.answered(context, term, now).filter(|_| leads) {
+        if let Some(until) = self.lease_renewal.answered(context, term, || self.env.lease_time()).filter(|_| leads) {
             probe!("lease_renewed");
             self.replica.leadership.renew_lease(term, until);
         }

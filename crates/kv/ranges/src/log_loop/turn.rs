@@ -1,6 +1,6 @@
 //! The steps of a turn, on a Raft thread or the log loop: take inputs, poll raft, write the logs, send messages, sync.
 
-use env::{Mono, buggify, moment};
+use env::{buggify, moment};
 use keyspace::{RangeId, ReplicaId};
 use storage::{Batch, Durability};
 
@@ -52,10 +52,9 @@ impl Turn<'_> {
     /// Polls the dirty replicas. Adds the changes of their logs to `log`, for [`Turn::append`].
     pub fn poll_all(&mut self, log: &mut Batch) -> storage::Result<()> {
         // Read before any message of this turn is sent, because leases start here.
-        let now = self.replicas.shared.env.now();
         self.colocated.propose(self.replicas);
         for range in self.replicas.dirty.take() {
-            self.poll(range, now, log);
+            self.poll(range, log);
         }
         self.colocated.check_polled(self.replicas)
     }
@@ -99,9 +98,9 @@ impl Turn<'_> {
         if self.replicas.dirty.is_empty() {
             return;
         }
-        let (now, mut dirty) = (self.replicas.shared.env.now(), std::mem::take(&mut self.replicas.dirty));
+        let mut dirty = std::mem::take(&mut self.replicas.dirty);
         dirty.retain(|range| {
-            let Some(peer) = self.prepare(range, now) else { return false };
+            let Some(peer) = self.prepare(range) else { return false };
             let has_output = peer.consensus.has_output();
             if !has_output {
                 peer.check_invariants();
@@ -112,7 +111,7 @@ impl Turn<'_> {
     }
 
     /// Passes what is queued for a replica to its raft. Returns `None` if it must not be polled.
-    fn prepare(&mut self, range: RangeId, now: Mono) -> Option<&mut Peer> {
+    fn prepare(&mut self, range: RangeId) -> Option<&mut Peer> {
         let peer = self.replicas.peers.get_mut(&range)?;
         peer.propose_queued();
         if peer.halted.is_some() {
@@ -126,15 +125,15 @@ impl Turn<'_> {
             let shared = &self.replicas.shared;
             peer.advance_transfer(shared.env.knobs(), shared.cluster_version(), shared.disk_speed.is_slow(shared.node));
         }
-        peer.ask_for_confirmation(now);
+        peer.ask_for_confirmation();
         for follower in peer.consensus.take_backfill_requests() {
             self.replicas.backfill_requests.extend(peer.node_of(follower).map(|node| (node, range, follower)));
         }
         Some(peer)
     }
 
-    fn poll(&mut self, range: RangeId, now: Mono, log: &mut Batch) {
-        let Some(peer) = self.prepare(range, now) else { return };
+    fn poll(&mut self, range: RangeId, log: &mut Batch) {
+        let Some(peer) = self.prepare(range) else { return };
         // The reset of the log must be atomic with the snapshot's marker, which the state writer writes.
         let mut snapshot_log = Batch::new();
         let log = if peer.consensus.holds_snapshot() { &mut snapshot_log } else { log };
@@ -143,13 +142,13 @@ impl Turn<'_> {
             Ok(Some(output)) => {
                 // Poll it again in the next turn, after the new inputs.
                 self.replicas.dirty.insert(range);
-                self.take_output(range, now, output, snapshot_log);
+                self.take_output(range, output, snapshot_log);
             }
             Err(defect) => self.replicas.quarantine(range, &defect),
         }
     }
 
-    fn take_output(&mut self, range: RangeId, now: Mono, output: Output, snapshot_log: Batch) {
+    fn take_output(&mut self, range: RangeId, output: Output, snapshot_log: Batch) {
         let Output {
             number,
             must_sync,
@@ -176,7 +175,7 @@ impl Turn<'_> {
         let Some(peer) = self.replicas.peers.get_mut(&range) else { return };
         let replica = peer.replica.id;
         for context in reads {
-            peer.confirmed(context, now);
+            peer.confirmed(context);
         }
         peer.unapplied.extend(entries);
         // While appends keep arriving, a follower applies several with one write. The next tick ends the wait.

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 
-use env::{Mono, probe};
+use env::{LeaseEnd, LeaseTime, probe};
 use keyspace::{Epoch, NodeId};
 use tokio::sync::watch;
 
@@ -58,9 +58,8 @@ pub struct Leadership {
     epoch_config: AtomicU64,
     epoch_span: AtomicU64,
     sole_voter: AtomicBool,
-    /// The end of the lease on this node's clock, or zero without a lease.
-    lease_until: AtomicU64,
-    /// The term of `lease_until`. It changes only while that is zero.
+    lease_end: LeaseEnd,
+    /// The term of `lease_end`. It changes only while there is no lease.
     lease_term: AtomicU64,
     /// True if a request has used the lease since its last renewal.
     lease_used: AtomicBool,
@@ -78,7 +77,7 @@ impl Leadership {
             epoch_config: AtomicU64::new(0),
             epoch_span: AtomicU64::new(0),
             sole_voter: AtomicBool::new(false),
-            lease_until: AtomicU64::new(0),
+            lease_end: LeaseEnd::default(),
             lease_term: AtomicU64::new(0),
             lease_used: AtomicBool::new(false),
             view: watch::Sender::new(LeaderView::default()),
@@ -114,15 +113,11 @@ impl Leadership {
 
     /// True if the lease is valid when the clock is read here. Call it *after* the work, because a process can be
     /// paused between any two instructions. Then call [`Leadership::holds`], which shows that the term has not changed.
-    pub fn is_leased(&self, clock: impl FnOnce() -> Mono) -> bool {
+    pub fn is_leased(&self, clock: impl FnOnce() -> LeaseTime) -> bool {
         fence(Ordering::SeqCst);
-        let is_valid = match self.lease_until.load(Ordering::SeqCst) {
-            0 => false,
-            _ => {
-                let now = clock();
-                let until = Mono(self.lease_until.load(Ordering::SeqCst));
-                now < until || (until.0 != 0 && env::sabotage("lease_without_end"))
-            }
+        let is_valid = self.may_be_leased() && {
+            let now = clock();
+            self.lease_end.get().is_some_and(|end| now.is_before(end) || env::sabotage("lease_without_end"))
         };
         if is_valid && !self.lease_used.load(Ordering::Relaxed) {
             self.lease_used.store(true, Ordering::Relaxed);
@@ -132,20 +127,19 @@ impl Leadership {
 
     /// Like [`Leadership::is_leased`] without a ticket: true if this replica leads in `term` and no later leader
     /// exists.
-    pub fn is_leased_in(&self, term: u64, clock: impl FnOnce() -> Mono) -> bool {
+    pub fn is_leased_in(&self, term: u64, clock: impl FnOnce() -> LeaseTime) -> bool {
         let same = || self.lease_term.load(Ordering::SeqCst) == term;
         same() && self.is_leased(clock) && same()
     }
 
     /// True if this replica has a lease, which may have expired. Without one, a read must ask a quorum anyway.
     pub fn may_be_leased(&self) -> bool {
-        self.lease_until.load(Ordering::Relaxed) != 0
+        self.lease_end.get().is_some()
     }
 
     /// The term and the end of the lease, for monitoring.
-    pub fn lease(&self) -> Option<(u64, Mono)> {
-        let until = self.lease_until.load(Ordering::SeqCst);
-        (until != 0).then(|| (self.lease_term.load(Ordering::SeqCst), Mono(until)))
+    pub fn lease(&self) -> Option<(u64, LeaseTime)> {
+        self.lease_end.get().map(|end| (self.lease_term.load(Ordering::SeqCst), end))
     }
 
     pub fn view(&self) -> LeaderView {
@@ -179,17 +173,18 @@ impl Leadership {
     }
 
     /// Extends the lease of `term` to `until`, after a quorum's confirmation.
-    pub(crate) fn renew_lease(&self, term: u64, until: Mono) {
-        let before = self.lease_until.load(Ordering::SeqCst);
-        assert!(before == 0 || self.lease_term.load(Ordering::SeqCst) == term, "a lease is void when its term is over");
-        assert!(before <= until.0, "the end of a lease moves forward only");
+    pub(crate) fn renew_lease(&self, term: u64, until: LeaseTime) {
+        if let Some((term_before, before)) = self.lease() {
+            assert_eq!(term_before, term, "a lease is void when its term is over");
+            assert!(before.mono <= until.mono, "the end of a lease moves forward only");
+        }
         self.lease_term.store(term, Ordering::SeqCst);
-        self.lease_until.store(until.0, Ordering::SeqCst);
+        self.lease_end.set(until);
     }
 
     /// Drops the lease.
     pub(crate) fn void_lease(&self) {
-        if self.lease_until.swap(0, Ordering::SeqCst) != 0 {
+        if self.lease_end.clear() {
             probe!("lease_voided");
         }
         fence(Ordering::SeqCst);
@@ -215,21 +210,25 @@ impl Leadership {
 mod tests {
     use super::*;
 
+    fn at(micros: u64) -> LeaseTime {
+        LeaseTime::default() + std::time::Duration::from_micros(micros)
+    }
+
     #[test]
     fn a_lease_holds_until_its_end_in_its_term() {
         let leadership = Leadership::new(Arc::new(watch::Sender::new(None)));
-        assert!(!leadership.is_leased(|| Mono(0)));
-        leadership.renew_lease(5, Mono(100));
-        assert!(leadership.is_leased(|| Mono(99)));
-        assert!(!leadership.is_leased(|| Mono(100)));
-        assert!(leadership.is_leased_in(5, || Mono(99)));
-        assert!(!leadership.is_leased_in(6, || Mono(99)));
+        assert!(!leadership.is_leased(|| at(0)));
+        leadership.renew_lease(5, at(100));
+        assert!(leadership.is_leased(|| at(99)));
+        assert!(!leadership.is_leased(|| at(100)));
+        assert!(leadership.is_leased_in(5, || at(99)));
+        assert!(!leadership.is_leased_in(6, || at(99)));
         assert!(leadership.take_lease_use());
         assert!(!leadership.take_lease_use());
         leadership.void_lease();
-        assert!(!leadership.is_leased(|| Mono(0)));
-        leadership.renew_lease(6, Mono(50));
-        assert_eq!(leadership.lease(), Some((6, Mono(50))));
+        assert!(!leadership.is_leased(|| at(0)));
+        leadership.renew_lease(6, at(50));
+        assert_eq!(leadership.lease(), Some((6, at(50))));
     }
 
     #[test]

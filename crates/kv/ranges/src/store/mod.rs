@@ -318,10 +318,10 @@ impl Store {
     pub fn leads_for_certain(&self, range: RangeId, term: u64) -> bool {
         let Some(replica) = self.shared.replica(range) else { return false };
         let is_sole = replica.leadership.ticket().is_some_and(|ticket| ticket.term == term && ticket.sole_voter);
-        is_sole || replica.leadership.is_leased_in(term, || self.shared.env.now())
+        is_sole || replica.leadership.is_leased_in(term, || self.shared.env.lease_time())
     }
 
-    /// The leases of all local replicas, including expired ones, for monitoring. They end on this node's clock.
+    /// The leases of all local replicas, including expired ones, for monitoring. They end on this node's monotonic clock.
     pub fn leases(&self) -> Vec<LeaseView> {
         let replicas = self.shared.all_replicas();
         let mut leases: Vec<LeaseView> = replicas
@@ -329,7 +329,7 @@ impl Store {
             .map(|replica| LeaseView {
                 range: replica.range,
                 elected_in: Some(replica.leadership.view()).filter(|view| view.elected).map(|view| view.term),
-                lease: replica.leadership.lease(),
+                lease: replica.leadership.lease().map(|(term, end)| (term, end.mono)),
             })
             .collect();
         leases.sort_unstable_by_key(|view| view.range);

@@ -374,6 +374,10 @@ impl Cluster {
         self.nodes[&NodeId(node)].host.as_ref().expect("it runs").set_blocking_time(to);
     }
 
+    pub fn step_wall_clock(&self, node: u64, by_ms: i64) {
+        self.nodes[&NodeId(node)].host.as_ref().expect("it runs").step_ms.fetch_add(by_ms, Ordering::SeqCst);
+    }
+
     /// True if a snapshot of `range` is being installed on this node.
     pub fn is_installing(&self, node: u64, range: u64) -> bool {
         let engine = self.nodes[&NodeId(node)].engine.as_ref().expect("it runs");

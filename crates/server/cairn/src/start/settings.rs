@@ -112,8 +112,8 @@ pub struct Arguments {
     /// it is the first step of moving a running cluster to TLS
     #[arg(long, env = "CAIRN_INSECURE")]
     insecure: bool,
-    /// Let leaders serve reads under a lease, which assumes that clocks run at similar rates. With off, each read is
-    /// confirmed by a quorum [default: on]
+    /// Serve reads and trust caches under leases, which assume that clocks never stop. With off, a quorum confirms
+    /// each statement and read [default: on]
     #[arg(long, env = "CAIRN_LEADER_LEASE", value_name = "on|off")]
     leader_lease: Option<Switch>,
     /// Send log entries in batches to the followers that commits do not wait for [default: on]

@@ -120,12 +120,16 @@ impl TableLocks {
         self.has_ended.notified().await;
     }
 
+    /// False if the lease shows that no commit is changing this global table, or the catalog.
+    pub(crate) fn may_be_changing(&self, table: Oid) -> bool {
+        self.lease.is_off() || self.is_against(table, LockMode::AccessExclusive, TxnId(0))
+    }
+
     /// A number that changes whenever a commit may have changed this global table. `None` while one may be doing so.
     pub fn version_of(&self, table: Oid) -> Option<u64> {
-        let is_pending = |table| self.is_against(table, LockMode::AccessExclusive, TxnId(0));
         // After a change of the catalog the table may no longer be global. The counters are read last, so that an announcement is
         // found either pending or ended.
-        if is_pending(table) || is_pending(CATALOG_CHANGES) {
+        if self.may_be_changing(table) || self.may_be_changing(CATALOG_CHANGES) {
             return None;
         }
         let ended_writes = self.listed.lock().ended_writes.get(&table).copied().unwrap_or(0);
