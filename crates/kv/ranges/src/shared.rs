@@ -48,10 +48,10 @@ pub trait ClusterAccess: Send + Sync + 'static {
     /// Sends a request to the leader of the range that holds `key`. All its keys must be in that range.
     fn ask(&self, key: Key, body: RangeBody) -> BoxFuture<'_, RangeResponse>;
 
-    /// Asks `node` whether its transaction `txn` is still open and may hold locks. Fails if the node does not respond.
-    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>>;
+    /// Asks `node` whether its transaction `txn` is still open and may hold locks. `None` if the node is gone (rule 47).
+    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, Option<bool>>;
 
-    /// Asks all nodes whether one of them is committing `txn`. It stays pending while none is and a live one does not respond.
+    /// Asks all nodes whether one of them is committing `txn`. A node that is gone is not.
     fn has_coordinator(&self, txn: TxnId) -> BoxFuture<'_, bool>;
 
     /// Sends `node` a [`ClusterRequest::ImplicitLocks`](rpc::cluster::ClusterRequest::ImplicitLocks).

@@ -11,10 +11,13 @@ use ranges::{ClusterAccess, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::fetch_log::FetchLog;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
-use rpc::{BoxFuture, KvError, KvResult, Network, Request, Response};
+use rpc::{BoxFuture, KvError, KvResult, Network, NetworkError, Request, Response};
 use txn::{TxnClient, TxnResult};
 
 use crate::oracle::unavailable;
+
+/// A gateway is gone when this many requests in a row have found no process there, which takes 600 ms.
+const REFUSALS_MAX: u32 = 12;
 
 #[derive(Clone)]
 pub struct ClusterDirectory {
@@ -95,12 +98,10 @@ impl ClusterAccess for StoreClusterAccess {
         Box::pin(async move { self.clients()?.txn.ask(&key, body).await })
     }
 
-    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
+    fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> BoxFuture<'_, Option<bool>> {
         Box::pin(async move {
-            match self.clients()?.ask_gateway(node, ClusterRequest::MayHoldLocks { txn }).await {
-                Some(ClusterReply::MayHoldLocks { may }) => Ok(may),
-                _ => Err(no_response(node)),
-            }
+            let Ok(clients) = self.clients() else { return Some(true) };
+            clients.may_hold_locks(node, txn).await
         })
     }
 
@@ -112,9 +113,9 @@ impl ClusterAccess for StoreClusterAccess {
             }
             let mut claims = FuturesUnordered::new();
             for info in clients.placement.peers().list() {
-                claims.extend(info.live.then(|| clients.claims(info.node, txn)));
+                claims.extend(info.live.then(|| clients.may_hold_locks(info.node, txn)));
             }
-            claims.any(std::future::ready).await
+            claims.any(|claim| std::future::ready(claim == Some(true))).await
         })
     }
 
@@ -129,14 +130,25 @@ impl ClusterAccess for StoreClusterAccess {
 }
 
 impl Clients {
-    /// Asks until the node responds.
-    async fn claims(&self, node: NodeId, txn: TxnId) -> bool {
-        loop {
-            match self.ask_gateway(node, ClusterRequest::MayHoldLocks { txn }).await {
-                Some(ClusterReply::MayHoldLocks { may }) => return may,
-                _ => self.env.sleep(POLL_INTERVAL).await,
+    /// Asks until the node responds or is gone (rule 47). A process that has ended refuses connections. A node that is only silent
+    /// may be stalled, so it gets as long as it has before it is declared dead.
+    async fn may_hold_locks(&self, node: NodeId, txn: TxnId) -> Option<bool> {
+        let (env, knobs) = (&self.env, self.env.knobs());
+        let ask = async {
+            let mut refusals = 0;
+            while refusals < REFUSALS_MAX {
+                let call = self.network.call(node, Request::Cluster(ClusterRequest::MayHoldLocks { txn }));
+                match env.timeout(knobs.rpc_timeout, call).await {
+                    Some(Ok(Response::Cluster(Ok(ClusterReply::MayHoldLocks { may })))) => return Some(may),
+                    None | Some(Err(NetworkError::Timeout(_))) => refusals = 0,
+                    Some(_) => refusals += 1,
+                }
+                env.sleep(POLL_INTERVAL).await;
             }
-        }
+            None
+        };
+        let is_impatient = env::sabotage("take_a_stalled_gateway_for_gone");
+        env.timeout(if is_impatient { POLL_INTERVAL * REFUSALS_MAX } else { knobs.node_expiry }, ask).await.flatten()
     }
 
     async fn ask_gateway(&self, node: NodeId, request: ClusterRequest) -> Option<ClusterReply> {

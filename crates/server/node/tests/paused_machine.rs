@@ -1,5 +1,5 @@
 //! A node whose machine was paused with its monotonic clock serves nothing that is outdated (protocol.md, rule 30). Either its
-//! wall clock shows the pause, or leases are off.
+//! wall clock shows the pause, or leases are off. A short pause aborts nothing (rule 47).
 
 use std::sync::Arc;
 use std::task::{Poll, Waker};
@@ -164,4 +164,27 @@ async fn a_resumed_node_respects_a_table_lock_that_was_taken_meanwhile() {
         sleep(Duration::from_secs(3)).await;
         assert_eq!(run(&later, "INSERT INTO locked VALUES (2)").await, "55P03", "leases: {leader_lease}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_node_keeps_its_row_locks() {
+    let (cluster, machine, waiter) = start(true).await;
+    for range in run(&waiter, "SELECT range_id FROM cairn.ranges").await.split(' ') {
+        waiter.batch_execute(&format!("CALL cairn.move_leader({range}, 1)")).await.unwrap();
+    }
+    let holder = connect_to_machine(&cluster).await;
+    holder
+        .batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE plain SET v = 'held' WHERE id = 1")
+        .await
+        .unwrap();
+    let stall_and_commit = async {
+        machine.pause();
+        cluster.network().isolate(&[cluster.address(2)]);
+        sleep(Duration::from_secs(2)).await;
+        cluster.network().heal();
+        machine.resume();
+        run(&holder, "COMMIT").await
+    };
+    let append = run(&waiter, "UPDATE plain SET v = v || '+' WHERE id = 1 RETURNING v");
+    assert_eq!(tokio::join!(stall_and_commit, append), ("0 rows".to_owned(), "held+".to_owned()));
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::{FastPathMode, FastPaths, Knobs};
 use node::Cluster;
+use rpc::Fate;
 use rpc::range::{LockMode, LockSpec, LockWait};
 use tokio::time::{Instant, sleep};
 use txn::{Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
@@ -138,24 +139,24 @@ async fn a_read_of_the_newest_version_sees_every_acknowledged_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_locks_of_an_unreachable_gateway_go_within_a_second() {
-    let cluster = three_nodes().await;
-    let holder = begin(cluster.node(2).txn()).await;
-    lock(&holder, "a").await.unwrap();
-    put(&holder, "a", "lost");
-    let waiter = begin(cluster.node(0).txn()).await;
-    let cut_off = async {
-        sleep(Duration::from_secs(3)).await;
-        cluster.network().isolate(&[cluster.address(2)]);
-        Instant::now()
-    };
-    let (locked, cut_at) = tokio::join!(lock(&waiter, "a"), cut_off);
-    assert_eq!(locked.unwrap(), "old");
-    assert!(
-        (Duration::from_millis(500)..=Duration::from_secs(1)).contains(&cut_at.elapsed()),
-        "{:?}",
-        cut_at.elapsed()
-    );
-    cluster.network().heal();
-    assert!(matches!(holder.commit().await, Err(TxnError::Serialization { .. })));
+async fn a_gateway_loses_its_locks_within_a_second_if_it_is_killed_and_after_five_if_it_is_silent() {
+    for (fate, wait_ms) in [(Fate::Refuse, 500..=1_000), (Fate::Drop, 4_500..=5_500)] {
+        let cluster = three_nodes().await;
+        let holder = begin(cluster.node(2).txn()).await;
+        lock(&holder, "a").await.unwrap();
+        put(&holder, "a", "lost");
+        let (waiter, lost) = (begin(cluster.node(0).txn()).await, cluster.address(2).to_owned());
+        let cut_off = async {
+            sleep(Duration::from_secs(3)).await;
+            cluster
+                .network()
+                .set_message_filter(move |it| if it.from == lost || it.to == lost { fate } else { Fate::Deliver });
+            Instant::now()
+        };
+        let (locked, cut_at) = tokio::join!(lock(&waiter, "a"), cut_off);
+        assert_eq!(locked.unwrap(), "old");
+        assert!(wait_ms.contains(&cut_at.elapsed().as_millis()), "{fate:?}: {:?}", cut_at.elapsed());
+        cluster.network().heal();
+        assert!(matches!(holder.commit().await, Err(TxnError::Serialization { .. })));
+    }
 }

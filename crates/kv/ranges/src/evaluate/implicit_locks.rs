@@ -123,7 +123,7 @@ pub async fn make_explicit(request: &Evaluation<'_>, inquiries: Vec<ImplicitLock
     futures::future::join_all(inquiries.into_iter().map(settle)).await;
 }
 
-/// `None` if the transaction has ended or its gateway is silent (rule 47). A live gateway may be slow, since it does not
+/// `None` if the transaction has ended or its gateway is gone (rule 47). A live gateway may be slow, since it does not
 /// respond while it spills the write buffer.
 async fn ask_gateway(request: &Evaluation<'_>, intention: &WriteIntention, keys: &[Key]) -> Option<Vec<Key>> {
     let (env, cluster) = (&request.shared.env, request.shared.cluster.get()?);

@@ -7,7 +7,7 @@
 //! A delayed lock request, or a prewrite that reacquires a lock to validate it, can leave a lock without an intent. The
 //! waiter then asks the holder's node whether the transaction is open and has requested locks. If not, releasing the
 //! lock is safe: requested locks are validated at commit, and the keys of a commit in progress are registered as
-//! in-flight writes. For the same reason, the transactions of a node that does not respond may be ended (rule 47).
+//! in-flight writes. For the same reason, the transactions of a node that seems to be gone may be ended (rule 47).
 
 use std::time::Duration;
 
@@ -24,8 +24,6 @@ use crate::replica::locks::Taken;
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The wait before the holders are first looked at. Most lock waits are shorter.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// How long a holder's node may be silent. It is the time after which a silent leader is replaced too.
-pub(super) const SILENCE_MAX: Duration = Duration::from_millis(600);
 /// The pause before a node that could not be reached is asked again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a non-blocking request (NOWAIT, SKIP LOCKED) waits for something that is normally quick: a commit decision,
@@ -151,18 +149,10 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Asks the holder's node. `None` if that stays silent.
+    /// Asks the holder's node. `None` if that is gone.
     pub(super) async fn may_hold_locks(&self, node: NodeId, holder: TxnId) -> Option<bool> {
-        let (env, Some(cluster)) = (&self.shared.env, self.shared.cluster.get()) else { return Some(true) };
-        let ask = async {
-            loop {
-                match cluster.may_hold_locks(node, holder).await {
-                    Ok(may) => return may,
-                    Err(_) => env.sleep(RETRY_PAUSE).await,
-                }
-            }
-        };
-        env.timeout(SILENCE_MAX, ask).await
+        let Some(cluster) = self.shared.cluster.get() else { return Some(true) };
+        cluster.may_hold_locks(node, holder).await
     }
 
     /// Most holders finish quickly, so a holder is not checked when it is first seen, and then only rarely.

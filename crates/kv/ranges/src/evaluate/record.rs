@@ -9,7 +9,7 @@ use rpc::range::{RecordOp, RecordRequest, ResolveKeys, ResolveRequest, TxnRecord
 use rpc::{KvError, KvResult};
 use storage::Batch;
 
-use super::lock::{CHECK_INTERVAL, SILENCE_MAX};
+use super::lock::CHECK_INTERVAL;
 use super::{Evaluation, Urgency, engine_error, recovery, resolve};
 use crate::proposal::Held;
 use crate::replica::leadership::Ticket;
@@ -237,11 +237,9 @@ fn check_coordinator(request: &Evaluation<'_>, txn: TxnId) {
     if !records.is_due_for_check(txn, now, CHECK_INTERVAL) {
         return;
     }
-    let (env, records, Some(cluster)) = (shared.env.clone(), records.clone(), shared.cluster.get().cloned()) else {
-        return;
-    };
+    let (records, Some(cluster)) = (records.clone(), shared.cluster.get().cloned()) else { return };
     shared.env.spawn("look for a coordinator", async move {
-        if env.timeout(SILENCE_MAX, cluster.has_coordinator(txn)).await != Some(true) {
+        if !cluster.has_coordinator(txn).await {
             records.note_gone(txn, now);
         }
     });

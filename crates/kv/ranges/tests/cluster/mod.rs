@@ -240,14 +240,12 @@ impl ClusterAccess for Around {
         Box::pin(async move { Ok((!self.0.gone.lock().contains(&txn)).then_some(keys)) })
     }
 
-    /// The node of a transaction that is gone does not respond.
     fn has_coordinator(&self, txn: TxnId) -> BoxFuture<'_, bool> {
-        let is_gone = self.0.gone.lock().contains(&txn);
-        Box::pin(async move { if is_gone { std::future::pending().await } else { true } })
+        Box::pin(async move { !self.0.gone.lock().contains(&txn) })
     }
 
-    fn may_hold_locks(&self, _: NodeId, txn: TxnId) -> BoxFuture<'_, KvResult<bool>> {
-        Box::pin(async move { Ok(!self.0.gone.lock().contains(&txn)) })
+    fn may_hold_locks(&self, _: NodeId, txn: TxnId) -> BoxFuture<'_, Option<bool>> {
+        Box::pin(async move { Some(!self.0.gone.lock().contains(&txn)) })
     }
 }
 
