@@ -327,3 +327,60 @@ async fn a_node_that_misses_a_merge_learns_of_it_by_log_or_snapshot() {
         assert_eq!(client.scan("k", "l").await.unwrap().len(), 100);
     }
 }
+
+/// The applied index of the right range.
+fn applied(cluster: &Cluster, node: u64) -> Option<u64> {
+    cluster.store(node).applied(RangeId(5))
+}
+
+/// Node 2 has frozen the right range and is cut off, and these nodes have elected a leader since.
+async fn freeze_and_leave_behind(cluster: &mut Cluster, merge: &Merge, electors: &[u64]) {
+    merge.begin().await.unwrap();
+    let frozen = merge.freeze().await.unwrap();
+    until("freezing", || cluster.store(2).status(frozen.id).is_some_and(|it| it.descriptor == frozen)).await;
+    cluster.isolate(2, true);
+    for node in electors {
+        cluster.restart(*node).await;
+    }
+    for node in electors {
+        until("electing a leader", || applied(cluster, *node) > applied(cluster, 2)).await;
+        cluster.store(*node).reclaim_disk_space().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frozen_range_thaws_with_a_majority_and_no_snapshot() {
+    let (mut cluster, client) = two_ranges(44, 3).await;
+    let merge = Merge::of(&client, "k", "k10").await;
+    freeze_and_leave_behind(&mut cluster, &merge, &[1, 3]).await;
+    cluster.lose_snapshots(5, true);
+    cluster.crash(3);
+    cluster.isolate(2, false);
+    assert!(merge.end().await);
+    client.put("k15", "2").await.unwrap();
+}
+
+/// The new leader has got the frozen range as a snapshot, so it lacks the entries that node 2 needs.
+#[tokio::test(start_paused = true)]
+async fn a_frozen_replica_accepts_a_snapshot_once_the_merge_is_canceled() {
+    let (mut cluster, client) = two_ranges(45, 5).await;
+    cluster.crash(1);
+    client.put("k15", "2").await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for node in 2..=5 {
+        cluster.store(node).reclaim_disk_space().await.unwrap();
+    }
+    let merge = Merge::of(&client, "k", "k10").await;
+    freeze_and_leave_behind(&mut cluster, &merge, &[3, 4, 5]).await;
+    cluster.start(1);
+    until("installing a snapshot", || applied(&cluster, 1) > applied(&cluster, 2)).await;
+    for node in [3, 4, 5] {
+        cluster.crash(node);
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    cluster.cut(1, 2, false);
+    cluster.start(3);
+    until("electing node 1", || cluster.elected(1, 5).is_some()).await;
+    assert!(merge.end().await);
+    client.put("k15", "3").await.unwrap();
+}

@@ -10,7 +10,7 @@ use rpc::{KvError, KvResult};
 
 use super::{Evaluation, engine_error, sequence, split};
 use crate::format::command::{Body, MetadataChange};
-use crate::format::merging::{KEPT_APART, Merging, Step, are_colocated};
+use crate::format::merging::{KEPT_APART, Step, are_colocated};
 use crate::format::state;
 use crate::input::Input;
 use crate::proposal::{Held, Proposal};
@@ -145,7 +145,7 @@ async fn cancel(request: &Evaluation<'_>, attempt: u64) -> KvResult<AdminReply> 
     loop {
         let ticket = request.admit().await?;
         match request.replica.merging() {
-            Some(Merging::Left { attempt: known, canceled: true, .. }) if known == attempt => {
+            Some(merging) if merging.is_canceled(attempt) => {
                 return Ok(AdminReply::Canceled { was_open: true });
             }
             Some(merging) if merging.is_open(attempt) => {

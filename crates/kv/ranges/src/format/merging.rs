@@ -91,6 +91,10 @@ impl Merging {
         matches!(self, Merging::Left { attempt, canceled: false, .. } if *attempt == wanted)
     }
 
+    pub fn is_canceled(&self, wanted: u64) -> bool {
+        matches!(self, Merging::Left { attempt, canceled: true, .. } if *attempt == wanted)
+    }
+
     pub fn is_frozen_by(&self, wanted: u64) -> bool {
         matches!(self, Merging::Right { attempt, .. } if *attempt == wanted)
     }

@@ -37,6 +37,7 @@ use super::snapshot_sender::{ALL, BUSY, TRIES_MAX};
 use super::stepper::Stepper;
 use super::sync_pipeline::Unsynced;
 use crate::consensus::{RaftMessage, SnapshotAt, Volume};
+use crate::format::merging::Merging;
 use crate::format::state::{self, Installing};
 use crate::input::Input;
 use crate::peer_message::PeerMessage;
@@ -170,10 +171,14 @@ impl Receiver<'_> {
     }
 
     /// False for a snapshot of an already frozen range, which may be subsumed at any moment and must not be half
-    /// installed then.
+    /// installed then. That ends when the left range has cancelled the merge here, and the thaw may need this replica.
     fn is_of_use(&self, range: RangeId, head: &Installing) -> bool {
         let merging = self.replicas.peers.get(&range).and_then(|peer| peer.identity.merging.as_ref());
-        !merging.is_some_and(|merging| merging.is_frozen() && head.identity.merging.as_ref() == Some(merging))
+        let Some(Merging::Right { attempt, .. }) = merging.filter(|_| merging == head.identity.merging.as_ref()) else {
+            return true;
+        };
+        let mut mergings = self.replicas.peers.values().filter_map(|peer| peer.identity.merging.as_ref());
+        mergings.any(|left| left.is_canceled(*attempt)) && !env::sabotage("decline_snapshots_until_the_thaw")
     }
 
     fn decline(&mut self, range: RangeId, from: ReplicaId, id: u64) {

@@ -4,6 +4,8 @@
 //! The entries that follow a snapshot are exempt from both limits until its receiver has caught up. Without them it would
 //! need another snapshot, and under the same load that one would be outdated as well. The exemption ends early if disk space
 //! is needed, or if the receiver stops responding or keeps falling behind.
+//!
+//! A frozen range keeps its log, which has stopped growing. Its replicas can then thaw it without a snapshot.
 
 use std::cmp::Reverse;
 
@@ -131,6 +133,9 @@ fn within_range_limit(peer: &Peer, knobs: &Knobs, disks: &DiskSpace) -> KeptFor 
 
 /// Removes the flushed entries, except for those after `needed`. Returns the bytes that it frees.
 fn truncate(peer: &mut Peer, needed: Option<u64>, batch: &mut Batch) -> storage::Result<u64> {
+    if peer.replica.is_frozen() && !env::sabotage("truncate_a_frozen_log") {
+        return Ok(0);
+    }
     let mut durable = peer.durable.min(peer.applied.index);
     if env::sabotage("truncate_the_unflushed_log") {
         durable = peer.applied.index;
