@@ -101,6 +101,29 @@ async fn only_a_follower_is_demoted() {
     assert_eq!((range.replicas.len(), learners.count()), (3, 1));
 }
 
+/// Only the target has the entry that demotes it when the leader fails, so it wins the election.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_applies_its_own_demotion_stops_serving() {
+    let (mut cluster, client, old) = cluster::with_leader(3).await;
+    let [target, other] = others(old);
+    sleep(Duration::from_secs(1)).await;
+    cluster.lose_appends_to(&[other]);
+    cluster.delay_messages_to(old, Duration::from_millis(200));
+    let demote = client.admin("a", change(vec![replica(target, 200 + target, ReplicaRole::Learner)], vec![]));
+    assert!(timeout(Duration::from_millis(100), demote).await.is_err());
+    cluster.crash(old);
+    cluster.lose_appends_to(&[]);
+    let is_learner = |it: &ReplicaDescriptor| it.role == ReplicaRole::Learner;
+    let is_demoted = || cluster.store(target).lookup(&"a".into()).unwrap().0.replicas.iter().any(is_learner);
+    cluster::until("demoting the new leader", is_demoted).await;
+    sleep(Duration::from_millis(100)).await;
+    assert_eq!(cluster.elected(target, RANGE), None);
+    assert!(matches!(cluster.ask_node(target, "a").await, Some(Err(KvError::NotLeader { .. }))));
+    cluster.delay_messages_to(old, Duration::ZERO);
+    cluster.start(old);
+    client.put("a", "2").await.unwrap();
+}
+
 /// Two operators each remove one of three replicas. Together they would leave a single one, which neither intends.
 #[tokio::test(start_paused = true)]
 async fn one_of_two_concurrent_membership_changes_is_refused() {

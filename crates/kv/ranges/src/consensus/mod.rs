@@ -747,8 +747,9 @@ impl Consensus {
         self.known.members_since = self.committed_index();
         // The mutation `leave_at_once` needs a removal that is not durable yet.
         self.known.is_due |= !env::sabotage("leave_at_once");
-        // A voter may be elected while its demotion is in the log. Raft would let it keep leading, and confirm reads without a quorum.
-        if members.learners.contains(&self.raft.raft.id) {
+        // A voter may be elected while its demotion or removal is in the log. Raft would let it keep leading, and confirm reads
+        // without a quorum. A removed replica still votes until it is released.
+        if !self.raft.raft.promotable() && !env::sabotage("lead_without_a_vote") {
             self.step_down();
         }
         Ok(Some(members))

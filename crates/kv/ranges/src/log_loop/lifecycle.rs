@@ -151,8 +151,7 @@ impl Lifecycle {
         } else if env::sabotage("leave_at_once") {
             destroy(replicas, range);
         } else {
-            // It steps down, but keeps voting until it is released.
-            peer.consensus.step_down();
+            // It has stepped down, but keeps voting until it is released.
             replicas.mark_dirty(range);
         }
     }
