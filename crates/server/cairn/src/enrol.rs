@@ -49,8 +49,10 @@ impl Enrolment {
     }
 
     async fn attempt(&self, address: &str, dir: &CertsDir) -> Result<(), EnrolError> {
+        // The lookup has a time limit of its own, which is longer if a name server is down.
+        let sockets: Vec<_> = tokio::net::lookup_host(address).await.map_err(EnrolError::Unreachable)?.collect();
         let attempt = async {
-            let socket = TcpStream::connect(address).await.map_err(EnrolError::Unreachable)?;
+            let socket = TcpStream::connect(&sockets[..]).await.map_err(EnrolError::Unreachable)?;
             self.token.enrol(socket, &self.hosts, dir).await
         };
         let timed_out = |_| Err(EnrolError::Unreachable(std::io::ErrorKind::TimedOut.into()));

@@ -22,6 +22,7 @@ use super::proto::frame::Content;
 use super::proto::peer_client::PeerClient;
 use super::proto::peer_server::{Peer, PeerServer};
 use super::proto::{Answer, Frame, Greeting, Purpose, Question};
+use super::resolver::Target;
 use super::socket::{self, Accepted, CONNECT_TIMEOUT};
 use super::{Listening, Shared};
 use crate::batch::{self, MESSAGE_BYTES_MAX, Message};
@@ -157,13 +158,13 @@ impl PeerService {
 /// Opens a gRPC stream, and returns the peer's greeting.
 pub(super) async fn open(
     shared: &Shared,
-    address: &str,
+    target: &Target,
     greeting: Greeting,
     purpose: Purpose,
 ) -> Result<(Greeting, Inbox), Rejection> {
-    let endpoint = endpoint(address).map_err(|error| Rejection::Refused(reason(&error)))?;
-    let channel = connect(&endpoint, address, shared.security.clone()).await.map_err(|error| {
-        tracing::debug!(address, error = reason(&error), "cannot connect");
+    let endpoint = endpoint(&target.address).map_err(|error| Rejection::Refused(reason(&error)))?;
+    let channel = connect(&endpoint, target.clone(), shared.security.clone()).await.map_err(|error| {
+        tracing::debug!(address = target.address, error = reason(&error), "cannot connect");
         Rejection::Unavailable
     })?;
     let mut client =
@@ -203,13 +204,12 @@ fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
 
 async fn connect(
     endpoint: &Endpoint,
-    address: &str,
+    target: Target,
     security: Arc<Security>,
 ) -> Result<Channel, tonic::transport::Error> {
-    let address = address.to_owned();
     let connector = tower::service_fn(move |_uri| {
-        let (address, security) = (address.clone(), security.clone());
-        async move { socket::connect(&security, &address).await.map(TokioIo::new) }
+        let (target, security) = (target.clone(), security.clone());
+        async move { socket::connect(&security, &target).await.map(TokioIo::new) }
     });
     endpoint.connect_with_connector(connector).await
 }
@@ -220,7 +220,8 @@ pub(super) async fn ask(shared: &Shared, address: String, request: Request) -> R
     let refused = |why: String| AskError::Refused { address: address.clone(), why };
     let older_node = || AskError::OlderNode { address: address.clone() };
     let endpoint = endpoint(&address).map_err(|error| refused(reason(&error)))?;
-    let channel = connect(&endpoint, &address, shared.security.clone()).await;
+    let target = shared.resolver.resolve(&address).await.map_err(no_answer)?;
+    let channel = connect(&endpoint, target, shared.security.clone()).await;
     let channel = channel.map_err(|error| no_answer(reason(&error)))?;
     let mut client = PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let identity = shared.identity();

@@ -296,13 +296,14 @@ impl Link {
             Class::Raft(Lane::Log) => Purpose::Appends,
             Class::Raft(_) => Purpose::Raft,
         };
+        let target = shared.resolver.resolve_or_recall(address).await.map_err(|_| Rejection::Unavailable)?;
         if shared.env.knobs().plain_streams
             && self.class != Class::Raft(Lane::Snapshot)
-            && let Some(opened) = plain::open(shared, address, greeting, purpose).await?
+            && let Some(opened) = plain::open(shared, &target, greeting, purpose).await?
         {
             return Ok(opened);
         }
-        grpc::open(shared, address, greeting, purpose).await
+        grpc::open(shared, &target, greeting, purpose).await
     }
 
     /// Logs why a handshake has failed, unless the last one failed in the same way.

@@ -12,6 +12,7 @@
 //!   backoff.
 //! * [`acceptor`] is the server side, and [`requests`] runs the requests that it receives.
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
+//! * [`resolver`] looks up names.
 //! * Both sides see a connection as an [`inbox`] and an [`outbox`](mod@outbox). It is a [`plain`] stream if the peer has those,
 //!   and else a [`grpc`] stream.
 //!
@@ -32,6 +33,7 @@ mod plain;
 mod poll_set;
 mod proto;
 mod requests;
+mod resolver;
 mod socket;
 
 use std::collections::BTreeMap;
@@ -57,6 +59,7 @@ use greeting::Identity;
 use inbox::{Inbox, Source};
 use link::Link;
 use outbox::{Counters, Flush, Outbox};
+use resolver::Resolver;
 use socket::{Accepted, Socket, Writer};
 
 /// Accepted connections whose protocol or plain greeting has not arrived yet. Beyond it the oldest is closed.
@@ -85,6 +88,7 @@ struct Shared {
     env: Env,
     counters: Counters,
     security: Arc<Security>,
+    resolver: Resolver,
     cluster: AtomicU64,
     node: AtomicU64,
     requires_floor: AtomicBool,
@@ -106,10 +110,15 @@ pub type Listening = BoxFuture<'static, Result<(), io::Error>>;
 
 impl TcpNetwork {
     pub fn new(env: Env, security: Arc<Security>) -> TcpNetwork {
+        TcpNetwork::with_resolver(env.clone(), security, Resolver::new(env))
+    }
+
+    fn with_resolver(env: Env, security: Arc<Security>, resolver: Resolver) -> TcpNetwork {
         TcpNetwork(Arc::new(Shared {
             counters: Counters::register(&env),
             env,
             security,
+            resolver,
             cluster: AtomicU64::new(0),
             node: AtomicU64::new(0),
             requires_floor: AtomicBool::new(false),

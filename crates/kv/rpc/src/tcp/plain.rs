@@ -30,6 +30,7 @@ use super::inbox::{End, Inbox, Source};
 use super::outbox::Outbox;
 use super::proto::preamble::Content;
 use super::proto::{Greeting, Preamble, Purpose};
+use super::resolver::Target;
 use super::socket::{self, CONNECT_TIMEOUT, ReadHalf, Socket, Writer};
 use crate::batch::{self, Kind, Message};
 use crate::codec::DecodeError;
@@ -52,13 +53,13 @@ const SILENT_TICKS_MAX: u8 = 5;
 /// Opens a plain stream, and returns the peer's greeting. `None` if the peer does not speak the protocol.
 pub(super) async fn open(
     shared: &Shared,
-    address: &str,
+    target: &Target,
     greeting: Greeting,
     purpose: Purpose,
 ) -> Result<Option<(Greeting, Inbox)>, Rejection> {
-    let connected = shared.env.timeout(CONNECT_TIMEOUT, socket::connect(&shared.security, address)).await;
+    let connected = shared.env.timeout(CONNECT_TIMEOUT, socket::connect(&shared.security, target)).await;
     let mut socket = connected.unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
-        tracing::debug!(address, %error, "cannot connect");
+        tracing::debug!(address = target.address, %error, "cannot connect");
         Rejection::Unavailable
     })?;
     let exchange = async {

@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_types, reason = "the transport between processes opens its sockets here")]
 
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -10,6 +11,8 @@ use security::Security;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::transport::server::Connected;
+
+use super::resolver::Target;
 
 /// The time limit of [`connect`], which its caller sets.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -24,13 +27,13 @@ pub type Socket = security::Stream<TcpStream>;
 pub type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
 pub type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// Connects to the node at `address`, with mutual TLS if this node has a certificate.
-pub async fn connect(security: &Security, address: &str) -> io::Result<Socket> {
-    security.connect_to_peer(address, || dial(address)).await
+/// Connects to a node, with mutual TLS if this node has a certificate.
+pub async fn connect(security: &Security, target: &Target) -> io::Result<Socket> {
+    security.connect_to_peer(&target.address, || dial(&target.sockets)).await
 }
 
-async fn dial(address: &str) -> io::Result<TcpStream> {
-    let socket = TcpStream::connect(address).await?;
+async fn dial(sockets: &[SocketAddr]) -> io::Result<TcpStream> {
+    let socket = TcpStream::connect(sockets).await?;
     socket.set_nodelay(true)?;
     Ok(socket)
 }

@@ -515,6 +515,46 @@ async fn a_node_may_change_its_release_between_connections() {
 }
 
 #[tokio::test]
+async fn slow_and_failing_name_lookups_keep_no_peer_away() {
+    const NAME: &str = "two.invalid:1";
+    let lab = Lab::new(Protocol::Plain);
+    let (two, (results, lookups)) = (lab.start(7, 2).await, tokio::sync::mpsc::unbounded_channel());
+    // Each lookup lasts until the test gives its result.
+    let (lookups, begun) = (Arc::new(tokio::sync::Mutex::new(lookups)), Arc::new(AtomicUsize::new(0)));
+    let count = begun.clone();
+    let resolver = Resolver::with(Env::os(), move |_| {
+        count.fetch_add(1, Ordering::SeqCst);
+        let lookups = lookups.clone();
+        Box::pin(async move { lookups.lock().await.recv().await.unwrap_or(Ok(Vec::new())) })
+    });
+    let one = TcpNetwork::with_resolver(Env::os(), lab.security.clone(), resolver);
+    one.serve(Arc::new(Echo::default()));
+    one.identify(7, NodeId(1));
+    one.0.addresses.write().insert(NodeId(2), NAME.to_owned());
+    let connect_again = async || {
+        one.0.links.write().clear();
+        Echo::ask(&one, NodeId(2), 1).await
+    };
+
+    for _abandoned in 0..3 {
+        assert!(one.ask(NAME, ClusterRequest::ClusterState).now_or_never().is_none());
+    }
+    assert_eq!(begun.load(Ordering::SeqCst), 1);
+    let respond_late = async {
+        tokio::time::sleep(socket::CONNECT_TIMEOUT + Duration::from_millis(100)).await;
+        results.send(Ok(vec![two.address])).unwrap();
+    };
+    assert!(tokio::join!(connect_again(), respond_late).0.is_ok(), "the first lookup has no time limit");
+    assert!(connect_again().await.is_ok(), "a later one is not waited for");
+    assert!(one.ask(NAME, ClusterRequest::ClusterState).await.is_ok());
+    assert_eq!(begun.load(Ordering::SeqCst), 2);
+
+    results.send(Err("no name server".to_owned())).unwrap();
+    while one.ask(NAME, ClusterRequest::ClusterState).await.is_ok() {}
+    assert!(connect_again().await.is_ok(), "a known node is tried at its last address");
+}
+
+#[tokio::test]
 async fn a_silent_peer_is_disconnected() {
     let (one, listener) = (
         Lab::new(Protocol::Plain).with(QUICK_TICKS).start(7, 1).await,
