@@ -67,6 +67,15 @@ pub enum Formation {
 }
 
 impl Formation {
+    /// Nodes that form a cluster together wait without a limit. They must all run at the same moment, which supervisors that
+    /// restart them after growing pauses may never achieve.
+    pub fn default_timeout(&self) -> Duration {
+        match self {
+            Formation::Alone | Formation::Join(_) => Duration::from_secs(60),
+            Formation::Together(_) => Duration::MAX,
+        }
+    }
+
     /// The addresses of `--join`.
     pub(crate) fn seeds(&self) -> &[String] {
         match self {
@@ -100,7 +109,7 @@ impl Default for NodeConfig {
             addresses: Addresses::default(),
             locality: Locality::default(),
             formation: Formation::Alone,
-            join_timeout: Duration::from_secs(60),
+            join_timeout: Formation::Alone.default_timeout(),
             cache_bytes: memory.cache_bytes,
             sql_memory_bytes: memory.sql_bytes,
             pinned_memory_bytes: memory.lock_bytes,

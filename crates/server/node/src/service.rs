@@ -19,6 +19,8 @@ use crate::timeline::{self, Collector, Traffic};
 /// Serves the process's requests: only a few until it has found its cluster.
 #[derive(Default)]
 pub struct NodeService {
+    /// The cluster and the node, which are known before the store is open.
+    identity: OnceLock<(u64, NodeId)>,
     member: OnceLock<Membership>,
     pub greeters: Greeters,
 }
@@ -43,18 +45,23 @@ pub struct Membership {
 }
 
 impl NodeService {
+    /// From now on the process says that it belongs to a cluster, so that no node creates another one beside it.
+    pub fn identify(&self, cluster: u64, node: NodeId) {
+        assert_eq!(*self.identity.get_or_init(|| (cluster, node)), (cluster, node), "a process has one identity");
+    }
+
     pub fn begin(&self, membership: Membership) {
         let first = self.member.set(membership).is_ok();
         assert!(first, "a process becomes a node once");
     }
 
     fn hello(&self) -> ClusterReply {
-        let member = self.member.get();
+        let (cluster, node) = self.identity.get().copied().unzip();
         ClusterReply::Hello {
-            cluster: member.map(|member| member.cluster),
-            node: member.map(|member| member.node),
+            cluster,
+            node,
             protocol: u32::from(codec::VERSION),
-            nodes: member.map_or_else(Vec::new, |member| member.peers.list()),
+            nodes: self.member.get().map_or_else(Vec::new, |member| member.peers.list()),
         }
     }
 }

@@ -1,11 +1,15 @@
-//! A cluster forms on an overloaded machine, where any task may stall for longer than an election takes.
+//! A cluster forms on an overloaded machine, where any task may stall for longer than an election takes, and from nodes that
+//! start at different times.
 
 use std::sync::Arc;
 use std::task::ready;
 use std::time::Duration;
 
-use env::{BoxFuture, Host, Mono};
-use node::Cluster;
+use env::{BoxFuture, Env, Host, Knobs, Mono};
+use node::{Addresses, Cluster, Formation, MemoryHome, Node, NodeConfig};
+use rpc::InProcessNetwork;
+use storage::{MemoryDisk, MemoryEngine};
+use tokio::time::sleep;
 
 use crate::cluster::options;
 use crate::host::TestHost;
@@ -72,4 +76,37 @@ async fn three_nodes_form_a_cluster_despite_stalls() {
         started.unwrap_or_else(|_| panic!("with seed {seed} the cluster does not form")).unwrap().shut_down().await;
         host.crash();
     }
+}
+
+/// Starts the node `a` or `b` of two that form a cluster together.
+async fn start_together(
+    network: &InProcessNetwork,
+    host: Arc<TestHost>,
+    name: &str,
+    (disk, home): &(MemoryDisk, MemoryHome),
+) -> Node {
+    let formation = Formation::Together(vec!["a".into(), "b".into()]);
+    let addresses = Addresses { rpc: name.into(), ..Addresses::default() };
+    let config =
+        NodeConfig { addresses, join_timeout: formation.default_timeout(), formation, ..NodeConfig::default() };
+    let (env, engine) = (Env::new(host, Knobs::default()), Arc::new(MemoryEngine::open(disk)));
+    Node::start(config, env, engine, Arc::new(home.clone()), network.endpoint(name)).await.unwrap()
+}
+
+fn empty_directory() -> (MemoryDisk, MemoryHome) {
+    (MemoryDisk::new(), MemoryHome::default())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_node_waits_for_a_peer_that_starts_minutes_later() {
+    let host = |seed| Arc::new(TestHost::new(seed));
+    let network = InProcessNetwork::new(node::scheduler(&Env::new(host(0), Knobs::default())));
+    let directories = [empty_directory(), empty_directory()];
+    let late = async {
+        sleep(Duration::from_secs(480)).await;
+        start_together(&network, host(2), "b", &directories[1]).await
+    };
+    let (first, second) = tokio::join!(start_together(&network, host(1), "a", &directories[0]), late);
+    assert!(second.until_ready().await);
+    assert_eq!(first.cluster(), second.cluster());
 }

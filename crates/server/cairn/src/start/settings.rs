@@ -57,7 +57,7 @@ pub struct Arguments {
     /// Form a new cluster together with all nodes in --join, which are started with the same list
     #[arg(long, env = "CAIRN_EXPECT", value_name = "NODES")]
     expect: Option<usize>,
-    /// Time to look for the cluster before exiting [default: 60]
+    /// Time to look for the cluster before exiting [default: 60; none with --expect]
     #[arg(long, env = "CAIRN_JOIN_TIMEOUT", value_name = "SECONDS")]
     join_timeout: Option<u64>,
     /// Location of this node from the widest tier to the narrowest, as in region=eu,zone=a. The replicas of each range
@@ -352,9 +352,9 @@ impl Settings {
             pinned_memory_bytes: memory.lock_bytes,
             sql_memory_bytes: memory.sql_bytes,
             locality,
-            formation,
             join_timeout: (arguments.join_timeout.or(file.join_timeout))
-                .map_or(defaults.join_timeout, Duration::from_secs),
+                .map_or(formation.default_timeout(), Duration::from_secs),
+            formation,
             cache_bytes: memory.cache_bytes,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             build: crate::VERSION.to_owned(),

@@ -88,9 +88,13 @@ impl Node {
         let pinned_memory = PinnedMemory::new(memory.clone(), config.pinned_memory_bytes);
         let parts = Parts { config, env, engine, home, transport: relay.clone(), version, memory, pinned_memory };
         let service = Arc::new(NodeService::default());
+        if let Some(member) = parts.home.identity().and_then(|identity| identity.member) {
+            service.identify(member.cluster, NodeId(member.node));
+        }
         parts.transport.serve(service.clone());
 
         let place = form::find_place(&parts.config, &parts.env, &*parts.home, &parts.transport).await?;
+        service.identify(place.cluster, place.node);
         parts.transport.identify(place.cluster, place.node);
         let info = parts.config.addresses.info(place.node);
         let peers = parts.load_peers(&place, &info).await?;
