@@ -47,4 +47,4 @@ pub use error::{AskError, KvError, KvResult, NetworkError};
 pub use in_process::{Fate, InProcessEndpoint, InProcessNetwork, Passage};
 pub use network::{BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport};
 pub use scheduler::Scheduler;
-pub use tcp::{Listening, TcpNetwork};
+pub use tcp::{Claim, Listening, TcpNetwork};

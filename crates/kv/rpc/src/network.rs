@@ -96,6 +96,9 @@ pub trait Transport: Network {
     /// Updates the addresses and the liveness of nodes.
     fn learn(&self, nodes: &[NodeInfo]);
 
+    /// Opens the connection for raft's heartbeats to another node, unless it is open. Transports without connections do nothing.
+    fn keep_connected(&self, _to: NodeId) {}
+
     /// Sends `Hello`, `Join` or `ClusterState` to an address, before node ids are known.
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>>;
 

@@ -82,6 +82,7 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
         error = process.node().failed() => end_without_disk(error),
+        error = process.until_claimed() => return Err(error.into()),
     }
     tracing::info!("stopping");
     tell_systemd(&[NotifyState::Stopping, NotifyState::Status("Transferring leadership to other nodes")]);

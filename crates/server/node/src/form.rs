@@ -3,7 +3,8 @@
 //! A data directory that already belongs to a cluster determines the node's identity. The flags matter only for an
 //! empty one:
 //!
-//! * **Alone**: it creates a cluster of one node, which can grow later.
+//! * **Alone**: it creates a cluster of one node, which can grow later. `listeners/founder.rs` prevents that at the address of another
+//!   cluster's node.
 //! * **Join**: it asks the addresses in turn until one admits it. Its store token, which is generated once and
 //!   persisted first, makes the request idempotent at one address.
 //! * **Together**: several processes start at once with the same list of addresses. The one with the first address
@@ -120,7 +121,9 @@ pub async fn check_directory(
                 "the data directory is a copy: its node, {ours} of cluster {cluster:x}, runs at {address}; give a new node an empty directory"
             )));
         }
-        if theirs != cluster && asked.contains(address) {
+        // At a peer's address, it is the other process that has the wrong directory.
+        let is_of_a_peer = known.iter().any(|info| info.node != ours && info.rpc_address == *address);
+        if theirs != cluster && asked.contains(address) && !is_of_a_peer {
             return Err(NodeError::Config(format!(
                 "the data directory belongs to {ours} of cluster {cluster:x}, and {address} of --join to cluster {theirs:x}; give an empty directory to join that one, or leave --join out"
             )));

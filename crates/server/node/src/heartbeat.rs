@@ -481,13 +481,17 @@ struct Reported {
 pub async fn keep_version(env: &Env, engine: Arc<dyn Engine>, version: u32) -> storage::Result<()> {
     let mut batch = Batch::new();
     batch.put(Family::Local, VERSION, version.to_be_bytes().to_vec());
-    env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
+    write_durably(env, engine, batch).await
 }
 
 /// Stores the addresses of the peers durably.
 pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
     let mut batch = Batch::new();
     batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers.list(), load_version(&*engine)?));
+    write_durably(env, engine, batch).await
+}
+
+pub async fn write_durably(env: &Env, engine: Arc<dyn Engine>, batch: Batch) -> storage::Result<()> {
     env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
 }
 

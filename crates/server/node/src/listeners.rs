@@ -1,6 +1,7 @@
 //! The sockets of a process, and everything that needs one.
 #![expect(clippy::disallowed_types, reason = "the node opens its sockets here")]
 
+mod founder;
 mod pages;
 mod peers;
 mod store;
@@ -21,6 +22,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
+use self::founder::Founder;
 use self::pages::Pages;
 use self::store::open_store;
 use self::unix_socket::UnixSocket;
@@ -68,12 +70,15 @@ pub struct Listeners {
     is_loopback_except_sql: bool,
     limits: Limits,
     holds_clients: bool,
+    /// False if the system has chosen the port at which peers reach this process.
+    is_address_fixed: bool,
 }
 
 /// A node with its sockets.
 pub struct Process {
     node: Node,
     home: Arc<dyn Home>,
+    founder: Founder,
     front: Arc<Front>,
     pages: Arc<Pages>,
     /// False once no more clients are accepted.
@@ -120,7 +125,18 @@ impl Listeners {
         let is_loopback = is_loopback_except_sql && on_loopback(&sql);
         let limits =
             Limits { authentication: config.authentication_timeout, ..Limits::for_sessions(config.max_connections) };
-        Ok(Listeners { rpc, sql, http, addresses, is_loopback, is_loopback_except_sql, limits, holds_clients: false })
+        let is_address_fixed = config.advertise_rpc.is_some() || !config.rpc.ends_with(":0");
+        Ok(Listeners {
+            rpc,
+            sql,
+            http,
+            addresses,
+            is_loopback,
+            is_loopback_except_sql,
+            limits,
+            holds_clients: false,
+            is_address_fixed,
+        })
     }
 
     /// Makes the process refuse SQL clients, and report that it is not ready, until [`Process::admit_clients`].
@@ -158,7 +174,7 @@ impl Listeners {
         config: NodeConfig,
         env: Env,
     ) -> Result<Process, NodeError> {
-        let Listeners { rpc, sql, http, addresses, limits, holds_clients, .. } = self;
+        let Listeners { rpc, sql, http, addresses, limits, holds_clients, is_address_fixed, .. } = self;
         let listening = watch::Sender::new(true);
         let page = Arc::new(Pages {
             env: env.clone(),
@@ -187,6 +203,7 @@ impl Listeners {
         }
         env.spawn("sql", accept_clients(sql, env.clone(), front.clone(), listening.subscribe()));
 
+        let is_durable = matches!(disk, Disk::Folder(_));
         let (engine, home) = open_store(disk, config.store_keys.clone(), config.cache_bytes / 16 * 3, &env).await?;
 
         let network = TcpNetwork::new(env.clone(), security.clone());
@@ -197,13 +214,26 @@ impl Listeners {
             }
         });
 
+        let address = addresses.rpc.clone();
+        let founder = Founder {
+            env: env.clone(),
+            engine: engine.clone(),
+            network: network.clone(),
+            address,
+            is_address_fixed,
+            is_durable,
+        };
         let config = NodeConfig { addresses, measures_process: true, ..config };
         let transport: Arc<dyn Transport> = Arc::new(network);
-        form::check_directory(&config, &env, &*home, &load_peers(&*engine)?, &transport).await?;
-        let node = Node::start(config, env.clone(), engine, home.clone(), transport).await?;
+        let starting = async {
+            founder.check_start(home.identity().and_then(|identity| identity.member), &config.formation).await?;
+            form::check_directory(&config, &env, &*home, &load_peers(&*engine)?, &transport).await?;
+            Node::start(config, env.clone(), engine, home.clone(), transport.clone()).await
+        };
+        let node = starting.await.inspect_err(|_| transport.close())?;
         let first = page.node.set(node.clone()).is_ok();
         assert!(first, "a process starts one node");
-        Ok(Process { node, home, front, pages: page, listening })
+        Ok(Process { node, home, founder, front, pages: page, listening })
     }
 }
 
@@ -214,6 +244,11 @@ impl Process {
 
     pub fn home(&self) -> Arc<dyn Home> {
         self.home.clone()
+    }
+
+    /// Returns if this node is a cluster of its own at the address of another cluster's node. The process must exit then.
+    pub async fn until_claimed(&self) -> NodeError {
+        self.founder.until_claimed(self.node.cluster()).await
     }
 
     /// A loopback port with the node's own rules for logins.

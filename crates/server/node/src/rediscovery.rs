@@ -5,21 +5,27 @@
 //! of. What other nodes say may be stale, so an address is adopted only when the node there confirms it.
 //!
 //! A node whose peers have all moved knows no address to greet. So nodes also greet their dead peers periodically.
+//!
+//! The leader of the system range keeps connecting to every member, even to one without replicas. A process that starts at such an
+//! address with an empty directory thereby learns that it must not create a cluster (`listeners/founder.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use env::Env;
 use env::sync::Mutex;
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use keyspace::NodeId;
-use placement::Peers;
+use placement::{Peers, Placement};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo};
 use rpc::{Transport, codec};
 use storage::Engine;
 use tokio::sync::watch;
 
 use crate::heartbeat::{Contact, keep_peers};
+
+/// The rounds of connections to all members for which one list of them is used.
+const ROUNDS_PER_LIST: u32 = 20;
 
 /// The address that each node gave when it last greeted this one.
 pub type Greeters = Arc<Mutex<BTreeMap<NodeId, String>>>;
@@ -34,6 +40,7 @@ pub struct Rediscovery {
     /// The nodes that an offline recovery has excluded.
     pub lost_nodes: BTreeSet<NodeId>,
     pub peers: Peers,
+    pub placement: Placement,
     pub transport: Arc<dyn Transport>,
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
@@ -47,7 +54,7 @@ impl Rediscovery {
         tokio::select! {
             biased;
             _stopped = stopping.wait_for(|stopping| *stopping) => {}
-            _never = join(self.search_while_lost(), self.greet_the_dead()) => {}
+            _never = join3(self.search_while_lost(), self.greet_the_dead(), self.connect_to_members()) => {}
         }
     }
 
@@ -68,6 +75,25 @@ impl Rediscovery {
                 !info.live && info.rpc_address != self.own.rpc_address && !self.lost_nodes.contains(&info.node)
             });
             join_all(dead.iter().map(|info| self.greet(&info.rpc_address))).await;
+        }
+    }
+
+    async fn connect_to_members(&self) {
+        loop {
+            let mut members = self.placement.cluster_state().map(|state| state.nodes).unwrap_or_default();
+            members.retain(|info| {
+                info.silent_ms != NodeInfo::GONE
+                    && info.rpc_address != self.own.rpc_address
+                    && info.node != self.own.node
+            });
+            if members.is_empty() {
+                self.env.sleep(self.env.knobs().node_expiry).await;
+                continue;
+            }
+            for _ in 0..ROUNDS_PER_LIST {
+                members.iter().for_each(|info| self.transport.keep_connected(info.node));
+                self.env.sleep(self.env.knobs().node_heartbeat / 2).await;
+            }
         }
     }
 

@@ -339,6 +339,10 @@ impl Transport for RelayingTransport {
         self.transport.learn(nodes);
     }
 
+    fn keep_connected(&self, to: NodeId) {
+        self.transport.keep_connected(to);
+    }
+
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {
         self.transport.ask(address, request)
     }

@@ -46,6 +46,7 @@ mod privileges;
 mod processes;
 mod region_loss;
 mod regions;
+mod replaced_directories;
 mod reruns;
 mod resource_groups;
 mod retention;

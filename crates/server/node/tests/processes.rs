@@ -69,7 +69,7 @@ async fn read(process: &Process) -> Option<Bytes> {
     found.into_iter().next().flatten()
 }
 
-async fn until_three_voters(process: &[Process]) {
+pub async fn until_three_voters(process: &[Process]) {
     let has_three = async |process: &Process| {
         let ranges = process.node().status().await["ranges"].clone();
         let ranges = ranges.as_array().cloned().unwrap_or_default();

@@ -9,7 +9,7 @@ use super::greeting::{Handshake, Rejection};
 use super::inbox::{End, Inbox};
 use super::outbox::Outbox;
 use super::proto::{Greeting, Purpose};
-use super::{Shared, requests};
+use super::{Claim, Shared, requests};
 use crate::{Service, batch};
 
 /// The time within which a connecting peer must send its greeting.
@@ -29,7 +29,10 @@ pub struct ReturnPath {
     pub version: u8,
 }
 
-pub(super) fn admit(shared: &Shared, greeting: &Greeting) -> Result<Admitted, Rejection> {
+pub(super) fn admit(shared: &Shared, greeting: &Greeting, purpose: Purpose) -> Result<Admitted, Rejection> {
+    if let Some(claim) = Claim::of(greeting, purpose, shared.identity().cluster) {
+        shared.last_claim.send_replace(Some(claim));
+    }
     // A node decides whom it refuses before it serves.
     let service = shared.service().ok_or(Rejection::Unavailable)?;
     let identity = shared.identity();

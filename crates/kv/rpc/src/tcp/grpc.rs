@@ -144,7 +144,7 @@ impl PeerService {
         let Some(Frame { content: Some(Content::Greeting(greeting)) }) = first else {
             return Err(Status::failed_precondition(NO_GREETING));
         };
-        let admitted = acceptor::admit(shared, &greeting).map_err(|rejection| match rejection {
+        let admitted = acceptor::admit(shared, &greeting, purpose).map_err(|rejection| match rejection {
             Rejection::Refused(why) => Status::failed_precondition(why),
             Rejection::Unavailable | Rejection::Timeout => Status::unavailable(NOT_READY),
         })?;

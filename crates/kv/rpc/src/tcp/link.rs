@@ -34,6 +34,8 @@ use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, cod
 
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The same for heartbeats and votes. A process that starts at the peer's address waits for such a [`Claim`](super::Claim).
+const CONTROL_BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 pub struct Link {
     shared: Weak<Shared>,
@@ -147,6 +149,10 @@ impl Link {
         }
     }
 
+    pub fn connect_if_idle(self: &Arc<Self>) {
+        self.start();
+    }
+
     /// Ends the current backoff, or skips the next one if a connection attempt is under way.
     pub fn end_backoff(&self) {
         if !self.is_up() {
@@ -234,7 +240,8 @@ impl Link {
             Err(error) => (error, *self.next_backoff.lock()),
         };
         tracing::debug!(peer = %self.peer, class = ?self.class, %error, "no connection");
-        *self.next_backoff.lock() = (backoff * 2).min(BACKOFF_MAX);
+        let backoff_max = if self.class == Class::Raft(Lane::Control) { CONTROL_BACKOFF_MAX } else { BACKOFF_MAX };
+        *self.next_backoff.lock() = (backoff * 2).min(backoff_max);
         self.go_down(error);
         let Some(env) = self.shared.upgrade().map(|shared| shared.env.clone()) else { return };
         let was_greeted = env.timeout(backoff, self.peer_is_up.notified()).await.is_some();

@@ -24,6 +24,7 @@
 //! data in both directions, instead of doubling the packets.
 
 mod acceptor;
+mod claim;
 mod greeting;
 mod grpc;
 mod inbox;
@@ -55,6 +56,7 @@ use crate::network::is_open_to_strangers;
 use crate::range::{RangeBody, RangeRequest};
 use crate::{AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport};
 use acceptor::{ADMISSION_TIMEOUT, ReturnPath};
+pub use claim::Claim;
 use greeting::Identity;
 use inbox::{Inbox, Source};
 use link::Link;
@@ -96,6 +98,7 @@ struct Shared {
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
     return_paths: RwLock<BTreeMap<NodeId, ReturnPath>>,
+    last_claim: tokio::sync::watch::Sender<Option<Claim>>,
     closed: tokio::sync::watch::Sender<bool>,
 }
 
@@ -126,6 +129,7 @@ impl TcpNetwork {
             addresses: RwLock::default(),
             links: RwLock::default(),
             return_paths: RwLock::default(),
+            last_claim: tokio::sync::watch::Sender::new(None),
             closed: tokio::sync::watch::Sender::new(false),
         }))
     }
@@ -140,6 +144,13 @@ impl TcpNetwork {
             .filter_map(|accepted| future::ready(accepted.map(Ok)))
             .boxed();
         grpc::listen(self.0.clone(), for_grpc)
+    }
+
+    /// Waits until another cluster than `own` has looked for one of its nodes at this address. That needs no [`Service`].
+    pub async fn until_claimed(&self, own: Option<u64>) -> Claim {
+        let mut claims = self.0.last_claim.subscribe();
+        let claim = claims.wait_for(|claim| claim.is_some_and(|claim| Some(claim.cluster) != own)).await;
+        claim.ok().and_then(|claim| *claim).expect("the network outlives this call")
     }
 }
 
@@ -318,6 +329,10 @@ impl Transport for TcpNetwork {
                 addresses.insert(info.node, info.rpc_address.clone());
             }
         }
+    }
+
+    fn keep_connected(&self, to: NodeId) {
+        self.0.link(to, Class::Raft(Lane::Control)).connect_if_idle();
     }
 
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {

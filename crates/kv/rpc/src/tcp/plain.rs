@@ -87,7 +87,7 @@ pub(super) async fn accept(shared: &Arc<Shared>, mut socket: Socket) -> io::Resu
     else {
         return Ok(());
     };
-    let admitted = acceptor::admit(shared, &greeting);
+    let admitted = acceptor::admit(shared, &greeting, purpose);
     let content = match &admitted {
         Ok(admitted) => Some(Content::Greeting(admitted.greeting)),
         Err(Rejection::Refused(why)) => Some(Content::Refusal(why.clone())),

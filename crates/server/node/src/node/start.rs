@@ -143,7 +143,7 @@ impl Node {
     }
 
     fn spawn_rediscovery(&self, config: &NodeConfig, greeters: Greeters) {
-        let Inner { env, place, info, transport, engine, store, peers, contact, stopping, .. } = &*self.0;
+        let Inner { env, place, info, transport, engine, store, placement, peers, contact, stopping, .. } = &*self.0;
         let rediscovery = Rediscovery {
             env: env.clone(),
             cluster: place.cluster,
@@ -152,6 +152,7 @@ impl Node {
             greeters,
             lost_nodes: store.lost_nodes().clone(),
             peers: peers.clone(),
+            placement: placement.clone(),
             transport: transport.clone(),
             engine: engine.clone(),
             contact: contact.clone(),
