@@ -108,6 +108,8 @@ pub enum ClusterRequest {
     WallClock,
     /// To a node: closes `at` in those of these ranges that it leads under the same epoch (rule 69). Needs cluster version 9.
     CloseRanges { at: Timestamp, ranges: Vec<(RangeId, Epoch)> },
+    /// To any node: reports the generation of the sender's directory, and asks for those of all nodes. Needs cluster version 10.
+    Generation { own: u64 },
     /// To any node: relays the encoded `request` to `to`, which `from` cannot reach. `to` treats it as coming from
     /// `from`.
     PassOn { from: NodeId, to: NodeId, request: Bytes },
@@ -223,6 +225,10 @@ pub enum ClusterReply {
     CollectionStep(StepStatus),
     Traffic {
         samples: Vec<TrafficSample>,
+    },
+    /// The highest generation of each node's directory that the sender has seen.
+    Generations {
+        nodes: Vec<(NodeId, u64)>,
     },
     WallClock {
         unix_ms: u64,

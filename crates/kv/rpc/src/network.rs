@@ -120,6 +120,17 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// The highest generation of a peer's directory that this node has seen. The handshake tells the peer.
+    fn generation_of(&self, _peer: NodeId) -> u64 {
+        0
+    }
+
+    /// Decides whether a connection with `peer` may carry messages. `seen` is its [`Service::generation_of`] this node, unless
+    /// its build has none. The error is a message for operators.
+    fn check_generation(&self, _peer: NodeId, _seen: Option<u64>) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Called when the link to `to` changes, by transports that can tell. Must not block or call back into the network.
     fn raft_link_changed(&self, _to: NodeId, _health: LinkHealth) {}
 }

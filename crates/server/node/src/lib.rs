@@ -23,6 +23,7 @@ mod config;
 mod directory;
 mod error;
 mod form;
+mod generations;
 mod heartbeat;
 mod home;
 mod job_runner;

@@ -31,6 +31,7 @@ use txn::TxnClient;
 use crate::checks::Checks;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
+use crate::generations::Generations;
 use crate::heartbeat::Contact;
 use crate::maintenance::collect_now::Steps;
 use crate::maintenance::history::History;
@@ -62,6 +63,7 @@ struct Inner {
     sql: Arc<gateway::Server>,
     contact: Arc<Contact>,
     quorums: Arc<Quorums>,
+    generations: Arc<Generations>,
     arrival: Mutex<health::Arrival>,
     founding: setup::Founding,
     mover: Mover,
@@ -156,8 +158,21 @@ impl Node {
         }
     }
 
-    /// Waits until the disk fails; the process must stop then.
+    /// The highest generation of a node's directory that this node has seen.
+    pub fn generation_of(&self, node: NodeId) -> u64 {
+        self.0.generations.of(node)
+    }
+
+    /// Waits until the disk fails, or the directory turns out to be an older copy. The process must stop then.
     pub async fn failed(&self) -> storage::Error {
+        tokio::select! {
+            biased;
+            error = self.until_disk_fails() => error,
+            error = self.0.generations.until_outdated() => error,
+        }
+    }
+
+    async fn until_disk_fails(&self) -> storage::Error {
         let mut failure = self.0.failure.clone();
         let failed = failure.wait_for(Option::is_some).await;
         match failed.map(|error| error.clone()) {

@@ -189,6 +189,7 @@ impl Stopped {
         let mut peers = load_peers(&*self.engine)?;
         peers.retain(|info| !lost_nodes.contains(&info.node));
         batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers, load_version(&*self.engine)?));
+        crate::generations::Generations::forget(&mut batch);
         batch.put(Family::Local, APPLIED, number);
         // The state that this batch builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;

@@ -11,18 +11,19 @@ use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
 
 use crate::form::IN_SETUP;
+use crate::generations::Generations;
 use crate::maintenance::collect_now::Steps;
 use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
 use crate::timeline::{self, Collector, Traffic};
 
 /// Serves the process's requests: only a few until it has found its cluster.
-#[derive(Default)]
 pub struct NodeService {
     /// The cluster and the node, which are known before the store is open.
     identity: OnceLock<(u64, NodeId)>,
     member: OnceLock<Membership>,
     pub greeters: Greeters,
+    generations: Arc<Generations>,
 }
 
 pub struct Membership {
@@ -45,6 +46,10 @@ pub struct Membership {
 }
 
 impl NodeService {
+    pub fn new(generations: Arc<Generations>) -> NodeService {
+        NodeService { identity: OnceLock::new(), member: OnceLock::new(), greeters: Greeters::default(), generations }
+    }
+
     /// From now on the process says that it belongs to a cluster, so that no node creates another one beside it.
     pub fn identify(&self, cluster: u64, node: NodeId) {
         assert_eq!(*self.identity.get_or_init(|| (cluster, node)), (cluster, node), "a process has one identity");
@@ -94,6 +99,9 @@ impl Service for NodeService {
                 }
                 Box::pin(std::future::ready(Response::Cluster(Ok(self.hello()))))
             }
+            Request::Cluster(ClusterRequest::Generation { own }) => {
+                Box::pin(std::future::ready(Response::Cluster(Ok(self.generations.respond(from, own)))))
+            }
             Request::Cluster(ClusterRequest::PassOn { from, to, request }) => Box::pin(async move {
                 let passed = Passed { from, to, request };
                 Response::Cluster(relay::pass_on(self, &*member.network, member.node, passed).await)
@@ -110,6 +118,14 @@ impl Service for NodeService {
 
     fn raft_capacity(&self, envelopes: &[RaftEnvelope]) -> Option<BoxFuture<'_, ()>> {
         self.member.get()?.store.raft_capacity(envelopes)
+    }
+
+    fn generation_of(&self, peer: NodeId) -> u64 {
+        self.generations.of(peer)
+    }
+
+    fn check_generation(&self, peer: NodeId, seen: Option<u64>) -> Result<(), String> {
+        self.generations.check(peer, seen)
     }
 
     fn raft_link_changed(&self, to: NodeId, health: LinkHealth) {

@@ -9,7 +9,7 @@ use node::{Formation, Listeners, ListenersConfig, NodeConfig, NodeError, Process
 use storage::StoreDirectory;
 use tokio::time::sleep;
 
-use crate::cluster::{limited, quick};
+use crate::cluster::{limited, quick, until};
 
 /// A machine with a fixed RPC address.
 struct Seat {
@@ -101,5 +101,42 @@ fn an_emptied_first_node_serves_no_second_cluster() {
         says(one.start(Formation::Alone).await, "is a cluster of its own");
         stop(second).await;
         stop(one.start(Formation::Alone).await.unwrap()).await;
+    });
+}
+
+fn copy_folder(from: &Path, to: &Path) {
+    assert!(std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+#[test]
+fn a_node_on_an_older_copy_of_its_directory_stops_before_it_votes() {
+    crate::on_disk::run(async |folder| {
+        let (one, first) = Seat::start_first(folder, "127.0.2.1", Formation::Alone).await;
+        let (two, second) = Seat::start_first(folder, "127.0.2.2", one.to_join()).await;
+        let (three, third) = Seat::start_first(folder, "127.0.2.3", one.to_join()).await;
+        limited("replicating", crate::processes::until_three_voters(std::slice::from_ref(&first))).await;
+        let (id, copy) = (third.node().id(), folder.join("copy"));
+        third.stop().await;
+        // One more generation may have been written while it stopped.
+        let copied = third.node().generation_of(id) + 1;
+        drop(third);
+        three.until_closed().await;
+        copy_folder(&three.data, &copy);
+
+        let third = three.start(one.to_join()).await.unwrap();
+        until("hearing of a later generation", || second.node().generation_of(id) > copied).await;
+        let own = || second.node().generation_of(second.node().id());
+        let stored = own() + 2;
+        until("storing it", || own() >= stored).await;
+        tokio::join!(stop(first), stop(second), stop(third));
+        three.empty().await;
+        copy_folder(&copy, &three.data);
+
+        let (second, third) = (two.start(one.to_join()).await.unwrap(), three.start(one.to_join()).await.unwrap());
+        let error = limited("noticing the copy", third.node().failed()).await;
+        assert!(error.to_string().contains("is an older copy: n2 has seen a later state"), "{error}");
+        assert!([&second, &third].iter().all(|process| process.node().store().leading().is_empty()));
+        tokio::join!(stop(second), stop(third));
+        says(three.start(one.to_join()).await, "is an older copy");
     });
 }

@@ -36,13 +36,13 @@ pub(super) fn admit(shared: &Shared, greeting: &Greeting, purpose: Purpose) -> R
     // A node decides whom it refuses before it serves.
     let service = shared.service().ok_or(Rejection::Unavailable)?;
     let identity = shared.identity();
-    let peer = identity.accept_node(greeting).map_err(|why| {
+    let peer = identity.accept_peer(greeting, &*service).map_err(|why| {
         // The peer retries every second, and logs the reason itself.
         tracing::debug!(peer = greeting.node, why, "refused a peer");
         Rejection::Refused(why)
     })?;
     shared.greeted_by(peer.peer);
-    Ok(Admitted { greeting: identity.greeting(peer.peer), peer, service })
+    Ok(Admitted { greeting: identity.greet_peer(peer.peer, &*service), peer, service })
 }
 
 /// Starts the task that reads the connection.

@@ -7,8 +7,8 @@ use keyspace::NodeId;
 use keyspace::cluster_version::FLOOR;
 
 use super::proto;
-use crate::codec;
 use crate::error::UPGRADE_ADVICE;
+use crate::{Service, codec};
 
 /// The time within which a peer must respond to our greeting.
 pub const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -52,7 +52,13 @@ impl Identity {
             to: to.0,
             is_low_priority: false,
             cluster_version_min: FLOOR,
+            receiver_generation: None,
         }
+    }
+
+    /// The greeting on a connection between two nodes.
+    pub fn greet_peer(self, to: NodeId, service: &dyn Service) -> proto::Greeting {
+        proto::Greeting { receiver_generation: Some(service.generation_of(to)), ..self.greeting(to) }
     }
 
     /// True if the sender of `greeting` is too old to run beside this node.
@@ -90,7 +96,7 @@ impl Identity {
     }
 
     /// Like [`Identity::accept`], but the sender must also be a node of our cluster.
-    pub fn accept_node(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
+    fn accept_node(self, greeting: &proto::Greeting) -> Result<Handshake, String> {
         if greeting.node == 0 || greeting.cluster == 0 {
             return Err("it does not say which node of which cluster it is".into());
         }
@@ -98,6 +104,13 @@ impl Identity {
             return Err("this process belongs to no cluster yet".into());
         }
         self.accept(greeting)
+    }
+
+    /// Like [`Identity::accept_node`], but neither side may run on an older copy of its directory.
+    pub fn accept_peer(self, greeting: &proto::Greeting, service: &dyn Service) -> Result<Handshake, String> {
+        let handshake = self.accept_node(greeting)?;
+        service.check_generation(handshake.peer, greeting.receiver_generation)?;
+        Ok(handshake)
     }
 }
 

@@ -275,14 +275,16 @@ impl Link {
         let shared = self.shared.upgrade().ok_or(unreachable.clone())?;
         let identity = shared.identity();
         let address = shared.address_of(self.peer).ok_or(unreachable.clone())?;
-        let greeting = Greeting { is_low_priority: self.class == Class::LowPriority, ..identity.greeting(self.peer) };
+        let service = shared.service().ok_or(unreachable.clone())?;
+        let greeting =
+            Greeting { is_low_priority: self.class == Class::LowPriority, ..identity.greet_peer(self.peer, &*service) };
         let (greeting, inbox) = self.open(&shared, &address, greeting).await.map_err(|rejection| match rejection {
             Rejection::Unavailable => unreachable,
             Rejection::Timeout => NetworkError::Timeout(self.peer),
             Rejection::Refused(why) if is_from_older_peer(&why) => self.log_refusal(&address, UPGRADE_ADVICE),
             Rejection::Refused(why) => self.log_refusal(&address, &why),
         })?;
-        let known = identity.accept_node(&greeting).map_err(|why| self.log_refusal(&address, &why))?;
+        let known = identity.accept_peer(&greeting, &*service).map_err(|why| self.log_refusal(&address, &why))?;
         if known.peer != self.peer {
             return Err(self.refused(format!("{} answers at {address}", known.peer)));
         }

@@ -22,6 +22,7 @@ use super::{Inner, Node, Stage};
 use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
+use crate::generations::{Exchange, Generations};
 use crate::heartbeat::{Contact, Heartbeat, keep_peers, keep_version, load_peers, load_version};
 use crate::job_runner::JobRunner;
 use crate::maintenance::clearing::Clearing;
@@ -62,6 +63,7 @@ struct Parts {
     version: u32,
     memory: Budget,
     pinned_memory: PinnedMemory,
+    generations: Arc<Generations>,
 }
 
 type Failure = watch::Receiver<Option<storage::Error>>;
@@ -86,8 +88,10 @@ impl Node {
         let relay = RelayingTransport::new(env.clone(), transport.clone());
         let memory = Budget::new(config.sql_memory_bytes);
         let pinned_memory = PinnedMemory::new(memory.clone(), config.pinned_memory_bytes);
-        let parts = Parts { config, env, engine, home, transport: relay.clone(), version, memory, pinned_memory };
-        let service = Arc::new(NodeService::default());
+        let generations = Arc::new(Generations::load(env.clone(), engine.clone())?);
+        let service = Arc::new(NodeService::new(generations.clone()));
+        let parts =
+            Parts { config, env, engine, home, transport: relay.clone(), version, memory, pinned_memory, generations };
         if let Some(member) = parts.home.identity().and_then(|identity| identity.member) {
             service.identify(member.cluster, NodeId(member.node));
         }
@@ -208,6 +212,14 @@ impl Node {
             sql: sql.clone(),
         };
         env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
+        let exchange = Exchange {
+            generations: self.0.generations.clone(),
+            node: place.node,
+            placement: placement.clone(),
+            network: transport.clone(),
+            contact: contact.clone(),
+        };
+        env.spawn("generations", exchange.run(stopping.subscribe()));
         env.spawn("relay", relay.run(stopping.subscribe()));
         self.spawn_garbage_collection();
         env.spawn("timeline", self.0.timeline.own.clone().run(stopping.subscribe()));
@@ -375,6 +387,7 @@ impl Parts {
             contact,
             mover,
             quorums,
+            generations: self.generations.clone(),
             stage: Mutex::new(Stage::Starting("the node is starting".into())),
             ready: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
