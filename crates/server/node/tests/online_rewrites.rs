@@ -451,6 +451,25 @@ async fn the_row_types_that_a_body_declares_stay_as_they_are() {
     check(&client, &[("SELECT count(*) FROM t WHERE code = wrap(id)", "1100"), ("DROP TABLE shape", "0 rows")]).await;
 }
 
+/// The table has the wanted key when the job begins, and another one when its event trigger has run.
+#[tokio::test(start_paused = true)]
+async fn a_job_that_had_nothing_to_copy_begins_again_after_a_schema_change() {
+    let (cluster, client) = start(1).await;
+    let schema = "CREATE TABLE t (id int PRIMARY KEY, code int NOT NULL); INSERT INTO t VALUES (1, 2);
+        CREATE FUNCTION linger() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(4); END';
+        CREATE EVENT TRIGGER linger ON ddl_command_start EXECUTE FUNCTION linger(); SET event_triggers = off";
+    client.batch_execute(schema).await.unwrap();
+    let other = connect(cluster.node(0)).await;
+    let change_key = async {
+        sleep(Duration::from_millis(2_500)).await;
+        run(&client, "ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (code)").await
+    };
+    let rewrite = run(&other, "ALTER TABLE CONCURRENTLY t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (id)");
+    assert_eq!(<[String; 2]>::from(tokio::join!(rewrite, change_key)), ["0 rows"; 2]);
+    let key = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 't_pkey'";
+    check(&client, &[(key, "PRIMARY KEY (id)"), ("TABLE t", "1 2")]).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_older_transaction_that_changes_a_declared_row_type_fails_the_job() {
     let (cluster, client) = start(1).await;

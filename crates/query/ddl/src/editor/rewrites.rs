@@ -15,6 +15,8 @@ use types::Oid;
 use super::changes::Changes;
 use super::rewrite_uses;
 
+const RUN_AGAIN: &str = "Run the statement again.";
+
 /// ALTER TABLE reads and writes no rows in either state.
 pub enum OnlineRewrite {
     /// The statement runs only to list the tables whose rows it would process. `job` is its job, if that has begun.
@@ -135,5 +137,10 @@ pub fn in_use(table: &TableDescriptor, job: u64) -> SqlError {
 /// The statement has another effect at the end of its job than it had at the start.
 pub fn outdated(table: &TableDescriptor) -> SqlError {
     let message = format!("the schema changed while table \"{}\" was being rewritten", table.name);
-    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint("Run the statement again.")
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(RUN_AGAIN)
+}
+
+/// True for an error that says that the plan of a rewrite no longer fits.
+pub fn is_rewrite_outdated(error: &SqlError) -> bool {
+    error.state() == sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE && error.0.hint.as_deref() == Some(RUN_AGAIN)
 }

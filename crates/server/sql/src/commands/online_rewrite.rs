@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use catalog::{Table, TableUse};
-use ddl::{RewriteStep, as_build_error, rewritten_tables};
+use ddl::{RewriteStep, as_build_error, is_rewrite_outdated, rewritten_tables};
 use env::BoxFuture;
 use executor::write::{CopiedBatch, CopyBatch, copy_batch};
 use jobs::{Control, Job, JobUpdate, Lease, NewJob};
@@ -118,14 +118,20 @@ fn new_job(cx: &StatementContext, command: Command<'_>) -> SqlResult<NewJob> {
 
 async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, job: &Job) -> SqlResult<()> {
     let (command, lease) = (Some(command), Some(job.lease()));
-    if tables_of(cx, job).await?.is_empty() {
-        let settings = settings_for_writers(cx)?;
-        let step = RewriteStep::Begin { statement, job: job.id, settings: &settings };
-        CatalogStep { step, command, lease }.commit(cx).await?;
+    loop {
+        if tables_of(cx, job).await?.is_empty() {
+            let settings = settings_for_writers(cx)?;
+            let step = RewriteStep::Begin { statement, job: job.id, settings: &settings };
+            CatalogStep { step, command, lease }.commit(cx).await?;
+        }
+        copy_rows(cx, job).await?;
+        let finish = CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease };
+        match finish.commit(cx).await {
+            // A job that copies no table keeps no schema change out. One has come in between, and now rows need work.
+            Err(error) if is_rewrite_outdated(&error) && tables_of(cx, job).await?.is_empty() => {}
+            finished => return finished.map_err(keep_copy),
+        }
     }
-    copy_rows(cx, job).await?;
-    let finish = CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease };
-    finish.commit(cx).await.map_err(keep_copy)
 }
 
 /// Makes a failure of the last step transient if time can remove its cause, so that the job is retried and keeps its copy.
