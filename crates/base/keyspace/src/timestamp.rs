@@ -24,6 +24,11 @@ impl Timestamp {
         Timestamp(unix_ms << Self::COUNTER_BITS | u64::from(counter))
     }
 
+    /// The first timestamp of a microsecond. The counter divides a millisecond evenly.
+    pub fn from_unix_micros(micros: u64) -> Timestamp {
+        Timestamp::new(micros / 1000, (((micros % 1000) << Self::COUNTER_BITS) / 1000) as u32)
+    }
+
     pub fn unix_ms(self) -> u64 {
         self.0 >> Self::COUNTER_BITS
     }

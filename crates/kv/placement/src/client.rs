@@ -195,8 +195,9 @@ impl<F: Fn() -> ClusterRequest> LeaderSearch for SystemSearch<'_, F> {
     async fn on_failure(&mut self, node: NodeId, failure: &Failure) -> Next {
         let Shared { env, peers, last_leader, .. } = self.shared;
         let (mut last_leader, now) = (last_leader.lock(), env.now());
+        let is_busy = matches!(failure, Failure::Node(KvError::Unavailable { .. })) && self.local_hint() == Some(node);
         // A concurrent request may have found the leader.
-        if last_leader.leader.is_none_or(|last_leader| last_leader == node) {
+        if !is_busy && last_leader.leader.is_none_or(|last_leader| last_leader == node) {
             let living_first = now.since(*last_leader.lost_at.get_or_insert(now)) < env.knobs().node_expiry;
             last_leader.leader = failure.redirect(node).or_else(|| peers.after(Some(node), living_first));
         }

@@ -6,6 +6,7 @@
 mod carry_out;
 mod clocks;
 mod leading;
+mod succession;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,8 +25,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::registry::LastTimestamps;
 use crate::replicas::Regions;
-use crate::timestamps::LocalOracle;
-use crate::{LeaderClient, Peers, SystemRange, TimestampClient};
+use crate::{LeaderClient, LocalOracle, Peers, SystemRange, TimestampClient};
 use leading::Leading;
 
 /// After a planning pass that finds nothing to do, the next pass waits this many times as long as that one took, or
@@ -115,8 +115,10 @@ impl Placement {
     }
 
     /// Stops the tasks of [`Placement::start`], and with them the leader's services.
-    pub fn stop(&self) {
-        self.0.stopping.send_replace(true);
+    pub async fn stop(&self) {
+        let Shared { env, oracle, stopping, .. } = &*self.0;
+        let _or_the_next_leader_waits = env.timeout(env.knobs().node_heartbeat, oracle.release_window()).await;
+        stopping.send_replace(true);
     }
 
     pub fn timestamps(&self) -> &TimestampClient {
@@ -271,6 +273,9 @@ impl Shared {
             ClusterRequest::NodeModes => Ok(ClusterReply::NodeModes { modes: self.must_lead()?.modes(self) }),
             ClusterRequest::Move { range, manual_move } => self.take_manual_move(range, manual_move).await,
             ClusterRequest::WallClock => Ok(ClusterReply::WallClock { unix_ms: self.env.wall_ms() }),
+            ClusterRequest::HandOverOracle { term } => {
+                Ok(ClusterReply::OracleHandedOver { next: self.oracle.hand_over(term) })
+            }
             ClusterRequest::PlacementLog => {
                 Ok(ClusterReply::PlacementLog { lines: self.log.lock().iter().cloned().collect() })
             }
@@ -376,12 +381,14 @@ impl Shared {
 
     async fn begin(self: &Arc<Self>, term: u64) -> KvResult<()> {
         crate::upgrade::to_version_8(&*self.range, term).await?;
+        // It may wait, which must not count towards the expiry of nodes. That starts when the registry is loaded.
+        let floor = self.timestamp_floor(term).await?;
         let leading = Arc::new(Leading::load(term, &*self.range, &self.env, self.versions)?);
         leading.settle_version(self).await?;
         leading.persist_lost_nodes(self).await?;
         leading.register_self(self).await?;
         let time = self.starting_time().await?;
-        self.oracle.lead(term, time).await?;
+        self.oracle.lead(term, floor, time).await?;
         leading.inherit_gc_threshold(self)?;
         *self.leading.lock() = Some(leading.clone());
         let (shared, timed) = (self.clone(), leading.clone());

@@ -15,8 +15,8 @@ use rpc::range::RangeDescriptor;
 
 use crate::directory::RANGES;
 use crate::jumps::{self, JUMPS};
+use crate::local_oracle::BOUND;
 use crate::registry::NODES;
-use crate::timestamps::BOUND;
 use crate::version::VERSION;
 use crate::{Ids, Registry};
 

@@ -106,6 +106,9 @@ pub enum ClusterRequest {
     RemovedReplicas { replicas: Vec<(ReplicaId, RangeDescriptor)> },
     /// To a node: reads its wall clock.
     WallClock,
+    /// To a node, from the system range's leader in the term after `term`: stops the oracle of `term`, and returns its next
+    /// timestamp. Needs cluster version 10.
+    HandOverOracle { term: u64 },
     /// To a node: closes `at` in those of these ranges that it leads under the same epoch (rule 69). Needs cluster version 9.
     CloseRanges { at: Timestamp, ranges: Vec<(RangeId, Epoch)> },
     /// To any node: reports the generation of the sender's directory, and asks for those of all nodes. Needs cluster version 10.
@@ -232,6 +235,10 @@ pub enum ClusterReply {
     },
     WallClock {
         unix_ms: u64,
+    },
+    /// `None` if the node was not the oracle of that term, or has restarted since.
+    OracleHandedOver {
+        next: Option<Timestamp>,
     },
 }
 

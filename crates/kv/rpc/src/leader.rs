@@ -2,6 +2,9 @@
 //!
 //! The loop owns the timeouts, the backoff and the redirects. A [`LeaderSearch`] supplies what differs between callers:
 //! which nodes are candidates, and what to remember of the result. All requests are idempotent.
+//!
+//! A leader is not told when a caller times out and sends another copy. So where each copy would cost work of its own, the leader
+//! limits its wait with [`queue_briefly`].
 
 use std::fmt;
 use std::time::Duration;
@@ -185,6 +188,15 @@ pub async fn call_leader<S: LeaderSearch>(
             }
         }
     }
+}
+
+/// Waits in a queue at the leader of `range`, for at most half of the sender's timeout. The error makes the sender retry.
+///
+/// Without a limit, abandoned copies could arrive faster than they are served, and the queue would outlast the delay that began it.
+/// With the whole timeout, every request would reach the head of a long queue just as its sender leaves.
+pub async fn queue_briefly<F: Future>(env: &Env, range: RangeId, awaited: &str, wait: F) -> KvResult<F::Output> {
+    let output = env.timeout(env.knobs().rpc_timeout / 2, wait).await;
+    output.ok_or_else(|| KvError::Unavailable { range, why: format!("timed out waiting for {awaited}") })
 }
 
 /// One attempt. A stalled node sends no redirect, so the wait also ends when a local replica knows of another leader.

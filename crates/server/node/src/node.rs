@@ -206,7 +206,7 @@ impl Node {
             tracing::info!(ranges = left, "some leaders could not be transferred");
         }
         self.0.sql.events().record(EventKind::Node, false, &format!("Node {} has stopped.", self.id()));
-        self.0.placement.stop();
+        self.0.placement.stop().await;
         self.0.timeline.own.save().await;
         self.0.store.stop().await;
         self.break_cycles();

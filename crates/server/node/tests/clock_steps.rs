@@ -1,4 +1,4 @@
-//! All wall clocks step at once, while the cluster runs or while it is off. All tests run in virtual time.
+//! Times of day across restarts, and when all wall clocks step at once, while the cluster runs or while it is off. All tests run in virtual time.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -49,6 +49,27 @@ async fn a_time_of_day_means_the_same_before_and_after_a_step_forward() {
     assert_eq!([read(&before).await, read(&after).await], ["1", "2"]);
     seconds(45).await;
     assert_eq!([read(&before).await, read(&after).await], ["72000", "72000"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_or_restore_just_after_a_restart_has_the_earlier_commits() {
+    let (mut cluster, _host) = start(1).await;
+    cluster.set_external_dir(ExternalDir::in_memory());
+    execute(&connect(cluster.node(0)).await, &["CREATE TABLE t (n int PRIMARY KEY)", "INSERT INTO t VALUES (0)"]).await;
+    for round in 1..=3 {
+        cluster.stop(0).await;
+        cluster.restart(0).await.unwrap();
+        let client = connect(cluster.node(0)).await;
+        execute(&client, &["BACKUP TO 'file:b'", "UPDATE t SET n = n + 1"]).await;
+        sleep(Duration::from_millis(50)).await;
+        let time = run(&client, "SELECT now()").await;
+        sleep(Duration::from_millis(50)).await;
+        let restore = format!("RESTORE TABLE t AS t{round} FROM 'file:b' AS OF SYSTEM TIME '{time}'");
+        execute(&client, &["UPDATE t SET n = n + 1", "BACKUP TO 'file:b'", restore.as_str()]).await;
+        for query in [format!("SELECT n FROM t AS OF SYSTEM TIME '{time}'"), format!("SELECT n FROM t{round}")] {
+            assert_eq!(run(&client, &query).await, (2 * round - 1).to_string(), "{query}");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

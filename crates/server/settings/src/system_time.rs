@@ -15,7 +15,11 @@ pub fn system_time(value: Datum, ty: SqlType, now: Timestamp, eval: &EvalContext
         _ => match point_in_time(&value, ty, now, eval)? {
             Some(micros) => match u64::try_from(to_unix_ms(micros)) {
                 Ok(ms) if ms > now.unix_ms() => Some(Timestamp::MAX),
-                Ok(ms) => Some(Timestamp::new(ms, 0)),
+                Ok(ms) => {
+                    // The clock that the user has read may be microseconds ahead of the oracle's.
+                    let at = Timestamp::from_unix_micros(ms * 1000 + micros.rem_euclid(1000).cast_unsigned());
+                    Some(at.min(now.before()))
+                }
                 Err(_) => return Err(invalid("cannot specify timestamp before 1970".to_owned())),
             },
             None => as_text(&value).and_then(|text| text.trim().parse().ok()).map(Timestamp),
@@ -80,7 +84,12 @@ mod tests {
         assert_eq!(parsed("-10s"), at(NOW_MS - 10_000));
         assert_eq!(parsed("-1 day"), at(NOW_MS - 86_400_000));
         assert_eq!(parsed("2026-11-21 03:59:59.25+00"), at(NOW_MS - 750));
-        assert_eq!(parsed("2026-11-21 05:00:00.0009+01"), at(NOW_MS), "the millisecond that has begun");
+        assert_eq!(parsed("2026-11-21 03:59:59.9995+00"), Ok(Timestamp::new(NOW_MS - 1, 1 << 17)));
+        assert_eq!(
+            parsed("2026-11-21 05:00:00.0009+01"),
+            Ok(Timestamp::new(NOW_MS, 6)),
+            "the millisecond that has begun"
+        );
         assert_eq!(parsed("470600000000000000"), Ok(Timestamp(470_600_000_000_000_000)));
     }
 

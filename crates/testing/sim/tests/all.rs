@@ -11,4 +11,5 @@ mod seeds;
 mod sql_histories;
 mod starvation;
 mod support;
+mod time_of_day;
 mod workloads;

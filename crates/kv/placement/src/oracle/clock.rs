@@ -1,6 +1,7 @@
 //! The oracle's physical time, which follows the cluster's time of day.
 
 use env::Mono;
+use keyspace::Timestamp;
 
 /// A new leader goes at most this far beyond the persisted bound. Within a term, a clock that is further ahead is ignored.
 const FORWARD_MS_MAX: u64 = 366 * 24 * 3600 * 1000;
@@ -25,6 +26,14 @@ impl PhysicalHint {
 
     pub fn ms(self) -> u64 {
         self.ms
+    }
+
+    /// Like [`PhysicalHint::advance`], but exact to the microsecond while it follows the wall clock.
+    pub fn timestamp(&mut self, wall_micros: u64, now: Mono) -> Timestamp {
+        match self.advance(wall_micros / 1000, now) {
+            ms if ms == wall_micros / 1000 => Timestamp::from_unix_micros(wall_micros),
+            ms => Timestamp::new(ms, 0),
+        }
     }
 
     pub fn advance(&mut self, wall_ms: u64, now: Mono) -> u64 {

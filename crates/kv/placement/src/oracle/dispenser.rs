@@ -61,10 +61,12 @@ impl Dispenser {
     }
 
     /// The term and `count` consecutive timestamps. `None` if the oracle has to be asked.
-    pub fn take(&self, count: u32, wall_ms: u64, now: Mono) -> Option<(u64, TimestampReply)> {
-        let (count, mut next) = (count.max(1), self.next.load(SeqCst));
+    pub fn take(&self, count: u32, wall_micros: u64, now: Mono) -> Option<(u64, TimestampReply)> {
+        let (count, wall_ms, mut next) = (count.max(1), wall_micros / 1000, self.next.load(SeqCst));
         loop {
-            let first = next + idle_gap(Mono(self.issued_at.load(Relaxed)), now);
+            let time =
+                if Timestamp(next).unix_ms() == wall_ms { Timestamp::from_unix_micros(wall_micros).0 } else { 0 };
+            let first = (next + idle_gap(Mono(self.issued_at.load(Relaxed)), now)).max(time);
             let end = first + u64::from(count);
             let is_current = wall_ms <= self.wall_ms.load(SeqCst) && now.0 < self.expiry.load(SeqCst);
             if next == CLOSED || !is_current || end > self.end.load(SeqCst) {
@@ -97,11 +99,19 @@ mod tests {
     #[test]
     fn a_grant_ends_with_its_timestamps_and_with_either_clock() {
         let dispenser = Dispenser::default();
-        let first = |count, wall_ms, now| dispenser.take(count, wall_ms, Mono(now)).map(|(_, reply)| reply.first.0);
+        let first =
+            |count, wall_ms: u64, now| dispenser.take(count, 1000 * wall_ms, Mono(now)).map(|(_, reply)| reply.first.0);
         dispenser.open(Grant { term: 1, next: 10, end: 50_000, catalog: Timestamp(1) }, 7, Mono(0));
         assert_eq!([first(1, 8, 0), first(1, 7, 1_000_000), first(50_000, 7, 0)], [None; 3]);
         assert_eq!([first(5, 7, 0), first(5, 7, 0)], [Some(10), Some(15)]);
         assert_eq!((dispenser.close(), first(1, 7, 0)), (Some((20, Mono(0))), None));
+    }
+
+    #[test]
+    fn a_grant_follows_the_microseconds_of_the_clock() {
+        let (dispenser, next, end) = (Dispenser::default(), Timestamp::new(7, 0).0, Timestamp::new(9, 0).0);
+        dispenser.open(Grant { term: 1, next, end, catalog: Timestamp(1) }, 7, Mono(0));
+        assert_eq!(dispenser.take(1, 7_500, Mono(0)).unwrap().1.first, Timestamp::new(7, 1 << 17));
     }
 
     /// Each grant has a hundred timestamps, and their hundreds as its term.

@@ -19,9 +19,15 @@
 //! A still has 1201 to 2999 in memory. A transaction that read at one of them would miss the commits at B's timestamps.
 //! So A must prove its leadership before it responds, which it no longer can.
 //!
+//! ## The time of day
+//!
+//! Users name timestamps by the time of day, so B must not issue 3000 while its clock shows 2000. If A is alive, it
+//! [hands over](Oracle::hand_over) 1201, and B continues there. Otherwise B waits for its clock. The bound is therefore only a short
+//! [`Window`] ahead, most of which passes during the election.
+//!
 //! ## Guarantees
 //! * Timestamps increase strictly across the cluster and across leaders. Each is below a bound that was persisted in
-//!   the term that issued it, and a new leader starts at the highest persisted bound.
+//!   the term that issued it. A new leader starts at the highest persisted bound, or where the previous term has ended.
 //! * [`Oracle::take`] issues timestamps only in the state [`Serving`], and every change of leadership resets the state.
 //!   The caller must still prove *afterwards* that the term was current when the request arrived
 //!   ([`SystemRange::confirm`], [`SystemRange::leads_for_certain`]).
@@ -38,6 +44,7 @@ mod clock;
 mod dispenser;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,6 +57,7 @@ use rpc::cluster::TimestampReply;
 use crate::CatalogKey;
 use clock::PhysicalHint;
 pub use dispenser::{Dispenser, Grant};
+use window::Window;
 
 /// How long an announced catalog change may take to stage, before timestamps are settled again (rule 31).
 pub const ANNOUNCEMENT: Duration = Duration::from_millis(500);
@@ -57,15 +65,20 @@ pub const ANNOUNCEMENT: Duration = Duration::from_millis(500);
 /// A change that has missed its time gets twice as long for the next attempt, up to this.
 const ANNOUNCEMENT_MAX: Duration = Duration::from_secs(4);
 
-/// How far ahead the version key is marked as read, so that the timestamps up to there need no lookup.
-const COVER_MS: u64 = 20;
-
 const COUNTER_BITS: u32 = Timestamp::COUNTER_BITS;
+
+/// How far ahead of the clock the version key is marked as read, so that the timestamps up to there need no lookup. An announcement
+/// skips them, so measuring it from the last timestamp would let a series of schema changes run away from the clock.
+const COVER: u64 = 20 << COUNTER_BITS;
+/// The least distance of that mark from the last timestamp.
+const COVER_MIN: u64 = 1 << (COUNTER_BITS - 2);
 
 #[derive(Debug)]
 pub struct Oracle {
-    window_ms: u64,
+    window: Window,
     state: State,
+    /// The last term in which the oracle has stopped serving, and its next timestamp then.
+    ended: Option<(u64, Timestamp)>,
 }
 
 #[derive(Debug)]
@@ -108,39 +121,59 @@ struct Announcement {
 /// The result of [`Oracle::take`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// The caller may use the timestamps once it has proven its leadership in `term`. `extend` is a new bound that it
-    /// should persist now.
+    /// The caller may use the timestamps once it has proven its leadership in `term`. With `extend`, an [`Extension`] is due.
     Timestamps {
         term: u64,
         reply: TimestampReply,
-        extend: Option<u64>,
+        extend: bool,
     },
-    /// The bound has to be persisted first.
+    /// The bound has to be extended first.
     Exhausted {
         term: u64,
-        bound: u64,
     },
     NotServing,
 }
 
+/// The result of [`Oracle::extension`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extension {
+    /// The caller should persist this bound now.
+    Due(u64),
+    /// The bound lasts for this long, unless timestamps run ahead of the clock.
+    DueIn(Duration),
+}
+
 impl Oracle {
-    /// `window` is how far the persisted bound runs ahead of the issued timestamps.
-    pub fn new(window: Duration) -> Oracle {
-        let window_ms = u64::try_from(window.as_millis()).expect("a window is a few seconds").max(1);
-        Oracle { window_ms, state: State::Follower }
+    /// The persisted bound runs at most `window_max` ahead of the issued timestamps.
+    pub fn new(window_max: Duration) -> Oracle {
+        Oracle { window: Window::new(window_max), state: State::Follower, ended: None }
     }
 
-    /// Starts a term in which this node leads and has applied the earlier log. `persisted` is the highest bound in that
-    /// log. Returns the bound to persist before any timestamp is issued.
-    pub fn lead(&mut self, term: u64, persisted: u64, wall_ms: u64, now: Mono) -> u64 {
-        let clock = PhysicalHint::after(persisted >> COUNTER_BITS, wall_ms, now);
-        let first = persisted.max(clock.ms() << COUNTER_BITS).max(1);
+    /// Starts a term in which this node leads and has applied the earlier log. Earlier terms have issued only timestamps below
+    /// `floor`. Returns the bound to persist before any timestamp is issued.
+    pub fn lead(&mut self, term: u64, floor: u64, wall_ms: u64, now: Mono) -> u64 {
+        let clock = PhysicalHint::after(floor >> COUNTER_BITS, wall_ms, now);
+        let first = floor.max(clock.ms() << COUNTER_BITS).max(1);
         self.state = State::Syncing(Syncing { term, first, clock });
-        self.bound_above(first)
+        self.window.reset();
+        first.saturating_add(self.window.length())
     }
 
-    /// `bound` is committed and applied in `term`.
-    pub fn bound_persisted(&mut self, term: u64, bound: u64) {
+    /// The next bound, from the time of this call. `None` unless the oracle serves in `term`.
+    pub fn extension(&mut self, term: u64, wall_ms: u64, now: Mono) -> Option<Extension> {
+        let State::Serving(serving) = &mut self.state else { return None };
+        if serving.term != term {
+            return None;
+        }
+        let reached = serving.next.max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
+        Some(match self.window.extension_point(serving.bound).saturating_sub(reached) {
+            0 => Extension::Due(reached + self.window.length()),
+            left => Extension::DueIn(Duration::from_millis((left >> COUNTER_BITS) + 1)),
+        })
+    }
+
+    /// `bound` is committed and applied in `term`, which `took` that long.
+    pub fn bound_persisted(&mut self, term: u64, bound: u64, took: Duration) {
         match &mut self.state {
             State::Syncing(syncing) if syncing.term == term => {
                 assert!(syncing.first < bound, "the requested bound is above the first timestamp");
@@ -158,13 +191,26 @@ impl Oracle {
                 });
             }
             State::Serving(serving) if serving.term == term => serving.bound = serving.bound.max(bound),
-            State::Follower | State::Syncing(_) | State::Serving(_) => {}
+            State::Follower | State::Syncing(_) | State::Serving(_) => return,
         }
+        self.window.fit(took);
     }
 
-    /// Resets the state, because the leadership is lost or about to restart.
-    pub fn follow(&mut self) {
-        self.state = State::Follower;
+    /// Stops issuing timestamps, because the leadership is lost or about to restart. If the oracle was serving, it returns the term
+    /// and an upper bound of all issued timestamps.
+    pub fn follow(&mut self) -> Option<(u64, Timestamp)> {
+        let State::Serving(serving) = std::mem::replace(&mut self.state, State::Follower) else { return None };
+        self.ended = Some((serving.term, Timestamp(serving.next)));
+        self.ended
+    }
+
+    /// Stops serving in `term`. Returns an upper bound of all timestamps of that term and the earlier ones, or `None` if this
+    /// oracle knows none.
+    pub fn hand_over(&mut self, term: u64) -> Option<Timestamp> {
+        if matches!(&self.state, State::Serving(serving) if serving.term == term) {
+            self.follow();
+        }
+        self.ended.filter(|(ended, _)| *ended == term).map(|(_, next)| next)
     }
 
     /// An upper bound of all issued timestamps. `None` while not serving.
@@ -181,33 +227,33 @@ impl Oracle {
     pub fn take(
         &mut self,
         count: u32,
-        wall_ms: u64,
+        wall_micros: u64,
         now: Mono,
         mut look: impl FnMut(Option<Timestamp>) -> KvResult<CatalogKey>,
     ) -> KvResult<Taken> {
-        let window = self.window_ms << COUNTER_BITS;
         let State::Serving(serving) = &mut self.state else { return Ok(Taken::NotServing) };
+        let (term, extension_point) = (serving.term, self.window.extension_point(serving.bound));
+        let time = serving.clock.timestamp(wall_micros, now).0;
+        let time = if self.window.is_outrun() { time.min(extension_point) } else { time };
         let gap = serving.issued_at.map_or(0, |issued_at| dispenser::idle_gap(issued_at, now));
-        let first = (serving.next + gap).max(serving.clock.advance(wall_ms, now) << COUNTER_BITS);
+        let first = (serving.next + gap).max(time);
         let end = first + u64::from(count.max(1));
-        let term = serving.term;
         if end > serving.bound {
-            return Ok(Taken::Exhausted { term, bound: self.bound_above(end) });
+            return Ok(Taken::Exhausted { term });
         }
-        let unsettled = end > serving.covered && !serving.settle(end, now, &mut look)?;
+        let unsettled = end > serving.covered && !serving.settle(end, time, now, &mut look)?;
         (serving.next, serving.issued_at) = (end, Some(now));
-        assert!(serving.next <= serving.bound, "numbers stay below the persisted bound");
+        assert!(serving.next <= serving.bound, "timestamps stay below the persisted bound");
         let reply =
             TimestampReply { first: Timestamp(first), count: count.max(1), catalog: serving.catalog, unsettled };
-        let extend = (end + window / 2 > serving.bound).then(|| end + window);
-        Ok(Taken::Timestamps { term, reply, extend })
+        Ok(Taken::Timestamps { term, reply, extend: end > extension_point })
     }
 
     /// The next timestamps for which [`Oracle::take`] would neither read the version key nor ask for a new bound. If the caller
     /// issues some, it must [`Oracle::resume`] before any other call.
     pub fn grant(&self) -> Option<Grant> {
         let State::Serving(serving) = &self.state else { return None };
-        let end = serving.covered.min(serving.bound.saturating_sub((self.window_ms << COUNTER_BITS) / 2));
+        let end = serving.covered.min(self.window.extension_point(serving.bound));
         (serving.next < end).then_some(Grant { term: serving.term, next: serving.next, end, catalog: serving.catalog })
     }
 
@@ -233,17 +279,14 @@ impl Oracle {
         serving.covered = 0;
         true
     }
-
-    fn bound_above(&self, number: u64) -> u64 {
-        number.saturating_add(self.window_ms << COUNTER_BITS)
-    }
 }
 
 impl Serving {
-    /// Determines the catalog version up to `end`. Returns false while a change is in progress.
+    /// Determines the catalog version up to `end`, when the clock shows `time`. Returns false while a change is in progress.
     fn settle(
         &mut self,
         end: u64,
+        time: u64,
         now: Mono,
         look: &mut impl FnMut(Option<Timestamp>) -> KvResult<CatalogKey>,
     ) -> KvResult<bool> {
@@ -258,7 +301,7 @@ impl Serving {
             }
             return Ok(false);
         }
-        let covered = (end + (COVER_MS << COUNTER_BITS)).min(self.bound).max(end);
+        let covered = (time + COVER).max(end + COVER_MIN).min(self.bound);
         let seen = look(Some(Timestamp(covered - 1)))?;
         self.catalog = self.catalog.max(seen.newest);
         if seen.pending.is_some() && !env::sabotage("settle_over_an_intent") {

@@ -7,7 +7,7 @@ use env::Mono;
 use keyspace::{Timestamp, TxnId};
 use rpc::cluster::TimestampReply;
 
-use super::{ANNOUNCEMENT, Oracle, Taken};
+use super::{ANNOUNCEMENT, Extension, Oracle, Taken};
 use crate::CatalogKey;
 
 const MS: u64 = 1 << Timestamp::COUNTER_BITS;
@@ -53,7 +53,19 @@ impl World {
 
     fn persist(&mut self, bound: u64) {
         self.persisted = self.persisted.max(bound);
-        self.oracle.bound_persisted(self.term, bound);
+        self.oracle.bound_persisted(self.term, bound, Duration::ZERO);
+    }
+
+    fn extension(&mut self) -> Option<Extension> {
+        self.oracle.extension(self.term, self.wall_ms, self.now)
+    }
+
+    /// Persists the bound that is due, which `takes` that long.
+    fn extend(&mut self, takes: Duration) {
+        let Some(Extension::Due(bound)) = self.extension() else { panic!("no extension is due") };
+        self.pass(takes);
+        self.persisted = self.persisted.max(bound);
+        self.oracle.bound_persisted(self.term, bound, takes);
     }
 
     fn pass(&mut self, duration: Duration) {
@@ -70,7 +82,7 @@ impl World {
             }
             Ok(*self.key.borrow())
         };
-        self.oracle.take(count, self.wall_ms, self.now, look).unwrap()
+        self.oracle.take(count, self.wall_ms.saturating_mul(1000), self.now, look).unwrap()
     }
 
     /// Takes timestamps, and raises the bound when necessary.
@@ -78,7 +90,7 @@ impl World {
         loop {
             match self.take(count) {
                 Taken::Timestamps { reply, .. } => return reply,
-                Taken::Exhausted { bound, .. } => self.persist(bound),
+                Taken::Exhausted { .. } => self.extend(Duration::ZERO),
                 Taken::NotServing => panic!("not serving"),
             }
         }
@@ -124,26 +136,91 @@ fn nothing_is_issued_before_the_bound_is_persisted_in_this_term() {
     let mut world = World::new();
     let bound = world.oracle.lead(4, 0, world.wall_ms, world.now);
     assert_eq!(world.take(1), Taken::NotServing);
-    world.oracle.bound_persisted(3, bound + 1000);
+    world.oracle.bound_persisted(3, bound + 1000, Duration::ZERO);
     assert_eq!(world.take(1), Taken::NotServing, "a bound of an earlier term is not ours");
-    world.oracle.bound_persisted(4, bound);
+    world.oracle.bound_persisted(4, bound, Duration::ZERO);
     assert!(matches!(world.take(1), Taken::Timestamps { term: 4, .. }));
 }
 
 #[test]
 fn the_bound_is_raised_before_it_is_reached() {
     let mut world = World::leading();
-    world.pass(Duration::from_secs(2));
-    let Taken::Timestamps { extend: Some(bound), .. } = world.take(1) else { panic!("time to extend") };
-    world.persist(bound);
-    assert!(matches!(world.take(1), Taken::Timestamps { extend: None, .. }));
+    assert_eq!(world.extension(), Some(Extension::DueIn(Duration::from_millis(501))));
+    world.pass(Duration::from_millis(600));
+    assert!(matches!(world.take(1), Taken::Timestamps { extend: true, .. }));
+    world.extend(Duration::ZERO);
+    assert!(matches!(world.take(1), Taken::Timestamps { extend: false, .. }));
     world.pass(Duration::from_secs(60));
-    let Taken::Exhausted { bound, .. } = world.take(1) else { panic!("too late to extend beforehand") };
-    assert!(bound > 1_062_000 * MS);
+    assert!(matches!(world.take(1), Taken::Exhausted { .. }));
+    world.extend(Duration::ZERO);
+    assert_eq!(world.persisted, 1_061_600 * MS);
     // An excessive count is rejected, not truncated.
-    world.persist(bound);
     let rest = world.persisted - world.timestamps(1).first.0;
     assert!(matches!(world.take(u32::try_from(rest).unwrap()), Taken::Exhausted { .. }));
+}
+
+#[test]
+fn the_window_follows_the_time_of_a_commit() {
+    let mut world = World::leading();
+    let mut window_ms_after = |takes_ms| {
+        world.pass(Duration::from_secs(3));
+        world.extend(Duration::from_millis(takes_ms));
+        world.pass(Duration::from_secs(3));
+        let Some(Extension::Due(bound)) = world.extension() else { panic!("the window has passed") };
+        bound / MS - world.wall_ms
+    };
+    assert_eq!([10, 500, 2_000, 10].map(&mut window_ms_after), [1_000, 2_000, 3_000, 2_625]);
+    assert_eq!([10; 8].map(&mut window_ms_after)[7], 1_000);
+}
+
+#[test]
+fn timestamps_are_issued_while_commits_take_longer_than_any_window() {
+    let mut world = World::leading();
+    world.pass(Duration::from_secs(1));
+    world.extend(Duration::from_secs(10));
+    assert!(matches!(world.take(1), Taken::Exhausted { .. }), "one stall does not leave timestamps behind");
+    for _ in 0..3 {
+        world.extend(Duration::from_secs(10));
+        assert!((0..1000).all(|_| matches!(world.take(128), Taken::Timestamps { .. })));
+    }
+    world.extend(Duration::from_millis(1));
+    assert_eq!(world.timestamps(1).first.unix_ms(), world.wall_ms);
+}
+
+#[test]
+fn only_a_term_that_has_served_is_handed_over() {
+    let mut world = World::leading();
+    let last = world.timestamps(1).first;
+    assert_eq!([0, 2].map(|term| world.oracle.hand_over(term)), [None; 2]);
+    assert!(matches!(world.oracle.next(), Some(next) if next > last), "it still serves");
+    assert_eq!([1, 1].map(|term| world.oracle.hand_over(term)), [Some(Timestamp(last.0 + 1)); 2]);
+    assert_eq!(world.take(1), Taken::NotServing);
+    world.oracle.lead(2, world.persisted, world.wall_ms, world.now);
+    assert_eq!(world.oracle.hand_over(2), None);
+}
+
+#[test]
+fn timestamps_tell_the_microseconds_of_a_millisecond_apart() {
+    let World { mut oracle, wall_ms, now, .. } = World::leading();
+    let time = wall_ms * 1000 + 500;
+    let mut take_at = |micros| match oracle.take(1, micros, now, |_| Ok(CatalogKey::default())) {
+        Ok(Taken::Timestamps { reply, .. }) => reply.first,
+        other => panic!("{other:?}"),
+    };
+    assert!([take_at(time - 1), Timestamp::from_unix_micros(time), take_at(time + 1)].is_sorted_by(|a, b| a < b));
+}
+
+#[test]
+fn a_series_of_catalog_changes_stays_near_the_clock() {
+    let mut world = World::leading();
+    for _ in 0..100 {
+        let txn = TxnId(world.timestamps(1).first.0);
+        world.oracle.announce(txn, world.now);
+        let at = world.timestamps(1).first;
+        assert!(world.commit_change(txn, at));
+        world.pass(Duration::from_millis(2));
+    }
+    assert!(world.timestamps(1).first.unix_ms() <= world.wall_ms + 20);
 }
 
 #[test]

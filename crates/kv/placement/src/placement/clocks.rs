@@ -14,7 +14,7 @@ use rpc::cluster::{ClusterReply, ClusterRequest};
 use super::Shared;
 use super::leading::Leading;
 use crate::cluster_clock::{Reading, TOLERANCE_MS};
-use crate::timestamps::BOUND;
+use crate::local_oracle::BOUND;
 
 /// With a longer round trip, the moment at which the clock was read is too uncertain.
 const ROUND_TRIP_MAX: Duration = Duration::from_millis(TOLERANCE_MS / 2);
@@ -27,11 +27,11 @@ impl Shared {
         if bound_ms == 0 || env::sabotage("trust_the_own_wall_clock") {
             return Ok(own);
         }
-        let last_known_ms = bound_ms.saturating_sub(self.env.knobs().oracle_window.as_millis() as u64);
         if own.unix_ms <= bound_ms {
-            return Ok(Reading { unix_ms: own.unix_ms.max(last_known_ms), ..own });
+            let earliest_ms = bound_ms.saturating_sub(self.env.knobs().oracle_window.as_millis() as u64);
+            return Ok(Reading { unix_ms: own.unix_ms.max(earliest_ms), ..own });
         }
-        let (last_known, voters) = (Reading { unix_ms: last_known_ms, ..own }, self.range.voters());
+        let (last_known, voters) = (Reading { unix_ms: bound_ms, ..own }, self.range.voters());
         let mut responses: FuturesUnordered<_> = voters.iter().map(|voter| self.read_clock(*voter)).collect();
         let (mut readings, mut time) = (BTreeMap::new(), last_known);
         while !time.agrees_with(own)
@@ -61,8 +61,6 @@ impl Shared {
             self.oracle.set_time(time);
             self.report_offsets(time, &readings, &mut wrong);
             self.until_next_round(time).await;
-            // This raises the bound, so that idle time is not mistaken for a jump.
-            let _the_next_round_retries = self.oracle.timestamps(1).await;
         }
     }
 

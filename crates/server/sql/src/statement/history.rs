@@ -9,7 +9,7 @@
 //! * a point in time, `'2026-11-21 04:00'`, in the session's time zone unless it names one;
 //! * an oracle timestamp, as errors, `cairn.transactions` and the log show them.
 //!
-//! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its millisecond.
+//! "Now" comes from the oracle, not from this node's clock. A point in time means the first timestamp of its microsecond.
 
 use std::time::Duration;
 
