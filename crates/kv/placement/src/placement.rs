@@ -19,6 +19,7 @@ use keyspace::{Key, NodeId, PlacementRules, RangeId, SYSTEM_RANGE, Span, SpanSet
 use rpc::cluster::{
     ClusterReply, ClusterRequest, ClusterResponse, ClusterState, ManualMove, NodeMode, PlacementLine, Versions,
 };
+use rpc::leader::queue_briefly;
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, Network};
 use tokio::sync::{Notify, watch};
@@ -307,6 +308,14 @@ impl Shared {
         }
         self.update.notify_one();
         Ok(ClusterReply::Done)
+    }
+
+    /// Waits for a mutex whose every holder writes to the log. See [`queue_briefly`].
+    async fn queue_for<F: Future>(&self, awaited: &str, turn: F) -> KvResult<F::Output> {
+        if env::sabotage("serve_abandoned_requests") {
+            return Ok(turn.await);
+        }
+        queue_briefly(&self.env, SYSTEM_RANGE, awaited, turn).await
     }
 
     fn leading(&self) -> Option<Arc<Leading>> {

@@ -1,6 +1,7 @@
 //! All integration tests of this crate in one binary: each would link everything below it once more.
 //! The architecture test checks that no file is missing here.
 
+mod congestion;
 mod deadlocks;
 mod foundation;
 mod log_matching;

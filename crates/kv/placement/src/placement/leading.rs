@@ -50,6 +50,8 @@ pub struct Leading {
     state: Mutex<State>,
     /// Serializes the changes of metadata keys, so that a later write includes the earlier ones.
     changing: tokio::sync::Mutex<()>,
+    /// Held while a block of ids is reserved, which the waiting requests then share.
+    reserving_ids: tokio::sync::Mutex<()>,
     /// Serializes the orders to refuse and to accept sessions, so that an earlier one does not arrive after a later one.
     pub session_orders: tokio::sync::Mutex<()>,
 }
@@ -201,6 +203,7 @@ impl Leading {
             term,
             state: Mutex::new(state),
             changing: tokio::sync::Mutex::new(()),
+            reserving_ids: tokio::sync::Mutex::new(()),
             session_orders: tokio::sync::Mutex::new(()),
         })
     }
@@ -213,6 +216,10 @@ impl Leading {
         if count > IDS_PER_REQUEST_MAX {
             return Err(KvError::NotSupported { what: "so many ids at once".into() });
         }
+        if let Allocated::First(first) = self.state.lock().ids.allocate(kind, count) {
+            return Ok(first);
+        }
+        let _turn = shared.queue_for("a block of ids", self.reserving_ids.lock()).await?;
         loop {
             let bound = match self.state.lock().ids.allocate(kind, count) {
                 Allocated::First(first) => return Ok(first),

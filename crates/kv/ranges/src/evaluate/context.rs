@@ -7,6 +7,7 @@ use std::time::Duration;
 use env::{buggify, hesitate, moment, probe};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use rpc::cluster::TimestampReply;
+use rpc::leader::queue_briefly;
 use rpc::range::{Mutation, RangeDescriptor};
 use rpc::{KvError, KvResult};
 use storage::{Batch, Latest};
@@ -78,6 +79,15 @@ impl<'a> Evaluation<'a> {
             None => Err(KvError::OracleUnavailable),
         };
         fresh.map_err(|error| KvError::Unavailable { range: self.replica.range, why: error.to_string() })
+    }
+
+    /// Waits for a mutex whose every holder does slow work. A request of this node waits without a limit, because its sender
+    /// drops it instead of abandoning it.
+    pub async fn queue_for<F: Future>(&self, awaited: &str, turn: F) -> KvResult<F::Output> {
+        if self.from == self.shared.node || env::sabotage("serve_abandoned_requests") {
+            return Ok(turn.await);
+        }
+        queue_briefly(&self.shared.env, self.replica.range, awaited, turn).await
     }
 
     // ---- admission ----

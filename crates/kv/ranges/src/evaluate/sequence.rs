@@ -38,7 +38,7 @@ pub async fn allocate(request: &Evaluation<'_>, sequence: SequenceRequest) -> Kv
         if !request.confirm(&ticket).await {
             continue;
         }
-        let mut counter = counter_of(request, key, *count).lock_owned().await;
+        let mut counter = request.queue_for("a sequence", counter_of(request, key, *count).lock_owned()).await?;
         while let Some(obstacle) = request.obstacle(&Span::point(key.clone()), Timestamp::MAX, None) {
             match obstacle {
                 Obstacle::InFlightWrite(waiting) => request.await_writer(waiting).await,

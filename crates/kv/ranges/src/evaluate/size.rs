@@ -27,7 +27,8 @@ pub async fn measure(request: &Evaluation<'_>, priority: Priority) -> KvResult<M
     let (range, shared) = (request.replica.range, request.shared);
     let ticket = request.admit().await?;
     let spans = request.replica.descriptor().spans.clone();
-    let _one_difference_at_a_time = request.replica.counting.lock().await;
+    let _one_difference_at_a_time =
+        request.queue_for("another scan of the range", request.replica.counting.lock()).await?;
     let (snapshot, applied) = snapshot_between_runs(request).await?;
     let count = move || mvcc::measure_spans(&*snapshot, spans.as_slice());
     let measured = shared.env.blocking_at(priority, count).await.map_err(engine_error)?;

@@ -78,7 +78,7 @@ impl Leading {
         shared: &Shared,
         change: impl FnOnce(&mut Protections) -> KvResult<Vec<Hold>>,
     ) -> ClusterResponse {
-        let _one_at_a_time = self.changing.lock().await;
+        let _one_at_a_time = shared.queue_for("other changes of its metadata", self.changing.lock()).await?;
         let cluster_version = shared.cluster_version()?;
         let list = change(&mut self.state.lock().protections)?;
         shared.range.put(self.term, HOLDS.into(), codec::encode_record(&list, cluster_version)).await?;
