@@ -261,9 +261,9 @@ impl std::fmt::Display for SqlError {
 
 impl std::error::Error for SqlError {}
 
-/// The hint of 57P03 for an unavailable range.
-pub const NO_QUORUM: &str = "A quorum of replicas must be up: cairn status says which nodes are missing. \
-    If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\".";
+/// The hint of 57P03 when no quorum responds in time. It names no recovery, because a client cannot tell slow nodes from lost ones.
+pub const NO_QUORUM: &str = "Nodes may be down, or their network or disks may be congested. \
+    Try again later. cairn status says which nodes do not respond.";
 
 /// PostgreSQL's hint for 40001.
 pub const TRY_AGAIN: &str = "The transaction might succeed if retried.";

@@ -35,6 +35,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let problems = status["problems"].as_array().into_iter().flatten();
     let mut failing: Vec<&str> = problems.filter_map(|problem| problem["check"].as_str()).collect();
     failing.dedup();
+    failing.extend((status["has_timestamps"] == false).then_some("timestamps"));
     match status["has_quorum"].as_bool() {
         Some(false) => Err(Failure::new("the cluster, or a part of it, has no quorum")),
         _ if !failing.is_empty() && !arguments.quorum_only => {

@@ -11,7 +11,7 @@
  *   size_bytes: number}} Placement
  */
 /**
- * @typedef {{summary: string, has_quorum: boolean, node: number, nodes: ClusterNode[], ranges: number,
+ * @typedef {{summary: string, has_quorum: boolean, has_timestamps?: boolean, node: number, nodes: ClusterNode[], ranges: number,
  *   unavailable: number, degraded: number, size_bytes: number, placement: Placement[], warnings: string[],
  *   problems: {check: string, problem: string}[]}} Cluster
  */

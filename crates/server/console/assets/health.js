@@ -13,7 +13,7 @@ const PAGES = { disk: "nodes", clock: "nodes", history: "sessions", slot: "event
 
 /** @param {Cluster} cluster */
 export function toneOf(cluster) {
-  if (!cluster.has_quorum) return "bad";
+  if (!cluster.has_quorum || cluster.has_timestamps === false) return "bad";
   return cluster.summary.startsWith("Healthy") ? "good" : "warn";
 }
 

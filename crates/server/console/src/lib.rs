@@ -3,7 +3,7 @@
 //! | path | response | on a secure node it needs |
 //! | --- | --- | --- |
 //! | `/health/live` | 200 while the process responds at all | nothing |
-//! | `/health/ready` | 200 when the node accepts SQL connections, reaches a quorum, has caught up and is not slow; else 503 and the reason | nothing |
+//! | `/health/ready` | 200 when the node accepts SQL connections, reaches a quorum, gets timestamps, has caught up and is not slow; else 503 and the reason | nothing |
 //! | `/health/stoppable` | 200 when every range keeps its quorum without this node; else 503 and the reason | nothing |
 //! | `/metrics` | Prometheus' text format | TLS, and the metrics token or a login |
 //! | `/status.json` | a summary, the nodes and the ranges, as this node knows them | TLS and a login |

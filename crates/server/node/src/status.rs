@@ -38,6 +38,8 @@ pub struct StatusInput<'a> {
     /// True if an offline recovery has excluded nodes.
     pub is_recovered: bool,
     pub silence: Option<Duration>,
+    /// How long this node has got no timestamp, if that is longer than an election takes.
+    pub oracle_silence: Option<Duration>,
     pub expiry: Duration,
     /// Why this node does not accept clients.
     pub not_ready: Option<String>,
@@ -73,6 +75,7 @@ impl StatusInput<'_> {
         json!({
             "summary": self.summary(),
             "has_quorum": self.has_quorum(),
+            "has_timestamps": self.oracle_silence.is_none(),
             "problems": self.problem_rows(),
             "node": self.node.0,
             "history": self.history,
@@ -106,7 +109,10 @@ impl StatusInput<'_> {
             let missing = missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             let responding = self.cluster_state.nodes.iter().filter(|info| info.live).count();
             let cut_off = match 2 * responding <= self.cluster_state.nodes.len() {
-                true => format!(" If they are running, {} is cut off from them: ask one of them.", self.node),
+                true => format!(
+                    " If they are running, the network is congested, or {} is cut off from them: ask one of them.",
+                    self.node
+                ),
                 false => String::new(),
             };
             return format!(
@@ -120,6 +126,13 @@ impl StatusInput<'_> {
                 None => "since it started".into(),
             };
             return format!("No quorum: {} has had no answer from the system range {since}.", self.node);
+        }
+        if let Some(silence) = self.oracle_silence {
+            return format!(
+                "Unavailable: {} has had no timestamp for {} s, although the system range has a quorum. Check the nodes' network, disks and processors for overload.",
+                self.node,
+                silence.as_secs()
+            );
         }
         if let Some(why) = &self.not_ready {
             return format!("Not ready: {why}.");
@@ -309,6 +322,7 @@ mod tests {
             history: None,
             is_recovered: false,
             silence,
+            oracle_silence: None,
             expiry: Duration::from_secs(5),
             not_ready: None,
             node: NodeId(1),
@@ -338,6 +352,7 @@ mod tests {
             history: None,
             is_recovered: false,
             silence,
+            oracle_silence: None,
             expiry,
             not_ready: None,
             node: NodeId(1),
@@ -408,7 +423,7 @@ mod tests {
         );
         assert_eq!(
             summary(&[true, false, false], &[1, 2, 3], 0),
-            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are running, n1 is cut off from them: ask one of them. If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\"."
+            "Unavailable: no answer from n2, n3, and 1 of 1 ranges have lost their quorum. Start 1 of these nodes to go on. If they are running, the network is congested, or n1 is cut off from them: ask one of them. If they are permanently lost, read \"Loss of a majority\" in the manual, under \"Recovery\"."
         );
         assert_eq!(
             summary(&[true; 3], &[1, 2, 3], 7000),

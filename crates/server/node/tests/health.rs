@@ -8,6 +8,8 @@ use background::health::Check;
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use node::{Cluster, ClusterOptions, Node};
+use rpc::cluster::ClusterRequest;
+use rpc::{Fate, Request};
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -192,6 +194,28 @@ async fn the_disk_and_the_clock_of_another_node() {
     for index in [0, 2] {
         is_reported(cluster.node(index), Check::Clock, "The clock of n3 is 20 s ahead.").await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_gets_heartbeats_but_no_timestamps_is_not_ready() {
+    let cluster = start(3).await;
+    cluster.until_replicated().await;
+    cluster.network().set_message_filter(|passage| match passage.request {
+        Some(Request::Cluster(ClusterRequest::Timestamps { .. })) => Fate::Drop,
+        _ => Fate::Deliver,
+    });
+    sleep(Duration::from_secs(10)).await;
+    let node = cluster.running().find(|node| node.placement().cluster_state().is_none()).unwrap();
+    assert!(node.health().await.unwrap_err().starts_with("the timestamp oracle has not responded"));
+    let status = node.status().await;
+    assert!(status["has_quorum"] == true && status["has_timestamps"] == false, "{status}");
+    assert!(status["summary"].as_str().unwrap().contains("has had no timestamp"), "{status}");
+    let error = sql::SqlError::from(node.txn().timestamp().await.unwrap_err());
+    assert!(error.0.hint.as_deref().is_some_and(|hint| hint.contains("congested") && !hint.contains("Recovery")));
+
+    cluster.network().heal();
+    assert_eq!(node.health().await, Ok(()));
+    assert_eq!(node.status().await["has_timestamps"], true);
 }
 
 #[tokio::test(start_paused = true)]

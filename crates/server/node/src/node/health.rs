@@ -1,6 +1,7 @@
 //! Whether load balancers and rolling restarts may rely on this node, and the log of lost quorums.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use keyspace::{NodeId, RangeId};
 use monitor::proto::EventKind;
@@ -28,11 +29,14 @@ impl Arrival {
 }
 
 impl Node {
-    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, has its data, and is not
-    /// slow. An ordinary election changes none of that.
+    /// Stricter than [`Node::ready`]: the node also reaches a quorum of the system range, gets timestamps, has its data, and
+    /// is not slow. An ordinary election changes none of that.
     pub async fn health(&self) -> Result<(), String> {
         self.ready()?;
         self.0.quorums.check_system_range().await?;
+        if let Some(silence) = self.oracle_silence().await {
+            return Err(format!("the timestamp oracle has not responded for {} s", silence.as_secs()));
+        }
         match self.0.store.replicas_catching_up() {
             0 => self.check_arrival().await?,
             count => return Err(format!("replicas on this node that have not caught up with a leader yet: {count}")),
@@ -42,6 +46,17 @@ impl Node {
             Some(slowness) if self.may_stop().await.is_ok() => Err(format!("this node is slow: {slowness}")),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// How long this node has got no timestamp, if that is longer than an election takes. Even an idle node asks for one every few
+    /// seconds, to poll for jobs.
+    pub(super) async fn oracle_silence(&self) -> Option<Duration> {
+        let (env, timestamps) = (&self.0.env, self.0.placement.timestamps());
+        let silence = || Some(timestamps.unanswered_for()).filter(|silence| *silence >= env.knobs().node_expiry);
+        silence()?;
+        // The oracle may have come back since the last request.
+        env.timeout(env.knobs().node_heartbeat, timestamps.fresh()).await;
+        silence()
     }
 
     /// Why this node counts as slow, if it does.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::{join_all, join4};
+use futures::future::{join_all, join5};
 use keyspace::{NodeId, Timestamp};
 use monitor::proto::ResourceSample;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
@@ -139,10 +139,11 @@ impl Node {
                 self.0.checks.refresh(self.0.env.knobs().rpc_timeout).await;
             }
         };
-        let (cluster_state, modes, history, ()) = join4(
+        let (cluster_state, modes, history, oracle_silence, ()) = join5(
             self.checked_cluster_state(),
             self.ask_leader(|| ClusterRequest::NodeModes),
             self.history_note(),
+            self.oracle_silence(),
             check,
         )
         .await;
@@ -159,6 +160,7 @@ impl Node {
             problems: &self.0.checks.problems(),
             is_recovered: !self.0.store.lost_nodes().is_empty(),
             silence: self.silence(),
+            oracle_silence,
             expiry: self.0.env.knobs().node_expiry,
             not_ready: self.ready().err(),
             node: self.id(),

@@ -19,6 +19,7 @@ impl StatusInput<'_> {
         json!({
             "summary": self.summary(),
             "has_quorum": self.has_quorum(),
+            "has_timestamps": self.oracle_silence.is_none(),
             "problems": self.problem_rows(),
             "node": self.node.0,
             "nodes": nodes.iter().map(|info| self.node_overview(info)).collect::<Vec<_>>(),
