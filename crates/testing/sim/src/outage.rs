@@ -1,7 +1,7 @@
 //! A long outage of one node, in a cluster that is otherwise healthy.
 //!
 //! Other faults end within seconds, and a returning node hides whatever was waiting for it. Here the cluster must first serve
-//! beside a slow node (`slowdown.rs`), and then do without one:
+//! beside a slow node (`slowdown.rs`), recover from a slowdown of all nodes (`congestion.rs`), and then do without one:
 //!
 //! 1. A leader fails. If there is a spare node, that happens in the middle of a replica move.
 //! 2. The cluster changes. Survivors restart at new addresses, and with two spare nodes a range replaces all its replicas.
@@ -9,6 +9,7 @@
 //!
 //! After each step every range must accept a write, and every running node must get a timestamp, within [`LIMIT`].
 
+mod congestion;
 mod slowdown;
 
 use std::time::Duration;

@@ -375,7 +375,7 @@ impl Run {
         }
         let Run { world, cluster, saboteur, oracle, .. } = self;
         let mut outage = Outage { world, cluster, saboteur, oracle, random: world.split_random() };
-        if outage.slow_down().await.is_none() {
+        if outage.slow_down().await.is_none() || outage.congest(&self.bank).await.is_none() {
             return;
         }
         if !self.until_repaired().await {
