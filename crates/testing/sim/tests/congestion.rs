@@ -9,7 +9,7 @@ use keyspace::Timestamp;
 use node::Node;
 use rpc::cluster::{ClusterRequest, IdKind};
 use rpc::range::{RangeBody, SequenceOptions, SequenceRequest};
-use sim::{DiskDelay, SimCluster, World};
+use sim::{ClockFaults, DiskDelay, SimCluster, World};
 
 use crate::support::{MINUTE, form, gateway, key};
 
@@ -77,5 +77,24 @@ fn an_overload_of_id_allocations_ends() {
     check_overload_ends(|node| {
         let request = || ClusterRequest::AllocateIds { kind: IdKind::Oid, count: 1_000 };
         Box::pin(async move { node.placement().leader().ask(request).await.is_ok() })
+    });
+}
+
+/// The node is alone, because followers with such disks could not confirm its leadership in time.
+#[test]
+fn timestamps_are_served_while_a_sync_takes_longer_than_the_window() {
+    World::run(1, |world| async move {
+        let cluster = SimCluster::new(&world, Knobs::default(), &[ClockFaults::default()]);
+        cluster.start(0);
+        world.sleep(Duration::from_secs(10)).await;
+        let time = Duration::from_secs(4);
+        cluster.set_disk_delay(0, DiskDelay { min: time, max: time });
+        world.sleep(MINUTE).await;
+        for _ in 0..20 {
+            let client = gateway(&cluster, 0).txn;
+            assert_eq!(cluster.run_on(0, async move { client.oracle().try_fresh().is_some() }).await, Some(true));
+            world.sleep(Duration::from_millis(700)).await;
+        }
+        cluster.end();
     });
 }
