@@ -4,3 +4,4 @@
 mod properties;
 mod runs;
 mod scripts;
+mod undo;

@@ -16,6 +16,7 @@ mod counters;
 mod file;
 mod plan;
 mod rollback;
+mod splits;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,12 +116,16 @@ impl Stopped {
     /// A process uses the directory, or it is not that of a node.
     pub fn open(data: &Path, keys: Option<&StoreKeys>, env: &Env) -> Result<Stopped, NodeError> {
         let directory = open_directory(data, keys)?;
-        let Some(Identity { token, member: Some(Member { cluster, node }) }) = directory.identity() else {
+        let Some(Identity { token, member: Some(member) }) = directory.identity() else {
             return Err(refused(data, "belongs to no cluster yet"));
         };
-        let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(directory, &RocksOptions::default())?);
+        Stopped::new(Arc::new(RocksEngine::open(directory, &RocksOptions::default())?), token, member, env)
+    }
+
+    /// Like [`Stopped::open`], for an engine that no node uses.
+    pub fn new(engine: Arc<dyn Engine>, token: u64, member: Member, env: &Env) -> Result<Stopped, NodeError> {
         version::check(VERSIONS, converted_version(load_version(&*engine)?)).map_err(NodeError::Config)?;
-        Ok(Stopped { env: env.clone(), engine, token, cluster, node: NodeId(node) })
+        Ok(Stopped { env: env.clone(), engine, token, cluster: member.cluster, node: NodeId(member.node) })
     }
 
     /// Applies the logs, as every start does, and reads all keys. It changes nothing else.
@@ -167,18 +172,24 @@ impl Stopped {
             return Ok(None);
         }
         recovery::replay(&self.env, self.node, &self.engine)?;
-        let steps: Vec<&Step> = plan.steps.iter().filter(|step| step.node == self.node.0).collect();
+        let mut steps: Vec<Step> = plan.steps.iter().filter(|step| step.node == self.node.0).cloned().collect();
         self.check_unchanged(&steps)?;
-        let is_alone = |step: &&&Step| matches!(step.action, Action::Alone { .. });
-        let alone: BTreeSet<RangeId> = steps.iter().filter(is_alone).map(|step| RangeId(step.range)).collect();
-        recovery::settle(&self.env, self.node, &self.engine, &alone)?;
+        recovery::settle(&self.env, self.node, &self.engine, &continuing(&steps))?;
+        let mut remains = recovery::remains(&self.engine)?;
+        remains.retain(|it| it.identity.has_state());
+        for Remains { identity, last, .. } in &remains {
+            let RangeDescriptor { id, spans, .. } = &identity.descriptor;
+            steps.extend(splits::step_of(&steps, *id, spans.start(), *last));
+        }
 
+        let alone = continuing(&steps);
         if let Some(rollback) = &plan.rollback {
-            self.roll_back(rollback, &alone)?;
+            remains.retain(|it| alone.contains(&it.identity.descriptor.id));
+            self.roll_back(rollback, &remains)?;
         }
 
         let (mut batch, mut changed) = (Batch::new(), Changed::default());
-        for step in steps {
+        for step in &steps {
             self.take_step(step, &mut batch, &mut changed)?;
         }
         if let Some(bounds) = plan.system.as_ref().filter(|_| alone.contains(&SYSTEM_RANGE)) {
@@ -199,13 +210,15 @@ impl Stopped {
     }
 
     /// It can be repeated. A sequence keeps its latest state, because a transaction may take values after its commit timestamp.
-    fn roll_back(&self, rollback: &Rollback, alone: &BTreeSet<RangeId>) -> Result<(), NodeError> {
-        let remains = recovery::remains(&self.engine)?;
-        let ranges = remains.iter().map(|it| &it.identity.descriptor).filter(|range| alone.contains(&range.id));
+    fn roll_back(&self, rollback: &Rollback, replicas: &[Remains]) -> Result<(), NodeError> {
         let point = RecoveryPoint {
             at: Timestamp(rollback.at),
-            spans: ranges.flat_map(|range| range.spans.iter().cloned()).collect(),
+            spans: replicas.iter().flat_map(|it| it.identity.descriptor.spans.iter().cloned()).collect(),
         };
+        // The end of a log may have collected garbage since the report.
+        if let Some(replica) = replicas.iter().find(|it| it.identity.gc_threshold >= point.at) {
+            return Err(self.outdated(replica.identity.descriptor.id));
+        }
         let spared: BTreeSet<Key> = rollback.sequences.iter().map(|storage| value_key(TableId(*storage))).collect();
         let mut batch = Batch::new();
         point.roll_back(&*self.engine.snapshot(), |key| spared.contains(key), &mut batch)?;
@@ -213,34 +226,45 @@ impl Stopped {
     }
 
     /// The node must not have run since its report was made.
-    fn check_unchanged(&self, steps: &[&Step]) -> Result<(), NodeError> {
-        let here: BTreeMap<u64, (u64, u64)> =
-            recovery::remains(&self.engine)?.iter().map(|it| (it.identity.descriptor.id.0, it.last)).collect();
+    fn check_unchanged(&self, steps: &[Step]) -> Result<(), NodeError> {
+        let here: BTreeMap<u64, Remains> =
+            recovery::remains(&self.engine)?.into_iter().map(|it| (it.identity.descriptor.id.0, it)).collect();
+        // A sole voter elects itself in every replay, which appends an entry.
+        let ends_at = |replica: &Remains, reported: (u64, u64)| {
+            let Remains { identity, last, .. } = replica;
+            *last == reported || *last > reported && identity.members.voters == [identity.replica.0]
+        };
         for step in steps {
-            let last = here.get(&step.range).copied();
+            let replica = here.get(&step.range);
             let is_same = match step.action {
-                Action::Alone { last_term, last_index, .. } => last == Some((last_term, last_index)),
-                Action::Remove { last_term, last_index } => last.is_none_or(|last| last == (last_term, last_index)),
-                Action::Empty { .. } => last.is_none(),
+                Action::Alone { last_term, last_index, .. } => {
+                    replica.is_some_and(|it| ends_at(it, (last_term, last_index)))
+                }
+                Action::Remove { last_term, last_index } => {
+                    replica.is_none_or(|it| ends_at(it, (last_term, last_index)))
+                }
+                Action::Empty { .. } => replica.is_none(),
             };
             if !is_same {
-                let why = format!(
-                    "r{} on {} is not as it was when the plan was made: look at all nodes again, and make another plan",
-                    step.range, self.node
-                );
-                return Err(NodeError::Config(why));
+                return Err(self.outdated(RangeId(step.range)));
             }
         }
         Ok(())
     }
 
+    fn outdated(&self, range: RangeId) -> NodeError {
+        NodeError::Config(format!(
+            "{range} on {} is not as it was when the plan was made: look at all nodes again, and make another plan",
+            self.node
+        ))
+    }
+
     fn take_step(&self, step: &Step, batch: &mut Batch, changed: &mut Changed) -> Result<(), NodeError> {
         let range = RangeId(step.range);
         match &step.action {
-            Action::Alone { config, span, end, without, .. } => {
+            Action::Alone { config, span, without, .. } => {
                 let epoch = Epoch { config: *config, span: *span };
-                let kept =
-                    without.removed_from(Span::new(Key::MIN, end.as_ref().map_or(Key::MAX, |end| end.0.clone())));
+                let kept = without.removed_from(Span::all());
                 let stands = recovery::stand_alone(&self.engine, self.node, range, epoch, Some(&kept), batch)?;
                 changed.alone += usize::from(stands);
             }
@@ -280,6 +304,11 @@ impl Stopped {
         counters::advance(&*snapshot, batch)?;
         Ok(())
     }
+}
+
+/// The ranges that these steps continue from one replica.
+fn continuing(steps: &[Step]) -> BTreeSet<RangeId> {
+    steps.iter().filter(|step| matches!(step.action, Action::Alone { .. })).map(|step| RangeId(step.range)).collect()
 }
 
 /// A hash of the plan's content.

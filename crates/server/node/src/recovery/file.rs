@@ -41,7 +41,7 @@ pub struct Point {
     pub without: Spans,
 }
 
-/// The commits above `at` are undone in the ranges that continue from one replica, except in these sequences.
+/// The commits above `at` are undone in all ranges, except in these sequences.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollback {
     pub at: u64,
@@ -105,6 +105,15 @@ pub struct Known {
 }
 
 impl Replica {
+    /// False while it waits for its first snapshot.
+    pub fn has_state(&self) -> bool {
+        !self.voters.is_empty()
+    }
+
+    pub fn is_sound(&self) -> bool {
+        self.has_state() && self.defect.is_none()
+    }
+
     pub fn spans(&self) -> SpanSet {
         self.gaps.removed_from(Span::new(self.start.0.clone(), self.end.0.clone()))
     }
@@ -134,10 +143,13 @@ impl Spans {
         self.0.is_empty()
     }
 
+    pub fn to_set(&self) -> SpanSet {
+        self.0.iter().map(|(start, end)| Span::new(start.0.clone(), end.0.clone())).collect()
+    }
+
     /// The keys of `span` that are in none of these spans.
     pub fn removed_from(&self, span: Span) -> SpanSet {
-        let removed = self.0.iter().map(|(start, end)| Span::new(start.0.clone(), end.0.clone()));
-        SpanSet::from(span).difference(&removed.collect())
+        SpanSet::from(span).difference(&self.to_set())
     }
 }
 
@@ -168,13 +180,15 @@ pub struct Step {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// The replica becomes the range's only one. Keys from `end` on, and those in `without`, belong to other ranges.
+    /// The replica becomes the range's only one.
     Alone {
         last_term: u64,
         last_index: u64,
         config: u64,
         span: u64,
-        end: Option<Hex<Key>>,
+        /// Its keys in the report. The rest of its log may still split or merge it.
+        keys: Spans,
+        /// The keys that belong to later ranges.
         #[serde(default, skip_serializing_if = "Spans::is_empty")]
         without: Spans,
     },

@@ -1,8 +1,10 @@
 //! Choosing the surviving replicas that continue, as a pure function of the reports of all surviving nodes.
 //!
-//! * **A range that can still form a quorum is left alone.**
-//! * **Any other range continues from its most complete log**, by the term and index of its last entry, as in an
+//! * **A range without a quorum continues from its most complete log**, by the term and index of its last entry, as in an
 //!   election.
+//! * **A range with a quorum is unchanged, unless the cluster returns to a recovery point.** Then it continues from one
+//!   replica too. Its stopped replicas have applied different parts of the log, so the same rollback on each would leave
+//!   them different, and the rest of the log would bring later commits back.
 //! * **A replica may have missed splits and merges.** Of two ranges that have held a key, the later one has the higher
 //!   epoch, and keeps the key.
 //! * **A range may be in a merge.** If the left range has its quorum, it must finish or cancel the merge first, and the
@@ -13,7 +15,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use keyspace::cluster_version::V9;
-use keyspace::{SYSTEM_RANGE, Span, SpanSet, Timestamp};
+use keyspace::{Key, SYSTEM_RANGE, Span, SpanSet, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
 use super::{rollback, tables};
@@ -68,17 +70,27 @@ pub fn plan(reports: &[Report], wall_ms: u64, options: PlanOptions) -> Result<Pl
         lost_nodes: lost_nodes(reports),
         ..Plan::default()
     };
-    let (chosen, waiting) = choose(&ranges);
-    if !chosen.contains_key(&SYSTEM_RANGE.0) && !has_quorum(&ranges, SYSTEM_RANGE.0) {
+    let best = most_complete(&ranges);
+    if !best.contains_key(&SYSTEM_RANGE.0) {
         return Err(NO_SYSTEM_RANGE.to_owned());
     }
+    let mut chosen = best.clone();
+    chosen.retain(|range, _| !has_quorum(&ranges, *range));
+    if chosen.contains_key(&SYSTEM_RANGE.0) {
+        plan.system = Some(bounds(reports, wall_ms));
+        let lost: SpanSet = chosen.values().flat_map(|copy| copy.replica.spans().as_slice().to_vec()).collect();
+        plan.rollback = rollback::choose(reports, &lost).filter(|_| !keeps_latest_writes);
+    }
+    if plan.rollback.is_some() && !env::sabotage("recover_only_ranges_without_a_quorum") {
+        chosen = best;
+    }
+    let mut notes = follow_merges(&ranges, &mut chosen);
     let mut claims: Vec<Claim> = ranges
         .iter()
         .filter(|(range, _)| !chosen.contains_key(*range))
         .filter_map(|(_, copies)| copies.iter().filter(|copy| copy.has_state()).max_by_key(|copy| copy.replica.span))
         .map(Left::claim)
         .collect();
-    let mut notes = waiting;
     go_on_alone(reports, &ranges, &chosen, &mut claims, &mut plan, &mut notes);
     let claimed: SpanSet = claims.iter().flat_map(|claim| claim.spans.iter().cloned()).collect();
     let gaps = SpanSet::from(Span::all()).difference(&claimed);
@@ -101,11 +113,6 @@ pub fn plan(reports: &[Report], wall_ms: u64, options: PlanOptions) -> Result<Pl
         let all = if notes.is_empty() { "Every range" } else { "Every other range" };
         notes.push(format!("{all} can form a quorum from these nodes: start them. There is nothing to recover."));
         return Err(notes.join(" "));
-    }
-    if chosen.contains_key(&SYSTEM_RANGE.0) {
-        plan.system = Some(bounds(reports, wall_ms));
-        let lost: SpanSet = chosen.values().flat_map(|copy| copy.replica.spans().as_slice().to_vec()).collect();
-        plan.rollback = rollback::choose(reports, &lost).filter(|_| !keeps_latest_writes);
     }
     plan.notes = explain(reports, &plan, notes);
     Ok(plan)
@@ -138,11 +145,7 @@ fn lost_nodes(reports: &[Report]) -> Vec<u64> {
 
 impl Left<'_> {
     fn has_state(&self) -> bool {
-        !self.replica.voters.is_empty()
-    }
-
-    fn is_sound(&self) -> bool {
-        self.has_state() && self.replica.defect.is_none()
+        self.replica.has_state()
     }
 
     fn claim(&self) -> Claim {
@@ -155,7 +158,7 @@ type Ranges<'r> = BTreeMap<u64, Vec<Left<'r>>>;
 /// True if a range can elect a leader, by the newest configuration that any of its replicas knows.
 fn has_quorum(ranges: &Ranges<'_>, range: u64) -> bool {
     let Some(copies) = ranges.get(&range) else { return false };
-    let sound = || copies.iter().filter(|copy| copy.is_sound());
+    let sound = || copies.iter().filter(|copy| copy.replica.is_sound());
     let Some(newest) = sound().max_by_key(|copy| copy.replica.config) else { return false };
     let is_there = |voter: u64| sound().any(|copy| copy.replica.replica == voter) || is_coming(ranges, newest, voter);
     let is_majority = |voters: &[u64]| {
@@ -175,8 +178,8 @@ fn is_coming(ranges: &Ranges<'_>, newest: &Left<'_>, voter: u64) -> bool {
     })
 }
 
-/// The replica that continues each range without a quorum, and why some ranges must wait.
-fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
+/// The best replica of each range that has an initialized one. In a range with a quorum, it has every committed entry.
+fn most_complete<'r>(ranges: &Ranges<'r>) -> BTreeMap<u64, Left<'r>> {
     let best = |copies: &[Left<'r>]| {
         let completeness = |copy: &&Left<'r>| {
             let Replica { defect, last_term, last_index, applied, .. } = copy.replica;
@@ -184,9 +187,11 @@ fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
         };
         copies.iter().filter(|copy| copy.has_state()).max_by_key(completeness).copied()
     };
-    let lost = ranges.iter().filter(|(range, _)| !has_quorum(ranges, **range));
-    let mut chosen: BTreeMap<u64, Left<'r>> =
-        lost.filter_map(|(range, copies)| Some((*range, best(copies)?))).collect();
+    ranges.iter().filter_map(|(range, copies)| Some((*range, best(copies)?))).collect()
+}
+
+/// Adjusts the choice for the ranges that are frozen for a merge. Returns why some of them must wait.
+fn follow_merges<'r>(ranges: &Ranges<'r>, chosen: &mut BTreeMap<u64, Left<'r>>) -> Vec<String> {
     let mut waiting = Vec::new();
     let merged: Vec<(u64, u64)> =
         chosen.iter().filter_map(|(range, copy)| Some((*range, copy.replica.frozen_for?))).collect();
@@ -202,7 +207,7 @@ fn choose<'r>(ranges: &Ranges<'r>) -> (BTreeMap<u64, Left<'r>>, Vec<String>) {
             ));
         }
     }
-    (chosen, waiting)
+    waiting
 }
 
 /// A chosen replica drops the keys that belong to later ranges, and keeps the rest.
@@ -230,19 +235,19 @@ fn go_on_alone(
             None => {
                 others.retain(|other| other.node != copy.node);
                 // A range that can have only one span has also lost all keys after those.
-                let (kept, end, without) = if are_contiguous && !taken.is_empty() {
-                    let end = taken.start().clone();
-                    (SpanSet::from(Span::new(spans.start().clone(), end.clone())), Some(Hex(end)), Spans::default())
+                let taken = if are_contiguous && !taken.is_empty() {
+                    Span::new(taken.start().clone(), Key::MAX).into()
                 } else {
-                    (spans.difference(&taken), None, Spans::of(&taken))
+                    taken
                 };
+                let kept = spans.difference(&taken);
                 let action = Action::Alone {
                     last_term: *last_term,
                     last_index: *last_index,
                     config: latest(reports, *range) + CONFIG_MARGIN,
                     span: latest_epoch(reports, &kept) + 1,
-                    end,
-                    without,
+                    keys: Spans::of(&spans),
+                    without: Spans::of(&taken),
                 };
                 plan.steps.push(Step { node: copy.node, range: *range, action });
                 claims.push(Claim { range: *range, spans: kept, epoch });
@@ -286,7 +291,7 @@ fn fill(reports: &[Report], ranges: &Ranges<'_>, gaps: &[Span], wall_ms: u64, pl
     for (turn, gap) in gaps.iter().enumerate() {
         let goes_on = |node: u64, range: u64| !plan.steps.iter().any(|step| (step.node, step.range) == (node, range));
         let has_keys = |report: &Report| {
-            let mut there = report.replicas.iter().filter(|replica| !replica.voters.is_empty());
+            let mut there = report.replicas.iter().filter(|replica| replica.has_state());
             there.any(|it| it.spans().overlaps(gap) && goes_on(report.node, it.range))
         };
         let by_turns = reports.iter().cycle().skip(turn % reports.len()).take(reports.len());
@@ -386,7 +391,10 @@ fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
     let alone = plan.steps.iter().filter(|step| matches!(step.action, Action::Alone { .. }));
     let survivors: Vec<String> = alone.filter_map(|step| describe_survivor(reports, step)).collect();
     if !survivors.is_empty() {
-        notes.push("These ranges have lost their quorum, and continue from one replica each:".to_owned());
+        notes.push(match plan.rollback {
+            Some(_) => "All ranges continue from one replica each, also those that have kept their quorum:".to_owned(),
+            None => "These ranges have lost their quorum, and continue from one replica each:".to_owned(),
+        });
         notes.extend(survivors);
         notes.push(plan.rollback.as_ref().map_or_else(|| WHAT_IS_LOST.to_owned(), rollback::describe));
     }
@@ -413,14 +421,12 @@ fn explain(reports: &[Report], plan: &Plan, more: Vec<String>) -> Vec<String> {
 
 fn has_sound_copy(reports: &[Report], range: u64) -> bool {
     let mut replicas = reports.iter().flat_map(|report| &report.replicas);
-    replicas.any(|replica| replica.range == range && replica.defect.is_none() && !replica.voters.is_empty())
+    replicas.any(|replica| replica.range == range && replica.is_sound())
 }
 
 #[cfg(test)]
 mod tests {
-    use keyspace::Key;
-
-    use super::super::file::{Known, Place};
+    use super::super::file::{Known, Place, Point};
     use super::*;
 
     /// A replica of a range whose three voters are on the nodes 1 to 3, unless changed.
@@ -453,8 +459,9 @@ mod tests {
     fn steps(plan: &Plan) -> Vec<String> {
         let step = |step: &Step| {
             let what = match &step.action {
-                Action::Alone { config, span, end, .. } => {
-                    let end = end.as_ref().map_or_else(String::new, |end| format!(" to {}", end.0));
+                Action::Alone { config, span, without, .. } => {
+                    let rest = without.to_set().iter().find(|span| span.end == Key::MAX).cloned();
+                    let end = rest.map_or_else(String::new, |rest| format!(" to {}", rest.start));
                     format!("alone under {config}.{span}{end}")
                 }
                 Action::Remove { .. } => "removed".to_owned(),
@@ -516,6 +523,25 @@ mod tests {
                 .unwrap_err()
                 .contains("restore a backup")
         );
+    }
+
+    #[test]
+    fn a_range_with_a_quorum_returns_to_the_recovery_point_too() {
+        // Range 1 has its voters on lost nodes, and range 2 has two of three on these.
+        let survivor = |node, last_index| {
+            let system = Replica { voters: vec![14, 15, 16], ..replica(1, node, SYSTEM, 9) };
+            let point = Some(Point { at: 70, without: Spans::default() });
+            Report { point, ..report(node, vec![system, replica(2, node, ("c", "Max"), last_index)]) }
+        };
+        let reports = [survivor(1, 30), survivor(2, 40)];
+        let made = plan(&reports, 0, PlanOptions::default()).unwrap();
+        let system = ["r1: n1 alone under 1000004.8", "r1: n2 removed"];
+        assert_eq!(steps(&made), [system, ["r2: n2 alone under 1000004.8", "r2: n1 removed"]].concat());
+        assert_eq!(made.rollback.map(|rollback| rollback.at), Some(70));
+
+        let made = plan(&reports, 0, PlanOptions { keeps_latest_writes: true, ..PlanOptions::default() }).unwrap();
+        assert_eq!(steps(&made), system);
+        assert_eq!(made.rollback, None);
     }
 
     #[test]
