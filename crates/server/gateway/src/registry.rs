@@ -124,10 +124,12 @@ impl Registry {
         open.min().unwrap_or(Timestamp::MAX)
     }
 
-    /// The lowest timestamp of a transaction on this node that a push could abort, or [`Timestamp::MAX`].
-    pub fn oldest_fragile_timestamp(&self) -> Timestamp {
+    /// The lowest timestamp of a transaction on this node that a push could abort, or [`Timestamp::MAX`]. Those at or below
+    /// `closed` are pushed already.
+    pub fn oldest_fragile_timestamp_above(&self, closed: Timestamp) -> Timestamp {
         let open = self.all().into_iter().filter_map(|session| session.open());
-        open.filter_map(|open| open.handle.fragile_timestamp(Timestamp::ZERO, &[])).min().unwrap_or(Timestamp::MAX)
+        let fragile = open.filter_map(|open| open.handle.fragile_timestamp(Timestamp::ZERO, &[]));
+        fragile.filter(|at| *at > closed).min().unwrap_or(Timestamp::MAX)
     }
 
     /// Protects `at` from garbage collection for `time`.

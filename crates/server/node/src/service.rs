@@ -163,7 +163,8 @@ impl Membership {
             }
             ClusterRequest::CloseRanges { at, ranges } => {
                 let ranges = Box::pin(self.store.close_ranges(at, ranges)).await;
-                Ok(ClusterReply::RangesClosed { ranges, oldest_writer: self.sql.sessions.oldest_fragile_timestamp() })
+                let oldest_writer = self.sql.sessions.oldest_fragile_timestamp_above(at);
+                Ok(ClusterReply::RangesClosed { ranges, oldest_writer })
             }
             ClusterRequest::MayHoldLocks { txn } => {
                 Ok(ClusterReply::MayHoldLocks { may: self.txn.may_hold_locks(txn) })

@@ -140,10 +140,25 @@ async fn a_silent_node_keeps_its_replicas_and_shows_its_lag() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_recovery_point_does_not_push_an_open_transaction() {
+async fn the_recovery_point_does_not_push_a_short_transaction() {
     let (cluster, near, _far) = start().await;
     near.batch_execute("BEGIN; SELECT n FROM t WHERE id = 1").await.unwrap();
     connect(cluster.node(2)).await.batch_execute("UPDATE t SET n = 1 WHERE id = 1").await.unwrap();
-    sleep(Duration::from_secs(8)).await;
+    sleep(Duration::from_millis(2_500)).await;
     assert_eq!(run(&near, "INSERT INTO t VALUES (2, 0); COMMIT").await, "0 rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_recovery_point_passes_an_idle_transaction() {
+    let (cluster, near, _far) = start().await;
+    let other = connect(cluster.node(2)).await;
+    // The push makes it refresh its read, which fails only if that has changed.
+    for (changed, id, outcome) in [(1, 2, "40001"), (0, 3, "0 rows")] {
+        let begin = format!("BEGIN; SELECT n FROM t WHERE id = 1; INSERT INTO t VALUES ({id}, 0)");
+        near.batch_execute(&begin).await.unwrap();
+        other.batch_execute(&format!("UPDATE t SET n = n + 1 WHERE id = {changed}")).await.unwrap();
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(run(&other, "SELECT node_id FROM cairn.nodes WHERE lag_ms < 2000").await, "1");
+        assert_eq!(run(&near, "COMMIT").await, outcome);
+    }
 }

@@ -1,7 +1,9 @@
 //! Advances the recovery point of a node outside the primary region (protocol.md, rule 69). Its age is the node's lag.
 //!
-//! Closing a timestamp pushes the transactions below it, so the point waits for open ones, within a limit.
+//! Closing a timestamp pushes the transactions below it. They must then refresh their reads, which fails if those have changed. So
+//! the point waits for an open transaction, but only briefly and only once, because a recovery loses every later commit.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use env::Mono;
@@ -11,27 +13,39 @@ use keyspace::cluster_version::V9;
 use super::Node;
 
 /// The longest that the point waits for an open transaction.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// The lag that a node starts with. It must not look current before its first point.
+const INITIAL_LAG: Duration = Duration::from_secs(30);
 
 /// The pause between two rounds is at least this for each replica, because the requests list them all.
 const PAUSE_PER_REPLICA: Duration = Duration::from_millis(1);
 
-/// A timestamp, with the time at which it was issued or an estimate of that.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// A timestamp, and the time at which it was requested.
+#[derive(Clone, Copy)]
 struct Moment {
     at: Timestamp,
     time: Mono,
 }
 
-impl Moment {
-    fn earlier_by(self, duration: Duration) -> Moment {
-        let at = Timestamp::new(self.at.unix_ms().saturating_sub(duration.as_millis() as u64), 0);
-        Moment { at, time: Mono(self.time.0.saturating_sub(duration.as_nanos() as u64)) }
-    }
+/// The timestamps that may become the point. They age by the node's clock, because timestamps can jump or stand still.
+#[derive(Default)]
+struct Candidates {
+    /// One for each round, in order. The first is the last one chosen, if any was.
+    issued: VecDeque<Moment>,
+    /// The oldest open transaction above the last choice, as of a round that followed all of `issued`. Zero before the first.
+    oldest_writer: Timestamp,
+}
 
-    fn no_later_than(self, at: Timestamp) -> Moment {
-        let back = Duration::from_millis(self.at.unix_ms().saturating_sub(at.unix_ms()));
-        Moment { at: self.at.min(at), ..self.earlier_by(back) }
+impl Candidates {
+    /// Returns the latest candidate that pushes no transaction or has waited long enough, and adds `now` for later rounds.
+    fn choose(&mut self, now: Moment) -> Option<Moment> {
+        let wait = if env::sabotage("recovery_point_waits_for_idle_transactions") { 10 * WAIT_MAX } else { WAIT_MAX };
+        let is_due = |candidate: &Moment| candidate.at < self.oldest_writer || now.time.since(candidate.time) >= wait;
+        let due = self.issued.iter().rposition(is_due);
+        self.issued.push_back(now);
+        self.issued.drain(..due?);
+        self.issued.front().copied()
     }
 }
 
@@ -39,15 +53,15 @@ impl Node {
     pub(super) async fn keep_recovery_point(self) {
         let (env, mut stopping) = (&self.0.env, self.0.stopping.subscribe());
         let keep = async {
-            let (mut next, mut complete_at) = (Moment::default(), None);
+            let (mut candidates, mut complete_at) = (Candidates::default(), None);
             loop {
                 env.sleep(env.knobs().node_heartbeat.max(PAUSE_PER_REPLICA * self.0.store.replica_count() as u32))
                     .await;
                 if self.is_outside_primary_region() && self.0.txn.cluster_version() >= V9 {
-                    let at_first = Moment { time: env.now(), ..next }.earlier_by(WAIT_MAX).time;
-                    complete_at = self.advance_recovery_point(&mut next).await.or(complete_at).or(Some(at_first));
+                    let at_first = Mono(env.now().0.saturating_sub(INITIAL_LAG.as_nanos() as u64));
+                    complete_at = self.advance_recovery_point(&mut candidates).await.or(complete_at).or(Some(at_first));
                 } else {
-                    (next, complete_at) = (Moment::default(), None);
+                    (candidates, complete_at) = (Candidates::default(), None);
                 }
                 self.0.timeline.own.set_complete_at(complete_at);
             }
@@ -65,13 +79,13 @@ impl Node {
         self.0.sql.primary_region().is_some_and(|primary| own != Some(&primary))
     }
 
-    /// Closes `next`, and chooses the following timestamp. Returns the time of the new point.
-    async fn advance_recovery_point(&self, next: &mut Moment) -> Option<Mono> {
+    /// Closes one of the candidates, and adds another. Returns the time of the new point.
+    async fn advance_recovery_point(&self, candidates: &mut Candidates) -> Option<Mono> {
         let (env, time) = (&self.0.env, self.0.env.now());
         let now = Moment { at: env.timeout(env.knobs().node_expiry, self.0.txn.timestamp()).await?.ok()?.at, time };
-        let point = now.earlier_by(WAIT_MAX).max(*next);
+        let point = candidates.choose(now)?;
         let round = self.0.store.advance_recovery_point(point.at, &self.0.timeline.live_nodes()).await;
-        *next = now.no_later_than(round.oldest_writer.before()).max(point);
+        candidates.oldest_writer = round.oldest_writer;
         round.has_advanced.then_some(point.time)
     }
 }
