@@ -8,6 +8,7 @@
 //! flag would silently exempt a node.
 
 pub(crate) mod copy;
+mod survival;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,12 +17,11 @@ use std::time::Duration;
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
 use keyspace::cluster_version::V9;
-use keyspace::{Locality, Span, Timestamp};
+use keyspace::{Span, Timestamp};
 use peers::proto::SettingsChanged;
 use peers::proto::broadcast::Event;
 use settings::ClusterValues;
 use sqlstate::{SqlError, SqlResult};
-use std::collections::BTreeSet;
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnOptions};
 
 use crate::Server;
@@ -41,6 +41,7 @@ const COLOCATION: &str = "cairn.colocation";
 const HISTORY_RETENTION: &str = "cairn.history_retention";
 const PRIMARY_REGION: &str = "cairn.primary_region";
 const SURVIVE: &str = "cairn.survive";
+const LOCK: LockSpec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
 const REGION_HINT: &str = "Start nodes with --locality region=NAME. The view cairn.nodes shows their localities.";
 
 impl Server {
@@ -89,7 +90,7 @@ impl Server {
     }
 
     async fn check_region(&self, region: &str) -> SqlResult<()> {
-        if self.live_regions().await?.contains(region) {
+        if self.regions(|node| node.live).await?.contains(region) {
             return Ok(());
         }
         Err(SqlError::invalid_parameter(format!("no live node is in region \"{region}\"")).with_hint(REGION_HINT))
@@ -99,22 +100,13 @@ impl Server {
         if self.config.txn.cluster_version() < V9 {
             return Err(SqlError::needs_cluster_version("surviving a region", V9));
         }
-        let count = self.live_regions().await?.len();
-        if count >= 3 {
+        let count = self.regions(|node| node.live).await?.len();
+        if count >= survival::REGIONS_MIN {
             return Ok(());
         }
         let message =
             format!("surviving a region takes live nodes in three regions, and the cluster has them in {count}");
         Err(SqlError::invalid_parameter(message).with_hint(REGION_HINT))
-    }
-
-    async fn live_regions(&self) -> SqlResult<BTreeSet<String>> {
-        let nodes = match &self.views().cluster {
-            Some(cluster) => cluster.nodes().await?,
-            None => Vec::new(),
-        };
-        let localities = nodes.iter().filter(|node| node.live).filter_map(|node| node.locality.as_ref()?.parse().ok());
-        Ok(localities.filter_map(|locality: Locality| Some(locality.region()?.to_owned())).collect())
     }
 
     /// Rejects a limit below the active version, which would let the operator believe that a downgrade is still possible.
@@ -187,10 +179,13 @@ impl Server {
                     removed.map(|name| setting_key(&name)).collect()
                 }
             };
-            let lock = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
-            txn.get_latest(txn.snapshot(), &keys, Some(lock)).await?;
+            let survives_region = self.implies_surviving_a_region(&txn, name, text).await?;
+            txn.get_latest(txn.snapshot(), &keys, Some(LOCK)).await?;
             for key in keys {
                 txn.put(key, text.map(setting_value), false)?;
+            }
+            if survives_region {
+                txn.put(setting_key(SURVIVE), Some(setting_value("region")), false)?;
             }
             Ok(txn)
         })

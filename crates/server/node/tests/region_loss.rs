@@ -77,6 +77,36 @@ async fn a_cluster_survives_its_primary_region_and_returns_to_it() {
     assert_eq!(run(&client, AUDIT).await, "2000 t");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_region_among_three_survives_by_default() {
+    let mut cluster =
+        start_in_virtual_time(ClusterOptions { nodes: 1, disk: Disk::Memory, knobs: Knobs::default() }).await;
+    grow(&mut cluster, &["eu", "us"]).await;
+    let client = connect(cluster.node(1)).await;
+    let survive_after = async |change: &str| {
+        execute(&client, &[&format!("ALTER SYSTEM {change}")]).await;
+        run(&client, "SHOW cairn.survive").await
+    };
+    assert_eq!(survive_after("SET cairn.primary_region = 'eu'").await, "zone");
+    grow(&mut cluster, &["ap"]).await;
+    for (change, survive) in [
+        ("SET cairn.primary_region = 'eu'", "zone"),
+        ("SET cairn.primary_region = 'us'", "region"),
+        ("SET cairn.survive = 'zone'", "zone"),
+        ("SET cairn.primary_region = 'eu'", "zone"),
+        ("RESET cairn.survive", "region"),
+        ("RESET ALL", "zone"),
+        ("RESET cairn.survive", "zone"),
+    ] {
+        assert_eq!(survive_after(change).await, survive, "{change}");
+    }
+    // A region that is down still counts.
+    until_placed(&client, "cardinality(voters) = 3").await;
+    cluster.stop(3).await;
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(survive_after("SET cairn.primary_region = 'eu'").await, "region");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_from_non_voters_leaves_no_partial_transaction() {
     let folder = tempfile::tempdir().unwrap();

@@ -20,7 +20,15 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     if let Some((definition, _)) = assignment {
         settings::check_storable(definition.name, cx.server().config.txn.cluster_version())?;
     }
+    let survived_region = cx.server().survives_region();
     store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
+    if name == Some("cairn.primary_region") && !survived_region && cx.server().survives_region() {
+        let message = "cairn.survive is now \"region\", so each commit also waits for the nearest region";
+        let hint =
+            "With cairn.survive = 'zone' commits are faster, and the last ones are lost with the primary region.";
+        let error = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message).with_hint(hint);
+        cx.notice(Notice { severity: "NOTICE", error });
+    }
     if let Some((definition, _)) = assignment.filter(|(definition, _)| definition.meaning.is_none()) {
         let message = format!("parameter \"{}\" has no effect in Cairn", definition.name);
         cx.notice(Notice::warning(sqlstate::WARNING, message));
