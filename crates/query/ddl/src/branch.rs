@@ -1,6 +1,6 @@
-//! The parent, the settings and the expiry time of a branch.
+//! The parent, the privileges, the settings and the expiry time of a branch.
 
-use catalog::{DatabaseDescriptor, StoredSettings};
+use catalog::{Acl, AclClass, AclItem, DatabaseDescriptor, Privileges, StoredSettings};
 use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::datetime::from_unix_ms;
@@ -30,6 +30,29 @@ pub fn inherit_settings(editor: &Editor<'_>, parent: &DatabaseDescriptor, branch
     for (role, settings) in &parent.role_settings {
         branch.set_settings_of(*role, inherited(settings));
     }
+}
+
+/// Gives a branch the privileges on its parent, because it has the parent's rows and settings. Its own owner becomes the grantor.
+/// The parent's owner, which usually owns the tables, may still connect.
+pub fn inherit_acl(parent: &DatabaseDescriptor, branch: &mut DatabaseDescriptor) {
+    let Some(inherited) = &parent.acl.items else { return };
+    if branch.owner == parent.owner {
+        branch.acl = Acl::of(inherited.clone());
+        return;
+    }
+    let mut items = vec![AclItem::new(branch.owner, branch.owner, AclClass::Database.all())];
+    for item in inherited {
+        let grantor = if item.grantor == parent.owner { branch.owner } else { item.grantor };
+        items.push(match item.grantee == parent.owner {
+            true => {
+                AclItem::new(item.grantee, grantor, item.privileges & (Privileges::CONNECT | Privileges::TEMPORARY))
+            }
+            false => AclItem { grantor, ..*item },
+        });
+    }
+    items.retain(|item| !item.privileges.is_empty());
+    AclItem::merge(&mut items);
+    branch.acl = Acl::of(items);
 }
 
 /// The value of the option EXPIRES: a point in time, or an interval from now.

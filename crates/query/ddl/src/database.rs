@@ -56,6 +56,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
         let has_strategy = create.options.iter().any(|(option, value)| option == "strategy" && value.is_some());
         let (may_branch, system_time) = (!has_strategy && !is_standard(&template.name), create.system_time.as_ref());
         if may_branch {
+            branch::inherit_acl(&template, &mut database);
             branch::inherit_settings(editor, &template, &mut database);
         }
         let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch };
@@ -74,7 +75,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     Ok(())
 }
 
-/// As in PostgreSQL, the template's own ACL and comment, and its subscriptions are not copied. Returns the new OID.
+/// `new` has the database's own properties. As in PostgreSQL, its comment and subscriptions are not copied. Returns the new OID.
 async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<Oid> {
     let mut members = editor.cx.cluster.copy_database(&editor.catalog, wanted).await?;
     let mut left_out = BTreeSet::new();

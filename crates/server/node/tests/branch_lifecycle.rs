@@ -23,6 +23,28 @@ async fn start(nodes: usize) -> (Cluster, Client) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_branch_admits_only_the_roles_that_its_parent_admits() {
+    let (_cluster, root) = start(1).await;
+    let roles = "CREATE USER app; CREATE USER reader; CREATE USER tester; CREATE USER outsider";
+    let close = "REVOKE CONNECT ON DATABASE prod FROM PUBLIC; GRANT CONNECT ON DATABASE prod TO reader";
+    execute(&root, &[roles, "CREATE DATABASE prod OWNER app", close]).await;
+    for (database, options, admitted, creators) in [
+        ("same", "OWNER app", "app reader", "app"),
+        ("other", "OWNER tester", "app reader tester", "tester"),
+        ("copied", "OWNER app STRATEGY wal_log", "app outsider reader tester", "app"),
+    ] {
+        execute(&root, &[&format!("CREATE DATABASE {database} TEMPLATE prod {options}")]).await;
+        for (privilege, expected) in [("CONNECT", admitted), ("CREATE", creators)] {
+            let holders = format!(
+                "SELECT usename FROM pg_user
+                 WHERE NOT usesuper AND has_database_privilege(usename, '{database}', '{privilege}') ORDER BY 1"
+            );
+            assert_eq!(run(&root, &holders).await, expected, "{privilege} on {database}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_branch_has_the_settings_that_its_creator_may_take() {
     let (cluster, root) = start(1).await;
     let settings = "CREATE USER ann CREATEDB; ALTER DATABASE cairn IS_TEMPLATE true;
