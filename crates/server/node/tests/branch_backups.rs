@@ -222,6 +222,21 @@ async fn an_excluded_database_is_not_restored() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_excluded_database_leaves_no_values_in_statistics() {
+    let (cluster, root) = Site::new().start(Knobs::default(), VERSIONS).await;
+    let backup = "BACKUP TO 'file:b' WITH (full, exclude_databases = 'private')";
+    let columns = "md5(g::text) AS a, md5('b' || g) AS b, md5('c' || g) AS c FROM generate_series(1, 200) g";
+    execute(&root, &["CREATE DATABASE private", "CREATE TABLE kept AS SELECT 7 AS n", "ANALYZE kept"]).await;
+    execute_in(&cluster, "private", &[&format!("CREATE TABLE t AS SELECT {columns} WITH NO DATA"), backup]).await;
+    let without_rows = last_backup_bytes(&root).await;
+    // The histograms have 300 values of 16 random bytes.
+    execute_in(&cluster, "private", &[&format!("INSERT INTO t SELECT {columns}"), "ANALYZE t", backup]).await;
+    assert!(last_backup_bytes(&root).await < without_rows + 1_000);
+    execute(&root, &["RESTORE TABLE kept AS again FROM 'file:b'"]).await;
+    assert_eq!(run(&root, "SELECT attname FROM pg_stats WHERE tablename = 'again'").await, "n");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restore_names_all_missing_roles_and_can_replace_them() {
     let site = Site::new();
     let (cluster, root) = site.start(Knobs::default(), VERSIONS).await;

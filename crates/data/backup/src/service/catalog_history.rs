@@ -48,9 +48,17 @@ impl Contents {
     }
 }
 
-/// The spans of the catalog layers, in order.
-pub(super) fn catalog_spans(with_links: bool) -> Vec<Span> {
-    [descriptor_span(), setting_span(), statistics::span()].into_iter().chain(with_links.then(Link::span)).collect()
+/// The spans of the catalog layers, in order. Statistics hold values of rows, so a backup that has `only` some indexes has only
+/// those of their tables.
+pub(super) fn catalog_spans(only: Option<&Indexes>, with_links: bool) -> Vec<Span> {
+    let mut spans = vec![descriptor_span(), setting_span()];
+    match only {
+        Some(indexes) => spans.extend(indexes.iter().map(|(storage, _)| Span::point(statistics::key_of(*storage)))),
+        None => spans.push(statistics::span()),
+    }
+    spans.dedup();
+    spans.extend(with_links.then(Link::span));
+    spans
 }
 
 /// `None` for a detached link, and for the watermark.

@@ -119,7 +119,7 @@ impl Service {
         let spans = |indexes: Indexes| -> Vec<Span> {
             indexes.into_iter().map(|(storage, index)| index_span(storage, index)).collect()
         };
-        let catalog = catalog_spans(has_deltas);
+        let catalog = catalog_spans((!request.exclude.is_empty()).then_some(&all), has_deltas);
         if since == at {
             return Ok(vec![(Layer::CatalogBase, catalog), (Layer::Base, spans(base))]);
         }
