@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::BoxFuture;
 use env::sync::Mutex;
-use jobs::{Job, JobKind, JobState, NewJob, protection_owner};
+use jobs::{Job, JobKind, NewJob, protection_owner};
 use keyspace::NodeId;
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
@@ -28,9 +28,6 @@ const PARALLEL_FILES: usize = 6;
 /// A job fails when its store has been unavailable for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(24 * 3600);
 const OUTAGE_PAUSE: Duration = Duration::from_secs(5);
-
-/// How often a node looks at the archive of a schedule between its backups.
-const WATCH_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The arguments of a backup, or of a schedule if the options have an interval.
 #[derive(Clone, PartialEq, Message)]
@@ -164,26 +161,6 @@ impl JobKind for ScheduleJob {
             jobs.update(job.lease(), record).await.map(drop)
         })
     }
-}
-
-/// Leaves this cluster's claim in each archive of its schedules that a restored copy has inherited. Without it, the copy would pass
-/// for a replacement until the next backup.
-pub async fn watch_scheduled_archives(service: Arc<Service>) {
-    loop {
-        service.env.sleep(WATCH_INTERVAL).await;
-        let Ok((jobs, _)) = service.jobs.active().await else { continue };
-        for job in jobs.iter().filter(|job| job.kind == SCHEDULE && job.state() == JobState::Running) {
-            if let Err(error) = watch_archive(&service, job).await {
-                tracing::debug!(job = job.id, %error, "could not check the owner of a destination");
-            }
-        }
-    }
-}
-
-async fn watch_archive(service: &Service, schedule: &Job) -> SqlResult<()> {
-    let details: BackupDetails = protocol::decode(service.jobs.details_of(SCHEDULE, schedule.id).await?)?;
-    let archive = Archive::reopen(&service.env, &details.access, service.external_dir.as_ref()).await?;
-    archive.claim_if_inherited(service.cluster).await
 }
 
 /// Asks a node to write one file of a backup.

@@ -27,8 +27,8 @@ mod upgrade;
 
 pub use archive::{Access, Archive, BackupSummary, RestorePoint, SourceCluster};
 pub use detach::DETACH;
-pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds, watch_scheduled_archives};
-pub use options::BackupOptions;
+pub use kinds::{BackupDetails, RestoreDetails, SCHEDULE, job_kinds};
+pub use options::{BackupOptions, passphrase_required};
 pub use selection::scope::Scope;
 pub use service::{Branch, Caller, Peers, RangeSpan, Service, Template, copy_database, pause_row_ttl};
 pub use time::format_timestamp;

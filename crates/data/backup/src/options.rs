@@ -57,6 +57,15 @@ impl BackupOptions {
     }
 }
 
+/// The refusal to back up an encrypted store without a passphrase. It must precede the creation of the archive, whose encryption
+/// cannot change.
+pub fn passphrase_required() -> SqlError {
+    let message = "the store is encrypted, and the backup has no passphrase";
+    let hint = "Give one with --passphrase-file, or WITH (passphrase = '…'). To let anyone who has the files read them, \
+                use --unencrypted, or WITH (unencrypted).";
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(hint)
+}
+
 /// Refuses an option that the nodes of the previous release would ignore.
 pub(crate) fn require_v9(cluster_version: u32, feature: &str) -> SqlResult<()> {
     if cluster_version >= V9 { Ok(()) } else { Err(SqlError::needs_cluster_version(feature, V9)) }

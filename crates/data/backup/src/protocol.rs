@@ -9,7 +9,7 @@ use jobs::{Job, JobError, Lease};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
-use crate::archive::{DataFile, Delta, Layer, Manifest, Origin};
+use crate::archive::{DataFile, Delta, Layer, Manifest};
 use crate::selection::scope::Scope;
 
 /// How a driver reaches the cluster.
@@ -102,6 +102,7 @@ pub struct Started {
     pub database: String,
 }
 
+/// The field number 4 is reserved.
 #[derive(Clone, PartialEq, Message)]
 pub struct ActiveJobs {
     #[prost(fixed64, tag = "1")]
@@ -110,8 +111,6 @@ pub struct ActiveJobs {
     pub jobs: Vec<u64>,
     #[prost(uint64, tag = "3")]
     pub now_ms: u64,
-    #[prost(message, optional, tag = "4")]
-    pub origin: Option<Origin>,
     /// One of the jobs is a restore.
     #[prost(bool, tag = "5")]
     pub is_restoring: bool,
@@ -121,6 +120,9 @@ pub struct ActiveJobs {
     /// Zero from a node that does not know this field.
     #[prost(uint32, tag = "7")]
     pub cluster_version: u32,
+    /// True if the store of the responding node is encrypted.
+    #[prost(bool, tag = "8")]
+    pub is_encrypted: bool,
 }
 
 // ---- backup ----

@@ -21,7 +21,7 @@
 //! | 30 jobs | see `jobs` | background jobs |
 //! | 31 slots | name | a replication slot (`changes::publish`) |
 //! | 35 subscription | subscription, table or 0 | how far a subscription has applied (`changes::subscribe`) |
-//! | 40 origin | `0` | the cluster that this one was restored from (`backup`) |
+//! | 40 | `0` | unused; earlier releases wrote it in a restore |
 //! | 41 setup | `0` | how far the first scripts of `--like-postgres` have run (`bootstrap.rs`) |
 //! | 50 links | storage id | the bases of a table in a branch (`proto/branch.proto`) |
 //!

@@ -74,7 +74,6 @@ pub fn start(server: &Arc<Server>, config: JobsConfig, stopping: watch::Receiver
     spawn("vector indexes", Box::pin(async move { vectors.maintain().await }));
     spawn("stale protections", Box::pin(release_stale_protections(env.clone(), service.clone())));
     spawn("index upgrades", Box::pin(async move { upgrades.maintain().await }));
-    spawn("backup schedules", Box::pin(backup::watch_scheduled_archives(service.backup.clone())));
     spawn("row ttl", Box::pin(async move { ttl.maintain().await }));
 }
 

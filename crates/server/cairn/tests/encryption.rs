@@ -36,3 +36,20 @@ fn a_store_is_encrypted_and_its_key_is_rotated() {
     assert_fails(look(&["--encryption-key-command", &format!("echo {new}; exit 3")]), "exit status: 3");
     look(&["--encryption-key-file", key_file]).unwrap();
 }
+
+#[test]
+fn a_backup_of_an_encrypted_store_needs_a_passphrase_or_a_flag() {
+    let (folder, key_file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let key = key_file.path().to_str().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let [files, protected, open] = ["files", "protected", "open"].map(path);
+    std::fs::write(key, "a".repeat(64)).unwrap();
+    std::fs::create_dir(&files).unwrap();
+    let node = Node::start(&folder.path().join("data"), &["--encryption-key-file", key, "--external-dir", &files]);
+    let back_up = |to: &str, flags: &[&str]| outcome(client().args(["backup", "create", to, &node.url]).args(flags));
+    for (protected, open) in [(&protected[..], &open[..]), ("file:protected", "file:open")] {
+        assert_fails(back_up(protected, &[]), "--unencrypted");
+        back_up(protected, &["--passphrase-file", key]).unwrap();
+        back_up(open, &["--unencrypted"]).unwrap();
+    }
+}

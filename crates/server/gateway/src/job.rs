@@ -23,6 +23,8 @@ pub struct JobsConfig {
     pub cluster: u64,
     pub protections: Arc<dyn ProtectedTimestamps>,
     pub external_dir: Option<ExternalDir>,
+    /// True if the node's store is encrypted.
+    pub is_encrypted: bool,
 }
 
 impl JobService {
@@ -55,6 +57,7 @@ impl JobService {
             protections: config.protections.clone(),
             peers: Arc::new(OtherNodes { cluster: server.views().cluster.clone(), server: Arc::downgrade(server) }),
             external_dir: config.external_dir,
+            is_encrypted: config.is_encrypted,
         };
         JobService {
             jobs,

@@ -20,6 +20,10 @@ pub trait Home: Send + Sync + 'static {
     /// The scratch space for write buffers that exceed their memory. Nothing in it survives the process.
     fn scratch(&self) -> Arc<dyn Scratch>;
 
+    fn is_encrypted(&self) -> bool {
+        false
+    }
+
     /// Switches an encrypted store to the current key of `keys`. It blocks on the disk.
     fn rotate_key(&self, _keys: &StoreKeys) -> Result<()> {
         Err(Error::Unusable("the store is not encrypted".to_owned()))
@@ -40,8 +44,11 @@ impl Home for RocksHome {
 
     fn scratch(&self) -> Arc<dyn Scratch> {
         let (folder, engine) = (self.0.with_directory(|directory| directory.path().join("scratch")), self.0.clone());
-        let is_encrypted = self.0.with_directory(|directory| directory.is_encrypted());
-        Arc::new(FolderScratch::new(folder, is_encrypted, move || spare_bytes(&engine)))
+        Arc::new(FolderScratch::new(folder, self.is_encrypted(), move || spare_bytes(&engine)))
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.0.with_directory(|directory| directory.is_encrypted())
     }
 
     fn rotate_key(&self, keys: &StoreKeys) -> Result<()> {

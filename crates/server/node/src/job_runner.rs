@@ -20,13 +20,14 @@ pub struct JobRunner {
     pub placement: Placement,
     pub cluster: u64,
     pub external_dir: Option<ExternalDir>,
+    pub is_encrypted: bool,
 }
 
 impl JobRunner {
     pub fn start(self, stopping: watch::Receiver<bool>) {
-        let JobRunner { sql, placement, cluster, external_dir } = self;
+        let JobRunner { sql, placement, cluster, external_dir, is_encrypted } = self;
         let protections = Arc::new(SystemLeader { placement, txn: sql.catalogs().client().clone() });
-        background::start(&sql, JobsConfig { cluster, protections, external_dir }, stopping);
+        background::start(&sql, JobsConfig { cluster, protections, external_dir, is_encrypted }, stopping);
     }
 }
 

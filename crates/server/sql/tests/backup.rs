@@ -74,7 +74,7 @@ impl Cluster {
         let (cluster, external_dir) = (id, Some(files.clone()));
         background::start(
             &server,
-            JobsConfig { cluster, protections: protections.clone(), external_dir },
+            JobsConfig { cluster, protections: protections.clone(), external_dir, is_encrypted: false },
             stopping.subscribe(),
         );
         let session = support::connect(&server).await;
@@ -714,6 +714,7 @@ async fn the_statements_need_a_superuser_and_valid_options() {
         ("BACKUP TO 'file:a' WITH (keep = 7)", "22023"),
         ("BACKUP TO 'file:a' WITH (colour)", "42601"),
         ("BACKUP TO 'file:a' WITH (take_over, every = '1h')", "22023"),
+        ("BACKUP TO 'file:a' WITH (unencrypted, passphrase = 'p')", "22023"),
         ("BACKUP TO '/tmp/a'", "22023"),
         ("RESTORE FROM 'file:a'", "58P01"),
         ("SELECT 1; BACKUP TO 'file:a'", "25001"),
@@ -731,44 +732,25 @@ async fn the_statements_need_a_superuser_and_valid_options() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_destination_passes_only_to_the_cluster_that_replaces_its_owner() {
+async fn a_destination_passes_only_to_a_cluster_that_takes_it_over() {
     let (mut first, mut second) = two_clusters().await;
     let refusal = "55006: the backups in \"file:a\" belong to another cluster";
     first.run("BACKUP TO 'file:a'").await;
     second.sleep(10).await;
     assert_eq!(second.fails("BACKUP TO 'file:a' WITH (every = '1h')").await, refusal);
     second.run("RESTORE FROM 'file:a'").await;
-    assert!(second.run("BACKUP TO 'file:a'").await.contains("has passed from cluster 0000000000000001"));
-    assert!(first.fails("BACKUP TO 'file:a' WITH (take_over)").await.contains("a later one of another cluster"));
+    assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "it may be a test copy");
+    let take_over = "BACKUP TO 'file:a' WITH (take_over)";
+    assert!(second.run(take_over).await.contains("has passed from cluster 0000000000000001"));
+    assert!(first.fails(take_over).await.contains("a later one of another cluster"));
     first.sleep(20).await;
-    let restore = "RESTORE DATABASE cairn AS other FROM 'file:a'";
-    assert!(first.fails(restore).await.ends_with("are of clusters that have diverged"));
-    first.run(&format!("{restore} WITH (from_cluster = '0000000000000001')")).await;
-    let restored = first.run("RESTORE DATABASE cairn AS staging FROM 'file:a' WITH (from_cluster = '2')").await;
-    assert!(restored.contains("a restored copy of cluster 0000000000000001"), "{restored}");
-    first.run("BACKUP TO 'file:a'").await;
-    assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "the original is still in use");
-    first.run("RESTORE DATABASE cairn AS later FROM 'file:a'").await;
-    assert!(second.fails(restore).await.ends_with("are of clusters that have diverged"));
+    assert_eq!(first.fails("BACKUP TO 'file:a'").await, refusal);
+    first.run("RESTORE DATABASE cairn AS own FROM 'file:a' WITH (from_cluster = '0000000000000001')").await;
+    first.run("RESTORE DATABASE cairn AS latest FROM 'file:a'").await;
+    first.run(take_over).await;
     let listed = first.run("LIST BACKUPS IN 'file:a'").await;
     let clusters: Vec<&str> = listed.lines().filter_map(|line| line.rsplit('|').next()).collect();
     assert_eq!(clusters, ["0000000000000001", "0000000000000002", "0000000000000001"]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_schedule_of_an_original_disputes_the_backup_of_its_copy_before_its_next_run() {
-    let files = ExternalDir::in_memory();
-    let (mut original, mut copy) = (Cluster::start(1, &files).await, Cluster::start(2, &files).await);
-    let mut third = Cluster::start(3, &files).await;
-    original.run("BACKUP TO 'file:a' WITH (every = '1 day')").await;
-    copy.sleep(10).await;
-    copy.run("RESTORE FROM 'file:a'").await;
-    copy.run("BACKUP TO 'file:a'").await;
-    copy.sleep(300).await;
-    assert!(third.fails("RESTORE FROM 'file:a'").await.ends_with("are of clusters that have diverged"));
-    assert!(copy.run("BACKUP TO 'file:a'").await.contains("0000000000000001 has also used the destination"));
-    copy.run("BACKUP TO 'file:a' WITH (take_over)").await;
-    third.run("RESTORE FROM 'file:a'").await;
 }
 
 #[tokio::test(start_paused = true)]

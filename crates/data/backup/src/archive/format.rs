@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cairn-backup                 the header
-//! claims/CLAIMANT-OWNER        an empty file for a former owner that still uses the archive
+//! claims/                      written by earlier releases, and ignored
 //! 20261121-040000.250000007/   one backup
 //!     manifest                 written last
 //!     progress                 exists in its place until then
@@ -20,7 +20,6 @@ use prost::Message;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 
 pub(super) const HEADER: &str = "cairn-backup";
-pub(super) const CLAIMS: &str = "claims";
 pub(super) const MANIFEST: &str = "manifest";
 pub(super) const PROGRESS: &str = "progress";
 
@@ -67,7 +66,7 @@ pub struct Manifest {
     pub job: u64,
     #[prost(message, repeated, tag = "7")]
     pub files: Vec<DataFile>,
-    /// Set if the cluster has got the archive only by being restored from its former owner.
+    /// Set if the cluster has got the archive in an earlier release, only by being restored from its former owner.
     #[prost(message, optional, tag = "8")]
     pub inherited: Option<Origin>,
     /// The cluster has taken the archive over on request, and has owned it since.

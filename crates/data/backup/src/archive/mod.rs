@@ -2,7 +2,6 @@
 
 mod chain;
 mod cipher;
-mod claims;
 mod format;
 mod lifecycle;
 mod ownership;
@@ -20,7 +19,9 @@ use sqlstate::{SqlError, SqlResult};
 pub(crate) use self::chain::Backups;
 pub use self::chain::RestorePoint;
 use self::cipher::Cipher;
-pub use self::format::{DataFile, Delta, Layer, Manifest, Origin};
+#[cfg(test)]
+pub use self::format::Origin;
+pub use self::format::{DataFile, Delta, Layer, Manifest};
 use self::format::{Encryption, FIRST_VERSION, HEADER, Header, VERSION, checksum, frame, unframe};
 pub use self::ownership::SourceCluster;
 pub use self::verify::BackupSummary;

@@ -4,17 +4,11 @@
 //! to protect. An archive therefore belongs to the cluster that made its latest backup. No file records the owner, so the
 //! archives of earlier releases have one too.
 //!
-//! A restored cluster *inherits* the archives of its original. It cannot know whether it replaces that cluster or is only a copy,
-//! so the original gets them back with its next backup. That right expires, so that a forgotten original cannot displace its
-//! successor.
+//! Another cluster may write there only after a backup with `take_over`. That includes a restored cluster, which cannot know whether
+//! it replaces its original or is a test copy.
 //!
-//! If the original turns out to be still running, by a backup or by a [claim](super::claims), only the user knows which of the two
-//! has the real data. Until a backup with `take_over` says so, they are *rivals*, and a restore of a time after they diverged must
-//! name one, unless a cluster reads its own backup. An original that stays silent counts as replaced, so a recovery needs no
-//! option. Its result then names both clusters.
-//!
-//! The original can get an archive back for eight days after the restore. It leaves a claim whenever it begins a
-//! backup, even a refused one, and every five minutes if it has a schedule for the archive.
+//! In earlier releases such a cluster *inherited* the archive, and its manifests say so. It and its original are *rivals* until one
+//! of them takes the archive over. A restore of a time after they diverged must name one, unless a cluster reads its own backup.
 
 use std::collections::BTreeMap;
 
@@ -23,19 +17,8 @@ use sqlstate::{SqlError, SqlResult};
 
 use super::Archive;
 use super::chain::{Backup, Backups, RestorePoint};
-use super::claims::Claims;
 use super::format::{Manifest, Origin};
-use crate::protocol::ActiveJobs;
 use crate::time::format_timestamp;
-
-/// Counted from the restore. It covers a weekly schedule.
-const RECLAIM_MS: u64 = 8 * 24 * 3_600_000;
-
-impl Origin {
-    fn may_reclaim(self, now_ms: u64) -> bool {
-        now_ms < Timestamp(self.restored_at).unix_ms() + RECLAIM_MS
-    }
-}
 
 /// Whose backups a restore reads.
 #[derive(Clone, Copy)]
@@ -74,7 +57,7 @@ impl Archive {
                 let point = backups.restore_point(as_of)?;
                 let cluster = backups.manifest(&point.backup)?.cluster;
                 if cluster != restoring_cluster {
-                    backups.check_rivals(cluster, point.at, restoring_cluster, &self.claims().await?)?;
+                    backups.check_rivals(cluster, point.at)?;
                 }
                 Ok(point)
             }
@@ -98,25 +81,9 @@ impl Successions {
         self.latest.get(&other) > self.confirmed.get(&cluster)
     }
 
-    /// The nearest ancestor of `cluster` that has run on after it was copied, with that copy.
-    fn running_original(&self, cluster: u64, restoring_cluster: Option<u64>, claims: &Claims) -> Option<(u64, Origin)> {
-        let (mut copy, mut descendants) = (cluster, Vec::new());
-        while !descendants.contains(&copy) {
-            descendants.push(copy);
-            let origin = *self.origins.get(&copy)?;
-            let original = origin.cluster;
-            let has_run_on = restoring_cluster == Some(original)
-                || self.latest.get(&original) > Some(&origin.restored_at)
-                || descendants.iter().any(|owner| claims.contains(original, *owner));
-            if has_run_on && descendants.iter().all(|it| self.is_unsettled(*it, original)) {
-                return Some((copy, origin));
-            }
-            if self.confirmed.contains_key(&copy) {
-                break;
-            }
-            copy = original;
-        }
-        None
+    /// The cluster from which `cluster` has inherited the archive, unless it has taken it over since.
+    fn rival_original(&self, cluster: u64) -> Option<Origin> {
+        self.origins.get(&cluster).copied().filter(|origin| self.is_unsettled(cluster, origin.cluster))
     }
 
     /// A copy of `cluster` that was restored before `at`.
@@ -127,31 +94,19 @@ impl Successions {
 }
 
 impl Backups {
-    /// Fails unless the archive is empty, or belongs to the cluster, to the one that it has replaced, or to a recent copy of it.
-    pub fn check_owner(&self, writer: &ActiveJobs) -> SqlResult<()> {
+    /// Fails unless the archive is empty, or belongs to the cluster.
+    pub fn check_owner(&self, cluster: u64) -> SqlResult<()> {
         let begun = || self.incomplete().find(|(_, plan)| !plan.is_deletion()).map(|(_, plan)| &plan.manifest);
-        let Some(owner) = self.complete().next_back().map(|(_, latest)| latest).or_else(begun) else { return Ok(()) };
-        // An original that has made a backup since the restore is still in use, and the writer is only a copy of it.
-        let is_replaced = |origin: Origin| origin.cluster == owner.cluster && owner.at <= origin.restored_at;
-        let is_reclaimed = |origin: Origin| origin.cluster == writer.cluster && origin.may_reclaim(writer.now_ms);
-        if owner.cluster == writer.cluster
-            || writer.origin.is_some_and(is_replaced)
-            || owner.inherited.is_some_and(is_reclaimed)
-        {
-            return Ok(());
-        }
-        let hint = "Use another destination, or restore this cluster from this one first. If restores should get this \
-                    cluster's data from now on, make one backup with --take-over, or WITH (take_over).";
-        Err(self.refusal("belong to another cluster", owner).with_hint(hint))
+        let owner = self.complete().next_back().map(|(_, latest)| latest).or_else(begun);
+        let Some(other) = owner.filter(|owner| owner.cluster != cluster) else { return Ok(()) };
+        let hint = "Use another destination. If this cluster replaces that one, and restores should get its data from now \
+                    on, make one backup with --take-over, or WITH (take_over).";
+        Err(self.refusal("belong to another cluster", other).with_hint(hint))
     }
 
-    /// [`Manifest::inherited`] for the next backup of a cluster that has passed [`Backups::check_owner`].
-    pub fn inheritance(&self, writer: &ActiveJobs) -> Option<Origin> {
-        let (_, owner) = self.complete().next_back()?;
-        match owner.cluster == writer.cluster {
-            true => owner.inherited,
-            false => writer.origin.filter(|origin| origin.cluster == owner.cluster),
-        }
+    /// [`Manifest::inherited`] for the owner's next backup.
+    pub fn inheritance(&self) -> Option<Origin> {
+        self.complete().next_back()?.1.inherited
     }
 
     /// True if the cluster has owned the archive since it took it over.
@@ -174,16 +129,16 @@ impl Backups {
     }
 
     /// Fails if the cluster's state at `at` has diverged from that of a rival with backups in the archive.
-    fn check_rivals(&self, cluster: u64, at: u64, restoring_cluster: u64, claims: &Claims) -> SqlResult<()> {
+    fn check_rivals(&self, cluster: u64, at: u64) -> SqlResult<()> {
         let history = self.successions();
-        let rivals = history.running_original(cluster, Some(restoring_cluster), claims);
+        let rivals = history.rival_original(cluster).map(|origin| (cluster, origin));
         let Some((copy, origin)) = rivals.or_else(|| history.diverged_copy(cluster, at)) else { return Ok(()) };
         let original = origin.cluster;
         let times = [origin.restored_at, history.latest[&copy], history.latest[&original]];
         let [restored, of_copy, of_original] = times.map(|at| format_timestamp(Timestamp(at)));
         let message = format!("the backups in \"{}\" are of clusters that have diverged", self.store.name());
         let detail = format!(
-            "Cluster {copy:016x} was restored from cluster {original:016x} at {restored}, and both have been in use since. \
+            "Cluster {copy:016x} was restored from cluster {original:016x} at {restored}, and may be only a test copy. \
              Their latest backups are as of {of_copy} and {of_original}."
         );
         let hint = "Choose one with --from-cluster ID, or WITH (from_cluster = 'ID'). To choose for all restores, \
@@ -192,8 +147,8 @@ impl Backups {
     }
 
     /// A remark for the result of a backup whose restore would have to choose between its cluster and an original.
-    pub fn dispute(&self, new: &Manifest, claims: &Claims) -> Option<String> {
-        let (_, origin) = self.successions().running_original(new.cluster, None, claims)?;
+    pub fn dispute(&self, new: &Manifest) -> Option<String> {
+        let origin = self.successions().rival_original(new.cluster)?;
         Some(format!(
             "cluster {:016x} has also used the destination, so a restore needs --from-cluster until a backup has --take-over",
             origin.cluster

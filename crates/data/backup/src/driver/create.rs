@@ -51,7 +51,6 @@ impl Driver<'_> {
         let manifest = match completed {
             Some((_, manifest)) => manifest.clone(),
             None => {
-                self.archive.claim(&backups, active.cluster).await?;
                 check_owner(&backups, &active, options)?;
                 self.delete_abandoned(&backups, &active).await?;
                 let plan = self.plan(backups, &active, options).await?;
@@ -59,17 +58,14 @@ impl Driver<'_> {
                 let mut manifest = self.write_files(&name, plan).await?;
                 backups = self.archive.backups().await?;
                 check_owner(&backups, &active, options)?;
-                manifest.inherited = backups.inheritance(&active).filter(|_| !options.take_over);
+                manifest.inherited = backups.inheritance().filter(|_| !options.take_over);
                 manifest.is_confirmed = options.take_over || backups.is_confirmed(active.cluster);
                 self.check_chain(&backups, &manifest).await?;
                 self.archive.complete(&name, &manifest).await?
             }
         };
         let retention = self.delete_expired(options, &active).await?;
-        let dispute = match manifest.inherited {
-            Some(_) => backups.dispute(&manifest, &self.archive.claims().await?),
-            None => None,
-        };
+        let dispute = manifest.inherited.and_then(|_| backups.dispute(&manifest));
         let is_earlier =
             |it: &Manifest| it.cluster == manifest.cluster && it.at < manifest.at && it.job != manifest.job;
         let earlier_jobs: Vec<u64> =
@@ -224,7 +220,7 @@ impl Driver<'_> {
 }
 
 fn check_owner(backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<()> {
-    if options.take_over { Ok(()) } else { backups.check_owner(active) }
+    if options.take_over { Ok(()) } else { backups.check_owner(active.cluster) }
 }
 
 /// True if the store has failed, which says nothing about the files in it.

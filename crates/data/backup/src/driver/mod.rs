@@ -16,7 +16,7 @@ use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 
 use crate::archive::Archive;
-use crate::protocol::{self, Call, Cluster, Request, Started};
+use crate::protocol::{self, ActiveJobs, Call, Cluster, Request, Started};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -36,6 +36,12 @@ pub struct Driver<'a> {
 pub async fn start(cluster: &dyn Cluster, is_restore: bool, description: String) -> SqlResult<Started> {
     let call = Call::Start(protocol::Start { is_restore, description });
     protocol::decode(cluster.call(&Request { lease: Lease::default(), call: Some(call) }).await?)
+}
+
+/// True if the store of the node that serves a client is encrypted.
+pub async fn is_store_encrypted(cluster: &dyn Cluster) -> SqlResult<bool> {
+    let request = Request { lease: Lease::default(), call: Some(Call::ListJobs(())) };
+    Ok(protocol::decode::<ActiveJobs>(cluster.call(&request).await?)?.is_encrypted)
 }
 
 impl<'a> Driver<'a> {

@@ -20,6 +20,7 @@ use crate::archive::{Archive, DataFile, Manifest, Origin};
 use crate::block::Block;
 use crate::options::BackupOptions;
 use crate::protocol::{ActiveJobs, BackupPlan, Call, Cluster, Packed, Request, Task};
+use crate::time::backup_name;
 
 /// One archive, and what its clusters share.
 struct Site {
@@ -183,37 +184,20 @@ async fn another_cluster_must_take_over_and_never_deletes_the_backups_of_the_fir
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_original_gets_its_archive_back_from_a_recent_copy_that_has_not_taken_it_over() {
-    for (take_over, days, owner) in [(false, 7, 1), (false, 9, 2), (true, 0, 2)] {
-        let site = Site::new().await;
-        site.back_up(1, BackupOptions::default()).await;
-        site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
-        for options in [replacing(), BackupOptions { take_over, ..replacing() }, replacing()] {
-            site.back_up(2, options).await;
-        }
-        site.clock_ms.fetch_add(days * 24 * 3_600_000, Ordering::Relaxed);
-        for cluster in [1, 2, 1] {
-            assert_eq!(site.run(cluster, replacing(), None).await.is_ok(), cluster == owner, "{take_over} {days}");
-        }
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
-    let site = Site::new().await;
+async fn an_original_that_takes_its_archive_back_covers_the_time_of_its_copy() {
+    let (site, take_over) = (Site::new().await, || BackupOptions { take_over: true, ..BackupOptions::default() });
     site.back_up(1, BackupOptions::default()).await;
-    site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
-    site.back_up(2, BackupOptions::default()).await;
+    site.back_up(2, take_over()).await;
     let owner = SourceCluster::Owner { restoring_cluster: 1 };
     let of_copy = site.archive.restore_point(None, SourceCluster::Named(2)).await.unwrap();
-    site.back_up(1, BackupOptions::default()).await;
+    site.back_up(1, take_over()).await;
     assert_eq!(site.verified().await, ["full", "full", "incremental"]);
     let of_original = site.archive.restore_point(None, owner).await.unwrap();
     assert_eq!(
         site.archive.restore_point(Some(Timestamp(of_copy.at)), owner).await.unwrap().backup,
         of_original.backup
     );
-    site.back_up(3, BackupOptions { take_over: true, ..BackupOptions::default() }).await;
+    site.back_up(3, take_over()).await;
     assert_eq!(
         site.archive.restore_point(Some(Timestamp(of_copy.at)), owner).await.unwrap().backup,
         of_original.backup
@@ -221,41 +205,24 @@ async fn an_original_that_gets_its_archive_back_covers_the_time_of_its_copy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_original_is_a_rival_of_all_its_descendants_until_one_takes_over() {
-    for copies in [1, 2] {
-        let (site, elsewhere) = (Site::new().await, SourceCluster::Owner { restoring_cluster: 9 });
-        site.back_up(1, BackupOptions::default()).await;
-        for cluster in 1..=copies {
-            site.active.lock().origin = Some(Origin { cluster, restored_at: Timestamp::new(site.tick(), 0).0 });
-            site.back_up(cluster + 1, BackupOptions::default()).await;
-        }
-        site.clock_ms.fetch_add(9 * 24 * 3_600_000, Ordering::Relaxed);
-        site.run(8, BackupOptions::default(), None).await.unwrap_err();
-        site.archive.restore_point(None, elsewhere).await.unwrap();
-        site.run(1, BackupOptions::default(), None).await.unwrap_err();
-        site.back_up(copies + 1, BackupOptions::default()).await;
-        assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
-        site.back_up(copies + 1, BackupOptions { take_over: true, ..BackupOptions::default() }).await;
-        site.run(1, BackupOptions::default(), None).await.unwrap_err();
-        site.archive.restore_point(None, elsewhere).await.unwrap();
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_restore_must_choose_between_a_cluster_and_its_copy_until_one_takes_over() {
+async fn a_restore_must_choose_between_a_cluster_and_its_heir_of_an_earlier_release_until_one_takes_over() {
     for winner in [1, 2] {
         let (site, elsewhere) = (Site::new().await, SourceCluster::Owner { restoring_cluster: 9 });
         site.back_up(1, BackupOptions::default()).await;
         let shared = site.archive.restore_point(None, elsewhere).await.unwrap();
-        site.active.lock().origin = Some(Origin { cluster: 1, restored_at: Timestamp::new(site.tick(), 0).0 });
-        site.back_up(2, BackupOptions::default()).await;
-        let of_copy = site.archive.restore_point(None, SourceCluster::Named(2)).await.unwrap();
-        assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap(), of_copy, "it may be a replacement");
-        let in_original = SourceCluster::Owner { restoring_cluster: 1 };
-        assert_eq!(site.archive.restore_point(None, in_original).await.unwrap_err().state(), "55000");
-        site.back_up(1, BackupOptions::default()).await;
+        let [restored_at, at] = [site.tick(), site.tick()].map(|ms| Timestamp::new(ms, 0).0);
+        let inherited = Some(Origin { cluster: 1, restored_at });
+        let manifest = Manifest { since: at, at, cluster: 2, inherited, ..Manifest::default() };
+        let (name, plan) = (backup_name(Timestamp(at)), BackupPlan { manifest, ..BackupPlan::default() });
+        site.archive.begin(&name, &plan).await.unwrap();
+        site.archive.complete(&name, &plan.manifest).await.unwrap();
+
+        // The heir's schedule goes on, and settles nothing.
+        site.back_up(2, replacing()).await;
+        assert_eq!(site.run(1, replacing(), None).await.unwrap_err().state(), "55006");
         assert_eq!(site.archive.restore_point(None, elsewhere).await.unwrap_err().state(), "55000");
         assert_eq!(site.archive.restore_point(Some(Timestamp(shared.at)), elsewhere).await.unwrap().at, shared.at);
+        site.archive.restore_point(None, SourceCluster::Owner { restoring_cluster: 2 }).await.unwrap();
         for take_over in [true, false] {
             site.back_up(winner, BackupOptions { take_over, ..replacing() }).await;
             let named = site.archive.restore_point(None, SourceCluster::Named(winner)).await.unwrap();

@@ -4,7 +4,6 @@ mod branch;
 mod catalog_history;
 mod deltas;
 mod load;
-mod origin;
 mod pack;
 mod plan;
 mod publish;
@@ -50,6 +49,8 @@ pub struct Service {
     pub protections: Arc<dyn ProtectedTimestamps>,
     pub peers: Arc<dyn Peers>,
     pub external_dir: Option<ExternalDir>,
+    /// True if this node's store is encrypted.
+    pub is_encrypted: bool,
 }
 
 /// The rest of the cluster.
@@ -89,13 +90,9 @@ impl Service {
         }
     }
 
-    /// Fails if the archive belongs to another cluster. A former owner leaves its claim first.
+    /// Fails if the archive belongs to another cluster.
     pub fn check_owner<'a>(&'a self, archive: &'a Archive) -> BoxFuture<'a, SqlResult<()>> {
-        Box::pin(async move {
-            let backups = archive.backups().await?;
-            archive.claim(&backups, self.cluster).await?;
-            backups.check_owner(&self.active_jobs().await?)
-        })
+        Box::pin(async move { archive.backups().await?.check_owner(self.cluster) })
     }
 
     pub(crate) async fn serve(&self, request: &Request) -> SqlResult<Bytes> {
@@ -148,16 +145,15 @@ impl Service {
 
     async fn active_jobs(&self) -> SqlResult<ActiveJobs> {
         let (jobs, now_ms) = self.jobs.active().await?;
-        let origin = self.jobs.retry(|| origin::read(&self.txn)).await?;
         let is_restoring = jobs.iter().any(|job| job.kind == RESTORE);
         Ok(ActiveJobs {
             cluster: self.cluster,
             jobs: jobs.iter().map(|job| job.id).collect(),
             now_ms,
-            origin,
             is_restoring,
             created_ms: jobs.iter().map(|job| (job.id, job.created_ms)).collect(),
             cluster_version: self.peers.cluster_version(),
+            is_encrypted: self.is_encrypted,
         })
     }
 

@@ -14,7 +14,7 @@ use txn::{IDS_PER_REQUEST_MAX, IdKind, LockMode, LockSpec, LockWait, ScanSpec, T
 use types::{OBJECT_OID_MAX, Oid};
 
 use super::catalog_history::Source;
-use super::{Service, origin, row_ttl, settings, statistics};
+use super::{Service, row_ttl, settings, statistics};
 use crate::archive::Delta;
 use crate::delta::by_storage;
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
@@ -172,7 +172,6 @@ impl Service {
             self.take_over(&target, &restored).await?;
             require_no_large_objects(&update.txn, &target).await?;
             omissions.extend(settings::restore(&update.txn, &source.settings).await?);
-            origin::write(&update.txn, selection)?;
         }
         let remark = row_ttl::pause_row_ttl(&update.txn, &target, &restored.descriptors).await?;
         update.succeed(&describe(selection, omissions, remark));

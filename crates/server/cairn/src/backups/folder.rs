@@ -23,6 +23,9 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn create(arguments: &CreateArguments) -> SqlResult<()> {
     let (env, destination) = (Env::os(), &arguments.destination);
     let (remote, passphrase) = (destination.remote(arguments.as_of.as_deref())?, destination.passphrase()?);
+    if passphrase.is_none() && !arguments.unencrypted && driver::is_store_encrypted(&remote).await? {
+        return Err(backup::passphrase_required());
+    }
     let store = Store::of_folder(Path::new(&destination.location), true)?;
     let archive = Archive::create(&env, store, passphrase.as_deref()).await?;
     let started = driver::start(&remote, false, format!("to the client's folder {}", archive.name())).await?;

@@ -50,6 +50,9 @@ struct Destination {
 struct CreateArguments {
     #[command(flatten)]
     destination: Destination,
+    /// Back up an encrypted store without a passphrase
+    #[arg(long, conflicts_with = "passphrase_file")]
+    unencrypted: bool,
     /// Make a full backup even if an increment is possible
     #[arg(long)]
     full: bool,

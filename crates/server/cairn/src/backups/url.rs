@@ -27,6 +27,7 @@ const AWS_VARIABLES: [(&str, &str); 5] = [
 pub async fn create(arguments: &CreateArguments) -> SqlResult<()> {
     let CreateArguments { destination, full, full_every, keep, hold, every, .. } = arguments;
     let mut options = vec!["detached".to_owned(), format!("full = {full}")];
+    options.extend(arguments.unencrypted.then(|| "unencrypted".to_owned()));
     options.extend(arguments.take_over.then(|| "take_over".to_owned()));
     options.extend(list_option("exclude_databases", &arguments.exclude_database));
     for (name, millis) in [("full_every", full_every), ("keep", keep), ("hold", hold), ("every", every)] {

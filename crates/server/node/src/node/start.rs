@@ -107,6 +107,7 @@ impl Node {
         node.register(&parts.config, &service, transport);
         node.0.placement.start();
         node.spawn_rediscovery(&parts.config, service.greeters.clone());
+        node.spawn_jobs(&parts);
         node.spawn_tasks(parts, relay);
         Ok(node)
     }
@@ -173,6 +174,22 @@ impl Node {
         env.spawn("collection on demand", steps.run(stopping.subscribe()));
     }
 
+    fn spawn_jobs(&self, Parts { config, home, .. }: &Parts) {
+        let Inner { place, placement, sql, stopping, .. } = &*self.0;
+        let runner = JobRunner {
+            sql: sql.clone(),
+            placement: placement.clone(),
+            cluster: place.cluster,
+            external_dir: config.external_dir.clone(),
+            is_encrypted: home.is_encrypted(),
+        };
+        runner.start(stopping.subscribe());
+        if let Some(jobs) = sql.jobs().filter(|_| !config.runs_jobs) {
+            tracing::warn!("this node runs no jobs");
+            jobs.stop_adopting();
+        }
+    }
+
     /// Starts the tasks that decide which keys share a range.
     fn spawn_range_maintenance(&self) {
         let Inner { env, store, placement, txn, sql, mover, traffic, stopping, .. } = &*self.0;
@@ -236,13 +253,6 @@ impl Node {
         env.spawn("table rules", rules.run(stopping.subscribe()));
         let consistency = Consistency { env: env.clone(), store: store.clone(), placement: placement.clone() };
         env.spawn("consistency", consistency.run(stopping.subscribe()));
-        let external_dir = config.external_dir;
-        JobRunner { sql: sql.clone(), placement: placement.clone(), cluster: place.cluster, external_dir }
-            .start(stopping.subscribe());
-        if let Some(jobs) = sql.jobs().filter(|_| !config.runs_jobs) {
-            tracing::warn!("this node runs no jobs");
-            jobs.stop_adopting();
-        }
         env.spawn("cluster settings", self.clone().follow_settings());
         env.spawn("table locks", self.clone().follow_table_locks());
         env.spawn("regions", self.clone().follow_regions());

@@ -20,7 +20,8 @@ pub async fn back_up(
     as_of: Option<Timestamp>,
     options: &[Setting],
 ) -> SqlResult<Row> {
-    let Options { passphrase, detached, backup: mut options, .. } = Options::check(options, options::OF_BACKUP)?;
+    let Options { passphrase, unencrypted, detached, backup: mut options, .. } =
+        Options::check(options, options::OF_BACKUP)?;
     options.as_of = as_of.map(|at| at.0);
     options.check(service.backup.peers.cluster_version())?;
     let is_schedule = options.every_ms.is_some();
@@ -30,6 +31,9 @@ pub async fn back_up(
     if is_schedule && options.take_over {
         return Err(SqlError::invalid_parameter("a schedule cannot take over a destination")
             .with_hint("Take it over with a single backup first."));
+    }
+    if passphrase.is_none() && !unencrypted && service.backup.is_encrypted {
+        return Err(backup::passphrase_required());
     }
     let store = Store::of_url(url, service.backup.external_dir.as_ref(), true)?;
     let archive = cx.guard(Archive::create(cx.env(), store, passphrase.as_deref())).await?;

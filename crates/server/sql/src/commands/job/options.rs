@@ -10,14 +10,26 @@ use types::{Datum, EvalContext, SqlType};
 
 pub const OF_LIST: &[&str] = &["passphrase"];
 pub const OF_RESTORE: &[&str] = &["passphrase", "detached", "from_cluster", "keep_oids", "map_roles"];
-pub const OF_BACKUP: &[&str] =
-    &["passphrase", "detached", "full", "full_every", "keep", "hold", "every", "take_over", "exclude_databases"];
+pub const OF_BACKUP: &[&str] = &[
+    "passphrase",
+    "unencrypted",
+    "detached",
+    "full",
+    "full_every",
+    "keep",
+    "hold",
+    "every",
+    "take_over",
+    "exclude_databases",
+];
 
 const SHORTEST_INTERVAL_MS: u64 = 1000;
 
 #[derive(Default)]
 pub struct Options {
     pub passphrase: Option<String>,
+    /// The user accepts a backup without a passphrase.
+    pub unencrypted: bool,
     /// The statement returns once the job exists.
     pub detached: bool,
     pub from_cluster: Option<String>,
@@ -34,6 +46,7 @@ impl Options {
             let duration = || parse_duration(&text(option)?).map(Some);
             match option.name.as_str() {
                 "passphrase" => options.passphrase = Some(secret(option)?),
+                "unencrypted" => options.unencrypted = flag(option)?,
                 "detached" => options.detached = flag(option)?,
                 "from_cluster" => options.from_cluster = Some(text(option)?),
                 "keep_oids" => options.keep_oids = flag(option)?,
@@ -46,6 +59,9 @@ impl Options {
                 "hold" => options.backup.hold_ms = duration()?,
                 _ => options.backup.every_ms = duration()?,
             }
+        }
+        if options.unencrypted && options.passphrase.is_some() {
+            return Err(SqlError::invalid_parameter("an unencrypted backup cannot have a passphrase"));
         }
         if options.backup.every_ms.is_some_and(|every| every < SHORTEST_INTERVAL_MS) {
             return Err(SqlError::invalid_parameter("every must be at least one second"));
