@@ -63,6 +63,9 @@ pub struct Saboteur {
 /// How long clients work without pauses from just before a fault, and again from its end.
 const BURST_TIME: Duration = Duration::from_millis(400);
 
+/// The longest time between the starts of two faults. Most last as long, so they overlap.
+const PAUSE_MS_MAX: u64 = 8_000;
+
 /// The position of a fault in its run, from 1.
 pub type FaultNumber = u64;
 
@@ -91,11 +94,14 @@ impl Saboteur {
         self.done.lock().clone()
     }
 
-    pub fn start(&self, faults: Vec<Fault>, pause_ms_max: u64, shift: &Shift, rhythm: &Rhythm) {
+    /// Injects faults until the shift ends. They become rarer after the time `dense`.
+    pub fn start(&self, faults: Vec<Fault>, dense: Duration, shift: &Shift, rhythm: &Rhythm) {
+        let dense_until = self.world.elapsed() + dense;
         let (saboteur, shift, rhythm) = (self.clone(), shift.clone(), rhythm.clone());
         let mut random = self.world.split_random();
         spawn(async move {
             for number in 1.. {
+                let pause_ms_max = if saboteur.world.elapsed() < dense_until { PAUSE_MS_MAX } else { 4 * PAUSE_MS_MAX };
                 let pause = Duration::from_millis(random.between(200, pause_ms_max));
                 saboteur.world.sleep(pause).await;
                 let Some(fault) = random.pick(&faults).copied() else { return };

@@ -126,6 +126,12 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A sync that began under the faults may stall for 20 s, and an interrupted merge keeps a range frozen until it times out.
 const AVAILABILITY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A run with too little progress goes on for up to this many times its duration.
+const DURATIONS_MAX: u32 = 8;
+/// After this many, faults become rarer, because dense ones can rightly keep a cluster down for most of the time. A workload
+/// that still does too little then shows a cluster that does not recover.
+const DENSE_DURATIONS: u32 = 4;
+
 /// Leases are short, so they are checked this many times as often.
 const LOOKS_AT_LEASES: u32 = 20;
 
@@ -214,7 +220,7 @@ impl Run {
             (0..RECORDED_CLIENTS).for_each(|_| recorded.start_client(gateways, group));
         }
         rhythm.start();
-        self.saboteur.start(self.options.faults.clone(), 8_000, &breaking, &rhythm);
+        self.saboteur.start(self.options.faults.clone(), DENSE_DURATIONS * self.options.duration, &breaking, &rhythm);
         self.cluster.supervise(breaking.clone());
         self.world.set_wild(self.options.wild);
         let begin = self.world.elapsed();
@@ -226,6 +232,9 @@ impl Run {
             self.look();
             let expected = (DONE_PER_MINUTE * (self.world.elapsed() - begin).as_secs_f64() / 60.0) as u64;
             groups.iter().for_each(|(recorded, group)| group.set_behind(recorded.acknowledged() < expected));
+            if self.world.elapsed() - begin >= self.options.duration {
+                self.catalog.make_changes_rare();
+            }
             if self.bank.acknowledged() < expected {
                 rhythm.start_burst(2 * CHECK_INTERVAL);
             }
@@ -275,11 +284,12 @@ impl Run {
         self.cluster.until_whole(self.options.first_nodes.min(3), FORMATION_TIMEOUT).await
     }
 
-    /// A run with too little progress is extended, to at most four times its duration.
+    /// A run with too little progress is extended.
     fn goes_on(&self, passed: Duration) -> bool {
         self.under_faults.set(passed);
         let is_thin = || self.options.only_faults.is_none() && self.report().would_count_if_longer();
-        let is_over = passed >= self.options.duration && (passed >= 4 * self.options.duration || !is_thin());
+        let is_over =
+            passed >= self.options.duration && (passed >= DURATIONS_MAX * self.options.duration || !is_thin());
         !is_over && self.world.violations().is_empty()
     }
 

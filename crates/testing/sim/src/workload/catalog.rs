@@ -4,7 +4,7 @@
 //! Schema changes must not starve under constant timestamp requests, so one must succeed after the faults have ended.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +14,8 @@ use txn::{TxnError, TxnOptions};
 use super::errors::PermittedErrors;
 use super::rows::{get, row_key};
 use super::{RETRY, Shift};
-use crate::World;
 use crate::gateway::{Gateway, Gateways, Outcome};
+use crate::{Random, World};
 
 const ERRORS: PermittedErrors = PermittedErrors::new("catalog_errors", &[]);
 
@@ -27,11 +27,18 @@ const DESCRIPTORS: TableId = TableId(1003);
 pub struct Catalog {
     world: World,
     changes: Arc<AtomicU64>,
+    are_changes_rare: Arc<AtomicBool>,
 }
 
 impl Catalog {
     pub fn new(world: &World) -> Catalog {
-        Catalog { world: world.clone(), changes: Arc::default() }
+        Catalog { world: world.clone(), changes: Arc::default(), are_changes_rare: Arc::default() }
+    }
+
+    /// Leaves time for SQL workloads. Each of their statements waits for a pending change, and then loads the whole catalog.
+    /// Between distant nodes a change is nearly always pending otherwise.
+    pub fn make_changes_rare(&self) {
+        self.are_changes_rare.store(true, Ordering::SeqCst);
     }
 
     /// Changes that were acknowledged.
@@ -48,6 +55,7 @@ impl Catalog {
                 while !shift.is_over() {
                     let pause = match gateways.get(node) {
                         None => RETRY,
+                        Some(_) if changes && catalog.skips_a_change(&mut random) => Duration::from_secs(1),
                         Some(gateway) if changes => {
                             catalog.change(&gateway, random.below(10) as i64).await;
                             Duration::from_millis(random.below(3_000))
@@ -62,6 +70,10 @@ impl Catalog {
                 }
             });
         }
+    }
+
+    fn skips_a_change(&self, random: &mut Random) -> bool {
+        self.are_changes_rare.load(Ordering::SeqCst) && random.chance(0.95)
     }
 
     /// Changes a descriptor, which is in another range than the version key.
