@@ -82,7 +82,8 @@ impl Reshaping {
             if let Some(left) = outer.replicas.iter().map(|replica| replica.node).find(|node| !has_inner(node)) {
                 return Ok(Some(left));
             }
-            let Some(to) = self.nodes.iter().copied().find(|node| !has_inner(node)) else { break };
+            let has_outer = |node: &NodeId| outer.replicas.iter().any(|replica| replica.node == *node);
+            let Some(to) = self.nodes.iter().copied().find(|node| !has_outer(node)) else { break };
             let (range, from) = (inner.id, outer.replicas[0].node);
             let request = || ClusterRequest::Move { range, manual_move: ManualMove::Replica { from, to } };
             let _may_be_under_way = self.node.placement().leader().ask(request).await;
