@@ -43,7 +43,8 @@ struct Inner {
     /// The nodes whose disks were lost.
     lost: Mutex<Vec<NodeId>>,
     random: Mutex<Random>,
-    has_regions: AtomicBool,
+    /// The region of each seat, if the cluster has regions.
+    regions: Mutex<Vec<&'static str>>,
     /// Shared by all nodes, like a network file system.
     external_dir: external::ExternalDir,
 }
@@ -91,7 +92,7 @@ impl SimCluster {
             slots: clocks.iter().enumerate().map(slot).collect(),
             metrics: Mutex::default(),
             lost: Mutex::default(),
-            has_regions: AtomicBool::new(false),
+            regions: Mutex::default(),
             random: Mutex::new(world.split_random()),
             external_dir: external::ExternalDir::in_memory(),
         };
@@ -105,7 +106,17 @@ impl SimCluster {
 
     /// Puts the first three nodes of a larger cluster, or else two, into the region `a`, a fifth one into `c`, and the others into `b`.
     pub fn divide_into_regions(&self) {
-        self.inner.has_regions.store(true, Ordering::Relaxed);
+        let region = |node: usize| match node {
+            _ if node < (self.len() - 1).min(3) => "a",
+            4 => "c",
+            _ => "b",
+        };
+        self.set_regions((0..self.len()).map(region).collect());
+    }
+
+    /// Sets the region of each seat, from its next process on.
+    pub fn set_regions(&self, regions: Vec<&'static str>) {
+        *self.inner.regions.lock() = regions;
     }
 
     pub fn len(&self) -> usize {
@@ -187,14 +198,7 @@ impl SimCluster {
         };
         // Five nodes are in three zones, so that some placements are better than others.
         let zone = (self.len() == 5).then(|| format!("zone=z{}", node % 3));
-        let region = if node < (self.len() - 1).min(3) {
-            "region=a"
-        } else if node == 4 {
-            "region=c"
-        } else {
-            "region=b"
-        };
-        let region = self.inner.has_regions.load(Ordering::Relaxed).then(|| region.to_owned());
+        let region = self.inner.regions.lock().get(node).map(|region| format!("region={region}"));
         NodeConfig {
             addresses,
             formation,
@@ -261,7 +265,11 @@ impl SimCluster {
 
     /// The node that a seat's disk belongs to.
     pub fn id(&self, node: usize) -> Option<NodeId> {
-        Some(NodeId(self.inner.slots[node].home.lock().identity()?.member?.node))
+        Some(NodeId(self.identity(node)?.member?.node))
+    }
+
+    pub fn identity(&self, node: usize) -> Option<storage::Identity> {
+        self.inner.slots[node].home.lock().identity()
     }
 
     /// The seats on which no process has been started yet.

@@ -33,6 +33,7 @@ mod network;
 mod outage;
 mod processor;
 mod random;
+mod region_loss;
 mod report;
 mod reshaping;
 mod rhythm;

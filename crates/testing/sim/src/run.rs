@@ -1,4 +1,4 @@
-//! One seed from start to end: form a cluster, run clients under faults, heal, check, and survive an outage.
+//! One seed from start to end: form a cluster, run clients under faults, heal, check, survive an outage, and perhaps lose a region.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +14,7 @@ use crate::invariant::{
     compare_replicas, gap,
 };
 use crate::outage::Outage;
+use crate::region_loss::RegionLoss;
 use crate::report::Counts;
 use crate::reshaping::check_reshaping;
 use crate::rhythm::Rhythm;
@@ -244,6 +245,7 @@ impl Run {
         self.world.set_wild(false);
         self.heal(&clients).await;
         self.survive_an_outage().await;
+        self.recover_from_a_lost_region().await;
         // The histories are checked even after another violation, because they may explain it.
         self.recorded.iter().for_each(|recorded| recorded.check());
     }
@@ -400,6 +402,29 @@ impl Run {
         }
         self.read_everything(async |_, gateway| self.bank.audit(gateway).await).await;
         self.look();
+        self.check_defects();
+        self.compare().await;
+    }
+
+    /// One seed in three ends with this. The other workloads have stopped long before the loss, so they must lose nothing.
+    async fn recover_from_a_lost_region(&self) {
+        let Run { world, cluster, options, .. } = self;
+        if options.seed % 3 != 2 || options.nodes < 3 || !world.violations().is_empty() {
+            return;
+        }
+        cluster.network().heal();
+        cluster.vacant().for_each(|node| cluster.start(node));
+        if !self.until_repaired().await {
+            return world.violation("healing", format!("the failed node is not replaced: {}", cluster.describe()));
+        }
+        if RegionLoss::new(world, cluster).run().await.is_none() {
+            return;
+        }
+        if !self.until_repaired().await {
+            return world.violation("healing", format!("the lost region is not replaced: {}", cluster.describe()));
+        }
+        self.read_everything(async |_, gateway| self.bank.audit(gateway).await && self.on_call.audit(gateway).await)
+            .await;
         self.check_defects();
         self.compare().await;
     }

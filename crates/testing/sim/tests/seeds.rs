@@ -1,6 +1,8 @@
 //! A few seeds of the whole cluster, each twice. `CAIRN_SEEDS=100..200` runs others; `CAIRN_LOG=sim=trace,info` shows what
 //! happens.
 
+use std::time::Duration;
+
 use sim::{SimOptions, simulate, simulate_twice};
 
 #[test]
@@ -18,6 +20,15 @@ fn five_nodes_are_clean_while_tables_change_their_replicas() {
     let report = simulate(&options);
     assert!(report.recorded.contains_key("replicas"), "{report}");
     assert!(report.is_clean() && report.too_thin().is_none(), "{report}");
+}
+
+#[test]
+fn five_nodes_recover_from_the_loss_of_their_primary_region() {
+    let options = SimOptions { duration: Duration::ZERO, workloads: Some(Vec::new()), ..SimOptions::new(20) };
+    assert_eq!(options.nodes, 5);
+    let report = simulate(&options);
+    assert!(report.is_clean(), "{report}");
+    assert!(report.milestones.iter().any(|event| event.to_string().contains("the recovery has kept")), "{report}");
 }
 
 #[test]
