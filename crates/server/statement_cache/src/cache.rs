@@ -329,7 +329,8 @@ mod tests {
         let path = catalog.search_path(DATABASE, "root", &["public"]);
         let statement = prepared.statement.as_ref().unwrap();
         let bound = planner::bind::bind(statement, prepared.environment(catalog, &path)).unwrap();
-        let mut planned = Planned::new(prepared, bound, catalog, settings_of(tenant), PlanStatistics::default(), None);
+        let mut planned =
+            Planned::new(prepared, bound, catalog, settings_of(tenant), PlanStatistics::default(), None, |_| None);
         planned.bytes = bytes;
         Arc::new(planned)
     }
