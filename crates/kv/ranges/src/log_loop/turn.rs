@@ -51,7 +51,6 @@ impl Turn<'_> {
 
     /// Polls the dirty replicas. Adds the changes of their logs to `log`, for [`Turn::append`].
     pub fn poll_all(&mut self, log: &mut Batch) -> storage::Result<()> {
-        // Read before any message of this turn is sent, because leases start here.
         self.colocated.propose(self.replicas);
         for range in self.replicas.dirty.take() {
             self.poll(range, log);
