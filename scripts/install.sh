@@ -44,13 +44,13 @@ postgres_snapshot=http://snapshot.debian.org/archive/debian-security/20270101T00
 # unpack_postgres PREFIX [ARCHIVE]: unpacks that version from the system's mirrors or from ARCHIVE. apt checks the signatures, and has
 # a state of its own here, so the system does not change.
 unpack_postgres() (
-    mkdir -p "${1%/*}" && work=$(mktemp -d "$1.XXXXXX") || exit 1
-    trap 'rm -rf "$work"' EXIT
-    cd "$work" && mkdir -p lists/partial sources && chmod 755 . || exit 1
-    apt=(apt-get -qq -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work" -o "APT::Sandbox::User=$(id -un)" -o Acquire::Retries=1)
+    mkdir -p "${1%/*}" && staging=$(mktemp -d "$1.XXXXXX") || exit 1
+    trap 'rm -rf "$staging"' EXIT
+    cd "$staging" && mkdir -p lists/partial sources && chmod 755 . || exit 1
+    apt=(apt-get -qq -o "Dir::State::Lists=$staging/lists" -o "Dir::Cache=$staging" -o "APT::Sandbox::User=$(id -un)" -o Acquire::Retries=1)
     if [ -n "${2:-}" ]; then
         echo "deb [check-valid-until=no signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $2 bookworm-security main" >archive.list
-        apt+=(-o "Dir::Etc::SourceList=$work/archive.list" -o "Dir::Etc::SourceParts=$work/sources")
+        apt+=(-o "Dir::Etc::SourceList=$staging/archive.list" -o "Dir::Etc::SourceParts=$staging/sources")
     fi
     echo "Fetching PostgreSQL $postgres_version from ${2:-the mirrors of the system} ..."
     # A source that has nothing to do with PostgreSQL may fail.
