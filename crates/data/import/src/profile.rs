@@ -66,7 +66,7 @@ pub(crate) struct Profile {
     values: u64,
     /// All values.
     pub filled: u64,
-    /// What must be added to the count of the earlier values to give each value, if one number does.
+    /// The first value, if the values so far are consecutive integers.
     counter_start: Option<u64>,
     not_booleans: Tally,
     not_numbers: Tally,

@@ -82,7 +82,7 @@ impl Sums {
     fn add(&mut self, amounts: &[Amount]) {
         self.0.resize(self.0.len().max(amounts.len()), [0.0; 2]);
         for (sums, amount) in self.0.iter_mut().zip(amounts).filter(|(_, amount)| **amount != [None; 2]) {
-            // A column has no sum under a mark that one of its numbers contradicts.
+            // The sum for a decimal separator becomes NaN if a number of the column is invalid with that separator.
             sums.iter_mut().zip(amount).for_each(|(sum, number)| *sum += number.unwrap_or(f64::NAN));
         }
     }
