@@ -161,8 +161,8 @@ impl TxnClient {
         run: impl FnOnce(ProxyTicket) -> BoxFuture<'a, ProxyReply>,
     ) -> ForwardResponse {
         let (id, deadline) = (TxnId(request.txn), Timestamp(request.deadline));
-        let Ok(unused) = self.unused_timestamp().await else { return ForwardResponse::default() };
-        let (start, spare) = unused.with_spare();
+        let Ok(fresh) = self.shared.fresh().await else { return ForwardResponse::default() };
+        let (start, spare) = UnusedTimestamp::issued_with_spare(fresh);
         if !self.shared.received_ids.admit(id, deadline, start.get().at) {
             probe!("forwarded_write_not_admitted");
             return ForwardResponse::default();

@@ -27,12 +27,12 @@ impl UnusedTimestamp {
         self.0
     }
 
-    /// Adds an id for another transaction, without a second request. The oracle issues [`Timestamp::SPACING`] consecutive
-    /// timestamps to each caller, and this takes the second of them. Call it at most once.
-    pub(crate) fn with_spare(self) -> (UnusedTimestamp, UnusedId) {
+    /// Like [`UnusedTimestamp::issued`], with an id for another transaction. The oracle issues [`Timestamp::SPACING`] consecutive
+    /// timestamps to each caller, and that id is the second of them.
+    pub(crate) fn issued_with_spare(timestamp: CatalogTimestamp) -> (UnusedTimestamp, UnusedId) {
         let offset = u64::from(!env::sabotage("share_the_proxy_timestamp"));
-        let spare = UnusedId(CatalogTimestamp { at: Timestamp(self.0.at.0 + offset), ..self.0 });
-        (self, spare)
+        let spare = UnusedId(CatalogTimestamp { at: Timestamp(timestamp.at.0 + offset), ..timestamp });
+        (UnusedTimestamp(timestamp), spare)
     }
 }
 
