@@ -158,7 +158,8 @@ impl LocalOracle {
         if env::sabotage("announce_nothing") {
             return Ok(());
         }
-        if self.lock().announce(txn, self.env.now()) { Ok(()) } else { Err(self.not_leader()) }
+        let is_serving = self.lock().announce(txn, self.env.now(), |read_to| self.range.catalog_key(read_to))?;
+        if is_serving { Ok(()) } else { Err(self.not_leader()) }
     }
 
     /// The oracle, which knows of all issued timestamps while it is locked.
@@ -198,7 +199,7 @@ impl LocalOracle {
         let own = Reading { unix_ms: own_micros / 1000, at: now };
         let wall_ms = self.time.lock().correct(own);
         let wall_micros = if wall_ms == own.unix_ms { own_micros } else { wall_ms.saturating_mul(1000) };
-        let taken = oracle.take(count, wall_micros, now, |raise_to| self.range.catalog_key(raise_to))?;
+        let taken = oracle.take(count, wall_micros, now, |read_to| self.range.catalog_key(read_to))?;
         if let (Taken::Timestamps { .. }, Some(grant)) = (taken, oracle.grant()) {
             self.dispenser.open(grant, own.unix_ms, now);
         }

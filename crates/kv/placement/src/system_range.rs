@@ -49,9 +49,9 @@ pub trait SystemRange: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The state of the catalog's version key. With `raise_to` it is first marked as read at that timestamp (rule 12),
-    /// so that no catalog change can commit at or below it.
-    fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey>;
+    /// The state of the catalog's version key. With `read_to` it is first marked as read at that timestamp (rule 12),
+    /// so that no catalog change can commit at or below it. That replaces the previous mark, even a higher one.
+    fn catalog_key(&self, read_to: Option<Timestamp>) -> KvResult<CatalogKey>;
 }
 
 /// The state of the catalog's version key at the leader.

@@ -125,9 +125,9 @@ impl SystemRange for Replica {
         Ok(number(self.group.metadata_entries.lock().get(name)))
     }
 
-    fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey> {
+    fn catalog_key(&self, read_to: Option<Timestamp>) -> KvResult<CatalogKey> {
         let mut catalog = self.group.catalog.lock();
-        catalog.1 = catalog.1.max(raise_to.unwrap_or_default());
+        catalog.1 = read_to.unwrap_or(catalog.1);
         Ok(catalog.0)
     }
 }

@@ -72,8 +72,8 @@ impl SystemRange for LocalSystemRange {
         self.0.lost_nodes().iter().copied().collect()
     }
 
-    fn catalog_key(&self, raise_to: Option<Timestamp>) -> KvResult<CatalogKey> {
-        let view = self.0.system_key(&catalog_version_key(), raise_to)?;
+    fn catalog_key(&self, read_to: Option<Timestamp>) -> KvResult<CatalogKey> {
+        let view = self.0.system_key(&catalog_version_key(), read_to)?;
         Ok(CatalogKey { newest: view.newest, writer: view.writer, pending: view.pending })
     }
 }

@@ -32,8 +32,8 @@
 //!   The caller must still prove *afterwards* that the term was current when the request arrived
 //!   ([`SystemRange::confirm`], [`SystemRange::leads_for_certain`]).
 //! * A settled response names the last catalog change at or below its timestamps. The version key was marked as read up
-//!   to `covered`, so a change can only commit above that. After a change is announced (rule 31), responses are
-//!   unsettled and the mark does not advance.
+//!   to `covered`, so a change can only commit above that. When a change is announced (rule 31), the mark returns to the
+//!   last issued timestamp, and responses are unsettled.
 //! * The wall clock is only a hint. If it is behind, timestamps advance at half the speed of the monotonic clock. If it
 //!   is ahead, they jump to it, so the caller passes only a time that a majority of the voters has reached.
 //!
@@ -67,8 +67,7 @@ const ANNOUNCEMENT_MAX: Duration = Duration::from_secs(4);
 
 const COUNTER_BITS: u32 = Timestamp::COUNTER_BITS;
 
-/// How far ahead of the clock the version key is marked as read, so that the timestamps up to there need no lookup. An announcement
-/// skips them, so measuring it from the last timestamp would let a series of schema changes run away from the clock.
+/// How far ahead of the clock the version key is marked as read, so that the timestamps up to there need no lookup.
 const COVER: u64 = 20 << COUNTER_BITS;
 /// The least distance of that mark from the last timestamp.
 const COVER_MIN: u64 = 1 << (COUNTER_BITS - 2);
@@ -265,19 +264,25 @@ impl Oracle {
     }
 
     /// Records that a catalog change is about to fetch its commit timestamp. Timestamps are unsettled until it appears
-    /// in the version key or [`ANNOUNCEMENT`] has passed. Returns false while not serving.
-    pub fn announce(&mut self, txn: TxnId, now: Mono) -> bool {
-        let State::Serving(serving) = &mut self.state else { return false };
+    /// in the version key or [`ANNOUNCEMENT`] has passed. `look` is as for [`Oracle::take`]. Returns false while not serving.
+    pub fn announce(
+        &mut self,
+        txn: TxnId,
+        now: Mono,
+        look: impl FnOnce(Option<Timestamp>) -> KvResult<CatalogKey>,
+    ) -> KvResult<bool> {
+        let State::Serving(serving) = &mut self.state else { return Ok(false) };
         let length = match serving.announced.get(&txn) {
             None => ANNOUNCEMENT,
             Some(last) if now < last.until => last.length,
             Some(last) => (2 * last.length).min(ANNOUNCEMENT_MAX),
         };
         serving.announced.insert(txn, Announcement { until: now + length, length });
-        // Its timestamp must be above all that were or may still be issued as settled.
-        serving.next = serving.next.max(serving.covered);
+        // The change must commit above the mark. Skipping to that would put timestamps ahead of the clock, so the mark is lowered.
+        // It stays above every issued timestamp, which keeps the settled responses true and all rejections permanent (rule 4).
         serving.covered = 0;
-        true
+        look(Some(Timestamp(serving.next - 1)))?;
+        Ok(true)
     }
 }
 

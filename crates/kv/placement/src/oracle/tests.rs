@@ -74,15 +74,22 @@ impl World {
     }
 
     fn take(&mut self, count: u32) -> Taken {
-        let look = |raise_to: Option<Timestamp>| {
+        let look = |read_to: Option<Timestamp>| {
             *self.looks.borrow_mut() += 1;
-            if let Some(at) = raise_to {
-                let mut read_to = self.read_to.borrow_mut();
-                *read_to = at.max(*read_to);
+            if let Some(at) = read_to {
+                self.read_to.replace(at);
             }
             Ok(*self.key.borrow())
         };
         self.oracle.take(count, self.wall_ms.saturating_mul(1000), self.now, look).unwrap()
+    }
+
+    fn announce(&mut self, txn: TxnId) {
+        let look = |read_to: Option<Timestamp>| {
+            self.read_to.replace(read_to.expect("an announcement moves the mark"));
+            Ok(*self.key.borrow())
+        };
+        assert!(self.oracle.announce(txn, self.now, look).unwrap());
     }
 
     /// Takes timestamps, and raises the bound when necessary.
@@ -211,16 +218,16 @@ fn timestamps_tell_the_microseconds_of_a_millisecond_apart() {
 }
 
 #[test]
-fn a_series_of_catalog_changes_stays_near_the_clock() {
+fn catalog_changes_commit_at_the_time_of_the_clock() {
     let mut world = World::leading();
     for _ in 0..100 {
         let txn = TxnId(world.timestamps(1).first.0);
-        world.oracle.announce(txn, world.now);
+        world.announce(txn);
         let at = world.timestamps(1).first;
         assert!(world.commit_change(txn, at));
+        assert_eq!(at.unix_ms(), world.wall_ms);
         world.pass(Duration::from_millis(2));
     }
-    assert!(world.timestamps(1).first.unix_ms() <= world.wall_ms + 20);
 }
 
 #[test]
@@ -264,7 +271,7 @@ fn an_announced_change_commits_and_becomes_visible() {
     let mut world = World::leading();
     let before = world.timestamps(1);
     let txn = TxnId(before.first.0);
-    assert!(world.oracle.announce(txn, world.now));
+    world.announce(txn);
     let own = world.timestamps(1);
     let between = world.timestamps(1);
     assert!(own.unsettled && between.unsettled);
@@ -278,14 +285,14 @@ fn an_announced_change_commits_and_becomes_visible() {
 fn a_change_that_comes_too_late_is_refused() {
     let mut world = World::leading();
     let txn = TxnId(world.timestamps(1).first.0);
-    world.oracle.announce(txn, world.now);
+    world.announce(txn);
     let own = world.timestamps(1);
     world.pass(ANNOUNCEMENT);
     let settled = world.timestamps(1);
     assert!(!settled.unsettled);
     assert!(!world.commit_change(txn, own.first), "a settled number above it was given out");
     // It announces itself again and takes a new timestamp.
-    world.oracle.announce(txn, world.now);
+    world.announce(txn);
     let again = world.timestamps(1);
     world.pass(ANNOUNCEMENT);
     assert!(world.timestamps(1).unsettled, "the second attempt has twice the time");
@@ -339,7 +346,7 @@ fn settled_answers_are_true_whatever_happens() {
                 2 => world.pass(Duration::from_millis(below(400))),
                 3 => {
                     announced.push((TxnId(step), None));
-                    world.oracle.announce(TxnId(step), world.now);
+                    world.announce(TxnId(step));
                 }
                 4 | 5 if !announced.is_empty() => {
                     let (txn, number) = announced.pop().unwrap();

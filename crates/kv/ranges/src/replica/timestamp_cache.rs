@@ -83,10 +83,10 @@ impl TimestampCache {
     }
 
     /// Like [`TimestampCache::raise_point`] for a timestamp that has not been issued yet. The entry is never evicted, so this
-    /// is for a fixed set of keys.
-    pub fn raise_pinned(&self, key: &Key, at: Timestamp) {
+    /// is for a fixed set of keys. It replaces the key's pinned read, which may be lowered as far as the last issued timestamp.
+    pub fn pin(&self, key: &Key, at: Timestamp) {
         let hash = self.hasher.hash_one(key);
-        self.shard(hash).lock().pinned.raise(hash, Read { at, reader: None });
+        self.shard(hash).lock().pinned.set(hash, Read { at, reader: None });
         fence(Ordering::SeqCst);
     }
 
@@ -252,6 +252,10 @@ impl Points {
     fn raise(&mut self, hash: u64, read: Read) {
         let entry = self.0.entry(hash, |(known, _)| *known == hash, |(known, _)| *known);
         entry.and_modify(|(_, known)| *known = known.merge(read)).or_insert((hash, read));
+    }
+
+    fn set(&mut self, hash: u64, read: Read) {
+        self.0.entry(hash, |(known, _)| *known == hash, |(known, _)| *known).insert((hash, read));
     }
 
     fn get(&self, hash: u64) -> Read {
@@ -480,12 +484,17 @@ mod tests {
     fn a_read_in_the_future_pushes_only_writers_of_its_key() {
         let (cache, writer) = (TimestampCache::new(16), TxnId(1));
         let keys = || (0..200).map(|number| Key::from(format!("{number}").as_str()));
-        cache.raise_pinned(&"version".into(), Timestamp(1000));
+        cache.pin(&"version".into(), Timestamp(1000));
         keys().for_each(|key| cache.raise_point(&key, Read { at: Timestamp(10), reader: None }));
         cache.collapse();
         assert!(keys().all(|key| cache.obstacle(&key, Timestamp(11), writer).is_none()));
         assert_eq!(cache.obstacle(&"version".into(), Timestamp(1000), writer), Some(Timestamp(1000)));
         assert_eq!([1000, 1001].map(|at| cache.is_below(Timestamp(at))), [false, true]);
+        cache.pin(&"version".into(), Timestamp(20));
+        assert_eq!(
+            [20, 21].map(|at| cache.obstacle(&"version".into(), Timestamp(at), writer)),
+            [Some(Timestamp(20)), None]
+        );
     }
 
     #[test]

@@ -74,16 +74,15 @@ impl Store {
         applied.await.unwrap_or_else(|_| Err(stopping()))
     }
 
-    /// Inspects a key of the system range, which this node must lead. With `raise_to` it first raises the timestamp
-    /// cache like any reader (rule 12), so that only a write that shows as pending can still commit at or below that
-    /// timestamp.
-    pub fn system_key(&self, key: &Key, raise_to: Option<Timestamp>) -> KvResult<KeyView> {
+    /// Inspects a key of the system range, which this node must lead. With `read_to` it first pins a read in the
+    /// timestamp cache (rule 12), so that only a write that shows as pending can still commit at or below that timestamp.
+    pub fn system_key(&self, key: &Key, read_to: Option<Timestamp>) -> KvResult<KeyView> {
         let replica = self.shared.replica(SYSTEM_RANGE).ok_or(KvError::RangeNotFound { range: SYSTEM_RANGE })?;
         if !replica.leadership.view().leads {
             return Err(replica.not_leader());
         }
-        if let Some(at) = raise_to {
-            replica.cache.raise_pinned(key, at);
+        if let Some(at) = read_to {
+            replica.cache.pin(key, at);
         }
         let env = &self.shared.env;
         let in_flight_write =
