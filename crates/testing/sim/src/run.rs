@@ -18,7 +18,7 @@ use crate::region_loss::RegionLoss;
 use crate::report::Counts;
 use crate::reshaping::check_reshaping;
 use crate::rhythm::Rhythm;
-use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs};
+use crate::setting::{draw_clocks, draw_knobs, draw_machines, fit_knobs, has_exact_clocks};
 use crate::workload::{
     Bank, Catalog, Dropped, Interface, Kind, OnCall, OracleWatch, Recorded, Shift, audit_jobs, until_jobs_resume,
 };
@@ -55,6 +55,9 @@ impl SimOptions {
         };
         if nodes == 1 {
             faults.retain(|fault| fault.fits_one_node());
+        }
+        if has_exact_clocks(seed) {
+            faults.retain(|fault| *fault != Fault::ClockStep);
         }
         // Replicas can move only if there are more nodes than a range has replicas.
         if nodes > 3 {
@@ -188,7 +191,7 @@ impl Run {
             cluster,
             bank,
             on_call,
-            oracle: OracleWatch::new(world),
+            oracle: OracleWatch::new(world, has_exact_clocks(options.seed)),
             catalog: Catalog::new(world),
             dropped: Dropped::new(world),
             recorded,

@@ -13,8 +13,16 @@ const WRONG_CLOCK_MS: i64 = 30 * 24 * 3_600_000;
 /// An upper bound of the difference between the rates of any two simulated clocks.
 const DRIFT_PERMILLE: u32 = 11;
 
-/// In two seeds of three, one wall clock is wrong by days.
+/// True if all clocks of the seed agree, so that timestamps must name the time of day.
+pub fn has_exact_clocks(seed: u64) -> bool {
+    seed % 11 < 2
+}
+
+/// In two of three other seeds, one wall clock is wrong by days.
 pub fn draw_clocks(seed: u64, nodes: usize, random: &mut Random) -> Vec<ClockFaults> {
+    if has_exact_clocks(seed) {
+        return vec![ClockFaults::default(); nodes];
+    }
     let mut clocks: Vec<ClockFaults> = (0..nodes).map(|_| draw_clock(random)).collect();
     // The wrong clock is not the founder's, which sets the cluster's time alone.
     if let Some(third) = clocks.get_mut(2) {

@@ -17,7 +17,7 @@ fn a_healthy_cluster_has_no_violations() {
 }
 
 async fn simulate(world: &World) -> (sim::TraceHash, u64) {
-    let (bank, on_call, oracle) = (Bank::new(world, 9), OnCall::new(world, 3), OracleWatch::new(world));
+    let (bank, on_call, oracle) = (Bank::new(world, 9), OnCall::new(world, 3), OracleWatch::new(world, false));
     let host = SimHost::start(world, "fake", ClockFaults::default());
     let splits = [bank.split_keys(), on_call.split_keys()].concat();
     let fake = Fake::new(host.env(Knobs::default()), 3, splits);

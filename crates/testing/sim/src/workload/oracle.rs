@@ -1,5 +1,5 @@
 //! Checks from all nodes that a timestamp requested after another was received is higher, and that one wrong wall clock does not
-//! move the timestamps.
+//! move the timestamps. While all clocks agree, no timestamp may be ahead of them, or a read at a time of day would lack commits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,8 @@ const ERRORS: PermittedErrors = PermittedErrors::new("oracle_errors", &[]);
 
 /// Far more than the steps of a majority of the clocks add up to.
 const AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
+/// A new oracle waits for its clock in whole milliseconds.
+const AHEAD_OF_EXACT_CLOCKS_MAX: Duration = Duration::from_millis(1);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -25,11 +27,13 @@ pub struct OracleWatch {
     /// The highest timestamp that any client has received.
     highest: Arc<Mutex<Timestamp>>,
     numbers: Arc<AtomicU64>,
+    ahead_max: Duration,
 }
 
 impl OracleWatch {
-    pub fn new(world: &World) -> OracleWatch {
-        OracleWatch { world: world.clone(), highest: Arc::default(), numbers: Arc::default() }
+    pub fn new(world: &World, has_exact_clocks: bool) -> OracleWatch {
+        let ahead_max = if has_exact_clocks { AHEAD_OF_EXACT_CLOCKS_MAX } else { AHEAD_MAX };
+        OracleWatch { world: world.clone(), highest: Arc::default(), numbers: Arc::default(), ahead_max }
     }
 
     pub fn highest(&self) -> Timestamp {
@@ -74,9 +78,10 @@ impl OracleWatch {
             let what = format!("node {} was given {received} after {before} had been received", node + 1);
             self.world.violation("oracle_increases", what);
         }
-        if Duration::from_millis(received.unix_ms().saturating_sub(self.world.wall_ms())) > AHEAD_MAX {
-            self.world
-                .violation("oracle_keeps_time", format!("node {} was given {received}, which is days ahead", node + 1));
+        let ahead = Duration::from_millis(received.unix_ms().saturating_sub(self.world.wall_ms()));
+        if ahead > self.ahead_max {
+            let what = format!("node {} was given {received}, which is {ahead:?} ahead", node + 1);
+            self.world.violation("oracle_keeps_time", what);
         }
         let mut highest = self.highest.lock();
         *highest = (*highest).max(received);
