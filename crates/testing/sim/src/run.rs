@@ -403,7 +403,7 @@ impl Run {
         if cluster.nodes().count() >= 3 && !self.until_repaired().await {
             return world.violation("healing", format!("the outage is not repaired: {}", cluster.describe()));
         }
-        self.read_everything(async |_, gateway| self.bank.audit(gateway).await).await;
+        self.read_everything(async |node, gateway| self.count_rows(node, gateway).await).await;
         self.look();
         self.check_defects();
         self.compare().await;
@@ -426,8 +426,7 @@ impl Run {
         if !self.until_repaired().await {
             return world.violation("healing", format!("the lost region is not replaced: {}", cluster.describe()));
         }
-        self.read_everything(async |_, gateway| self.bank.audit(gateway).await && self.on_call.audit(gateway).await)
-            .await;
+        self.read_everything(async |node, gateway| self.count_rows(node, gateway).await).await;
         self.check_defects();
         self.compare().await;
     }
@@ -476,13 +475,22 @@ impl Run {
 
     async fn audit(&self) {
         self.read_everything(async |node, gateway| {
-            self.bank.audit(gateway).await
-                && self.on_call.audit(gateway).await
+            self.count_rows(node, gateway).await
                 && until_jobs_resume(&self.world, self.cluster.gateways(), node).await
                 && self.read_all(gateway).await
                 && audit_jobs(&self.world, self.cluster.gateways(), node).await
         })
         .await;
+    }
+
+    /// The audits that change nothing, and can therefore be repeated. Returns false if there was no response.
+    async fn count_rows(&self, node: usize, gateway: &Gateway) -> bool {
+        for tokens in self.recorded.iter().filter_map(|recorded| recorded.tokens()) {
+            if !tokens.audit(self.cluster.gateways(), node).await {
+                return false;
+            }
+        }
+        self.bank.audit(gateway).await && self.on_call.audit(gateway).await
     }
 
     /// Tries the nodes in turn until `read` succeeds.

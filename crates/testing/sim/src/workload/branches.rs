@@ -11,7 +11,7 @@ pub(super) const BRANCHES: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: FINAL_AUDIT,
-    tokens: None,
+    tokens: r"\c tree0 SELECT token FROM tokens",
     checks_catalog: false,
 };
 
@@ -38,6 +38,7 @@ const SCHEMA: &str = r"CREATE DATABASE tree0
     CREATE TYPE colour AS ENUM ('green', 'red');
     CREATE TABLE IF NOT EXISTS leaf (id int PRIMARY KEY, size int, colour colour DEFAULT 'green');
     CREATE INDEX ON leaf (size);
+    CREATE TABLE IF NOT EXISTS tokens (token bigint);
     INSERT INTO leaf SELECT id, 1 FROM generate_series(1, 24) id;
     CREATE TABLE IF NOT EXISTS digest AS SELECT sum(id * size) AS total FROM leaf;
     CREATE OR REPLACE FUNCTION digest_change() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -87,5 +88,8 @@ fn next_statement(random: &mut Random) -> String {
         _ => AUDIT.to_owned(),
     };
     let fast_paths = ["on", "off", "eager"][random.below(3) as usize];
-    format!(r"\c tree{database} SET cairn.fast_paths = {fast_paths}; {work}")
+    // The writes to a branch end with it, so only those to the root can be counted.
+    let is_counted = database == 0 && ["INSERT", "UPDATE", "DELETE"].iter().any(|verb| work.starts_with(verb));
+    let token = if is_counted { "INSERT INTO tokens VALUES ($token)" } else { "" };
+    format!(r"\c tree{database} SET cairn.fast_paths = {fast_paths}; {work}; {token}")
 }

@@ -23,6 +23,10 @@ impl PermittedErrors {
         PermittedErrors { invariant, states }
     }
 
+    pub fn invariant(self) -> &'static str {
+        self.invariant
+    }
+
     /// Reports a violation unless the error is permitted. `request` says what has failed.
     pub fn check_sql(self, world: &World, error: &SqlError, request: &str) {
         let state = error.state();

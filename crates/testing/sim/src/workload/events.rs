@@ -33,19 +33,20 @@ const STATEMENTS: [&str; 6] = [
 pub(super) struct Events {
     world: World,
     workload: &'static str,
+    errors: PermittedErrors,
     pub tokens: Tokens,
 }
 
 impl Events {
-    pub fn new(world: &World, workload: &'static str) -> Events {
-        let tokens = Tokens::new(world, workload, &format!("SELECT token FROM {workload}_events"));
-        Events { world: world.clone(), workload, tokens }
+    pub fn new(world: &World, workload: &'static str, errors: PermittedErrors) -> Events {
+        let tokens = Tokens::new(world, errors, "cairn", &format!("SELECT token FROM {workload}_events"));
+        Events { world: world.clone(), workload, errors, tokens }
     }
 
-    pub async fn create(&self, errors: PermittedErrors, gateways: &Gateways) -> bool {
+    pub async fn create(&self, gateways: &Gateways) -> bool {
         let schema = SCHEMA.replace('@', self.workload);
         reserve_raw_table_ids(gateways, 0).await.is_some()
-            && run_once(&self.world, errors, gateways, 0, "cairn", &schema).await == Some(Ok(()))
+            && run_once(&self.world, self.errors, gateways, 0, "cairn", &schema).await == Some(Ok(()))
     }
 
     /// Writes a few rows without a pause, each in a transaction of its own. After an error the session may be in a failed block.

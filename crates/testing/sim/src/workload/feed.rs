@@ -17,7 +17,8 @@ use serde_json::Value;
 use super::Shift;
 use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::sql_client::{SqlClient, reserve_raw_table_ids, run_once};
+use super::sql_client::{SqlClient, reserve_raw_table_ids};
+use super::tokens::Tokens;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
@@ -32,6 +33,7 @@ const SETUP: &str = "DO $$ BEGIN
     IF to_regclass('counters') IS NULL THEN
         CREATE TABLE counters (id int PRIMARY KEY, n int);
         CREATE TABLE counters_old (id int PRIMARY KEY);
+        CREATE TABLE feed_tokens (token bigint);
         CREATE ROLE feeders IN ROLE pg_write_server_files;
         CREATE ROLE feeder0 IN ROLE feeders;
         CREATE ROLE feeder1 IN ROLE feeders;
@@ -47,6 +49,7 @@ const CATCH_UP_SECONDS: u32 = 60;
 #[derive(Clone)]
 pub(super) struct Feed {
     world: World,
+    tokens: Tokens,
     state: Arc<Mutex<State>>,
 }
 
@@ -103,13 +106,15 @@ impl Replay {
 
 fn next_write(random: &mut Random) -> String {
     let (id, other) = (random.below(12), random.below(12));
-    let upsert = format!("INSERT INTO counters VALUES ({id}, 0) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1");
+    let token = "INSERT INTO feed_tokens VALUES ($token)";
+    let upsert =
+        format!("INSERT INTO counters VALUES ({id}, 0) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1; {token}");
     match random.below(34) {
         0 => format!("TRUNCATE counters; {upsert}"),
         1 => "ALTER TABLE counters ALTER n TYPE int USING n + id % 2".to_owned(),
         2 => "ALTER TABLE counters ADD IF NOT EXISTS note text DEFAULT 'new'".to_owned(),
         3 => "ALTER TABLE counters DROP IF EXISTS note".to_owned(),
-        4..8 => format!("DELETE FROM counters WHERE id = {id}"),
+        4..8 => format!("DELETE FROM counters WHERE id = {id}; {token}"),
         8..14 => format!("UPDATE counters SET n = n + 1 WHERE id >= {other}; {upsert}"),
         14 => "ALTER TABLE counters ALTER n TYPE bigint".to_owned(),
         15 => format!("REASSIGN OWNED BY feeder{} TO feeder{}", id % 2, 1 - id % 2),
@@ -119,12 +124,13 @@ fn next_write(random: &mut Random) -> String {
 
 impl Feed {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Box::new(Feed { world: world.clone(), state: Arc::default() })
+        let tokens = Tokens::new(world, ERRORS, "cairn", "SELECT token FROM feed_tokens");
+        Box::new(Feed { world: world.clone(), tokens, state: Arc::default() })
     }
 
     /// Returns `None` unless the statements have succeeded.
     async fn execute(&self, gateways: &Gateways, node: usize, text: &str) -> Option<()> {
-        run_once(&self.world, ERRORS, gateways, node, "cairn", text).await?.ok()
+        self.tokens.run_once(gateways, node, text).await?.ok()
     }
 
     /// Like [`Feed::execute`], with a query for each statement in one session.
@@ -278,6 +284,10 @@ impl Recorded for Feed {
             }
             false
         })
+    }
+
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.tokens)
     }
 
     fn acknowledged(&self) -> u64 {

@@ -11,7 +11,7 @@ pub(super) const MIGRATIONS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: AUDIT,
-    tokens: Some(TOKENS),
+    tokens: TOKENS,
     checks_catalog: true,
 };
 

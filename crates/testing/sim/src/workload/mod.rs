@@ -69,6 +69,7 @@ pub use on_call::OnCall;
 pub use oracle::OracleWatch;
 pub use recorder::Recorded;
 pub use shift::Shift;
+pub use tokens::Tokens;
 
 /// The pause before a client retries.
 const RETRY: Duration = Duration::from_millis(100);

@@ -19,6 +19,7 @@ use txn::Isolation;
 use super::client::{Access, Client, Failure, Interface, Profile, RowKey};
 use super::errors::PermittedErrors;
 use super::sql_client::reserve_raw_table_ids;
+use super::tokens::Tokens;
 use super::{RETRY, Shift};
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
@@ -71,8 +72,15 @@ pub trait Recorded: Send + Sync {
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift);
 
-    /// Reads everything. Returns false if there was no response, and it must be retried.
-    fn read_all<'a>(&'a self, gateway: &'a Gateway) -> BoxFuture<'a, bool>;
+    /// Reads everything but the tokens, once the faults have ended. Returns false if there was no response, and it must be retried.
+    fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(true))
+    }
+
+    /// The tokens of its writes. They are counted after the faults, and again after each later failure.
+    fn tokens(&self) -> Option<&Tokens> {
+        None
+    }
 
     /// Operations that were acknowledged so far.
     fn acknowledged(&self) -> u64;

@@ -16,8 +16,9 @@ use super::errors::PermittedErrors;
 use super::events::Events;
 use super::recorder::Recorded;
 use super::sql_client::SqlClient;
+use super::tokens::Tokens;
 use super::{RETRY, Shift};
-use crate::gateway::{Gateway, Gateways};
+use crate::gateway::Gateways;
 use crate::{Random, World};
 
 /// A region whose nodes are all dead is no valid primary region, and does not count among the three that survival takes.
@@ -45,7 +46,6 @@ pub(super) struct Regions {
 
 #[derive(Default)]
 struct State {
-    gateways: Gateways,
     /// When the table was complete.
     created: Option<Duration>,
     /// The row and the outcome of each token.
@@ -69,7 +69,7 @@ struct Read {
 
 impl Regions {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Box::new(Regions { world: world.clone(), events: Events::new(world, "regions"), state: Arc::default() })
+        Box::new(Regions { world: world.clone(), events: Events::new(world, "regions", ERRORS), state: Arc::default() })
     }
 
     async fn session(self, server: Arc<Server>, mut random: Random) -> SqlResult<()> {
@@ -189,8 +189,7 @@ impl Recorded for Regions {
     }
 
     fn set_up<'a>(&'a self, gateways: &'a Gateways) -> BoxFuture<'a, bool> {
-        self.state.lock().gateways = gateways.clone();
-        Box::pin(self.events.create(ERRORS, gateways))
+        Box::pin(self.events.create(gateways))
     }
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
@@ -199,9 +198,8 @@ impl Recorded for Regions {
     }
 
     /// The clients go on reading the lists after the faults have ended, so only the events remain.
-    fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
-        let gateways = self.state.lock().gateways.clone();
-        Box::pin(async move { self.events.tokens.audit_at_any_node(ERRORS, &gateways).await })
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.events.tokens)
     }
 
     fn acknowledged(&self) -> u64 {

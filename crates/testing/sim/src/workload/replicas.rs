@@ -12,7 +12,7 @@ pub(super) const REPLICAS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: FINAL_AUDIT,
-    tokens: Some(TOKENS),
+    tokens: TOKENS,
     checks_catalog: false,
 };
 

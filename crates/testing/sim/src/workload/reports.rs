@@ -18,7 +18,7 @@ impl Reports {
                 schema: SCHEMA,
                 next_statement,
                 audit: AUDIT,
-                tokens: Some(TOKENS),
+                tokens: TOKENS,
                 checks_catalog: false,
             },
         )

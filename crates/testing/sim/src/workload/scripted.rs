@@ -1,6 +1,6 @@
 //! Runs a workload of SQL statements that check their own invariants with ASSERT and `CHECK TABLE`.
 //!
-//! A transaction may store a [token](super::tokens) of its own, once, which its text calls `$token`.
+//! Each transaction that writes stores a [token](super::tokens) of its own, once, which its text calls `$token`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::gateway::{Gateway, Gateways};
 use crate::invariant::check_catalog_cache;
 use crate::{Random, World};
 
-const TOKEN: &str = "$token";
 const TOKEN_AUDIT_CHANCE: f64 = 0.03;
 
+/// In its texts, each `\c DATABASE` begins a new session.
 pub(super) struct Script {
     pub name: &'static str,
     /// The SQLSTATEs that its statements may fail with, beside those of any faulty cluster.
@@ -30,17 +30,33 @@ pub(super) struct Script {
     pub next_statement: fn(&mut Random) -> String,
     /// Runs at the end.
     pub audit: &'static str,
-    /// The query for the stored tokens. `None` if the statements store none.
-    pub tokens: Option<&'static str>,
+    /// The query for the stored tokens.
+    pub tokens: &'static str,
     /// Whether the node's catalog cache is checked after each statement.
     pub checks_catalog: bool,
+}
+
+impl Script {
+    fn errors(&self) -> PermittedErrors {
+        PermittedErrors::new(self.name, self.errors)
+    }
+}
+
+/// The database and the statements of each session in `text`.
+fn sessions(text: &str) -> Vec<(&str, &str)> {
+    let mut parts = text.split(r"\c ");
+    let first = parts.next().filter(|statements| !statements.trim().is_empty()).map(|statements| ("cairn", statements));
+    first
+        .into_iter()
+        .chain(parts.map(|part| part.split_once(char::is_whitespace).expect("a statement follows")))
+        .collect()
 }
 
 #[derive(Clone)]
 pub(super) struct Scripted {
     world: World,
     script: &'static Script,
-    tokens: Option<Tokens>,
+    tokens: Tokens,
     state: Arc<Mutex<State>>,
 }
 
@@ -53,40 +69,26 @@ struct State {
 
 impl Scripted {
     pub fn boxed(world: &World, script: &'static Script) -> Box<dyn Recorded> {
-        let tokens = script.tokens.map(|query| Tokens::new(world, script.name, query));
+        let [(database, query)] = sessions(script.tokens)[..] else { panic!("one query returns the tokens") };
+        let tokens = Tokens::new(world, script.errors(), database, query);
         Box::new(Scripted { world: world.clone(), script, tokens, state: Arc::default() })
     }
 
-    fn errors(&self) -> PermittedErrors {
-        PermittedErrors::new(self.script.name, self.script.errors)
-    }
-
-    /// Each `\c DATABASE` in the text begins a new session. Returns true if the last one succeeded.
+    /// Returns true if the last session succeeded.
     async fn run(self, server: Arc<Server>, text: String) -> bool {
-        let (mut database, mut rest) = ("cairn", text.as_str());
-        while let Some((statement, after)) = rest.split_once(r"\c ") {
-            if !statement.trim().is_empty() {
-                self.run_in(&server, database, statement).await;
-            }
-            (database, rest) = after.split_once(char::is_whitespace).expect("a statement follows");
+        let mut has_succeeded = false;
+        for (database, statements) in sessions(&text) {
+            has_succeeded = self.run_in(&server, database, statements).await;
         }
-        self.run_in(&server, database, rest).await
+        has_succeeded
     }
 
     /// Returns true if the statement succeeded.
     async fn run_in(&self, server: &Arc<Server>, database: &str, text: &str) -> bool {
-        let Ok(mut client) = SqlClient::connect_to(&self.world, self.errors(), server, database).await else {
+        let Ok(mut client) = SqlClient::connect_to(&self.world, self.script.errors(), server, database).await else {
             return false;
         };
-        let result = if text.contains(TOKEN) {
-            let tokens = self.tokens.as_ref().expect("a script that stores tokens has a query for them");
-            let token = tokens.issue();
-            let result = client.run(&text.replace(TOKEN, &token.to_string())).await;
-            tokens.record(token, &result);
-            result
-        } else {
-            client.run(text).await
-        };
+        let result = self.tokens.run(&mut client, text).await;
         client.session.close().await;
         self.state.lock().acknowledged += u64::from(result.is_ok());
         if self.script.checks_catalog {
@@ -98,12 +100,6 @@ impl Scripted {
     async fn run_on(&self, gateways: &Gateways, node: usize, text: String) -> bool {
         let Some((gateway, server)) = gateways.get_sql(node) else { return false };
         gateway.run(self.clone().run(server, text)).await == Some(true)
-    }
-
-    /// Returns false if there was no response.
-    async fn audit_tokens(&self, gateways: &Gateways, node: usize) -> bool {
-        let Some(tokens) = &self.tokens else { return true };
-        tokens.audit(self.errors(), gateways, node).await
     }
 
     async fn create_schema(&self, gateways: &Gateways, node: usize) -> bool {
@@ -118,7 +114,7 @@ impl Scripted {
             if has_schema {
                 self.run_on(&gateways, node, (self.script.next_statement)(&mut random)).await;
                 if random.chance(TOKEN_AUDIT_CHANCE) {
-                    self.audit_tokens(&gateways, node).await;
+                    self.tokens.audit(&gateways, node).await;
                 }
             } else if self.create_schema(&gateways, node).await {
                 self.state.lock().has_schema = true;
@@ -146,14 +142,16 @@ impl Recorded for Scripted {
                 Some(self.state.lock()).filter(|state| state.has_schema).and_then(|state| state.gateways.clone());
             let Some(gateways) = gateways else { return true };
             for node in 0..gateways.len() {
-                if self.audit_tokens(&gateways, node).await
-                    && self.run_on(&gateways, node, self.script.audit.to_owned()).await
-                {
+                if self.run_on(&gateways, node, self.script.audit.to_owned()).await {
                     return true;
                 }
             }
             false
         })
+    }
+
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.tokens)
     }
 
     fn acknowledged(&self) -> u64 {

@@ -17,7 +17,8 @@ use sql::session::replication::{Decoder, Lsn, Message};
 use super::Shift;
 use super::errors::PermittedErrors;
 use super::recorder::Recorded;
-use super::sql_client::{SqlClient, reserve_raw_table_ids, run_once};
+use super::sql_client::{SqlClient, reserve_raw_table_ids};
+use super::tokens::Tokens;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
@@ -25,6 +26,7 @@ use crate::{Random, World};
 const ERRORS: PermittedErrors = PermittedErrors::new("slot", &[sqlstate::DEADLOCK_DETECTED, sqlstate::OBJECT_IN_USE]);
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS seats (id int PRIMARY KEY, place int UNIQUE, n int);
+    CREATE TABLE IF NOT EXISTS slot_tokens (token bigint);
     ALTER TABLE seats REPLICA IDENTITY FULL; DROP PUBLICATION IF EXISTS seats; CREATE PUBLICATION seats FOR TABLE seats";
 
 /// How often the final reader tries to get the slot, whose last holder may have crashed.
@@ -33,6 +35,7 @@ const AUDIT_ATTEMPTS: usize = 30;
 #[derive(Clone)]
 pub(super) struct Slot {
     world: World,
+    tokens: Tokens,
     progress: Arc<Mutex<Progress>>,
 }
 
@@ -124,12 +127,13 @@ fn next_write(random: &mut Random) -> String {
 
 impl Slot {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
-        Box::new(Slot { world: world.clone(), progress: Arc::default() })
+        let tokens = Tokens::new(world, ERRORS, "cairn", "SELECT token FROM slot_tokens");
+        Box::new(Slot { world: world.clone(), tokens, progress: Arc::default() })
     }
 
     /// Returns `None` unless the statements have succeeded.
     async fn execute(&self, gateways: &Gateways, node: usize, text: &str) -> Option<()> {
-        run_once(&self.world, ERRORS, gateways, node, "cairn", text).await?.ok()
+        self.tokens.run_once(gateways, node, text).await?.ok()
     }
 
     async fn write(&self, gateways: &Gateways, random: &mut Random) -> Option<()> {
@@ -152,6 +156,7 @@ impl Slot {
             let event = random.chance(0.3).then(|| number.to_string());
             statements
                 .extend(event.iter().map(|event| format!("SELECT pg_logical_emit_message(true, 'seats', '{event}')")));
+            statements.push("INSERT INTO slot_tokens VALUES ($token)".to_owned());
             self.execute(gateways, node, &statements.join("; ")).await?;
             let progress = &mut *self.progress.lock();
             progress.committed_events.extend(event);
@@ -277,6 +282,10 @@ impl Recorded for Slot {
             }
             false
         })
+    }
+
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.tokens)
     }
 
     fn acknowledged(&self) -> u64 {

@@ -10,7 +10,7 @@ pub(super) static TENANTS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: AUDIT,
-    tokens: Some(TOKENS),
+    tokens: TOKENS,
     checks_catalog: false,
 };
 

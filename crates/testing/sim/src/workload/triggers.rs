@@ -20,7 +20,7 @@ impl Triggers {
                 schema: SCHEMA,
                 next_statement,
                 audit: AUDIT,
-                tokens: Some(TOKENS),
+                tokens: TOKENS,
                 checks_catalog: false,
             },
         )

@@ -27,7 +27,8 @@ use super::errors::PermittedErrors;
 use super::events::Events;
 use super::recorder::Recorded;
 use super::sql_client::{Parameter, SqlClient, in_session, run_once};
-use crate::gateway::{Gateway, Gateways};
+use super::tokens::Tokens;
+use crate::gateway::Gateways;
 use crate::{Random, World};
 
 const NAME: &str = "undated";
@@ -64,7 +65,7 @@ struct Round {
 impl Undated {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         let (gateways, clients, reads) = Default::default();
-        Box::new(Undated { world: world.clone(), events: Events::new(world, NAME), gateways, clients, reads })
+        Box::new(Undated { world: world.clone(), events: Events::new(world, NAME, ERRORS), gateways, clients, reads })
     }
 
     /// `None` unless the work has succeeded.
@@ -166,7 +167,7 @@ impl Recorded for Undated {
     fn set_up<'a>(&'a self, gateways: &'a Gateways) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             *self.gateways.lock() = gateways.clone();
-            self.events.create(ERRORS, gateways).await
+            self.events.create(gateways).await
                 && run_once(&self.world, ERRORS, gateways, 0, "cairn", SCHEMA).await == Some(Ok(()))
         })
     }
@@ -176,9 +177,8 @@ impl Recorded for Undated {
         shift.clock_in().spawn(self.clone().work(row, gateways.len(), shift.clone(), self.world.split_random()));
     }
 
-    fn read_all<'a>(&'a self, _gateway: &'a Gateway) -> BoxFuture<'a, bool> {
-        let gateways = self.gateways.lock().clone();
-        Box::pin(async move { self.events.tokens.audit_at_any_node(ERRORS, &gateways).await })
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.events.tokens)
     }
 
     fn acknowledged(&self) -> u64 {

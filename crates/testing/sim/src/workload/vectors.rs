@@ -10,7 +10,7 @@ pub(super) static VECTORS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: AUDIT,
-    tokens: None,
+    tokens: "SELECT token FROM vectors_tokens",
     checks_catalog: false,
 };
 
@@ -20,6 +20,7 @@ const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::UNIQUE_VIOLATIO
 const SCHEMA: &str = "
     CREATE EXTENSION IF NOT EXISTS vector;
     CREATE TABLE IF NOT EXISTS spots (id int PRIMARY KEY, v vector(2));
+    CREATE TABLE IF NOT EXISTS vectors_tokens (token bigint);
     CREATE INDEX IF NOT EXISTS spots_near ON spots USING hnsw (v vector_l2_ops) WITH (m = 2)";
 
 const AUDIT: &str = "
@@ -48,5 +49,5 @@ fn next_statement(random: &mut Random) -> String {
     };
     let isolation = if random.chance(0.5) { "READ COMMITTED" } else { "SERIALIZABLE" };
     let audit = if random.chance(0.2) { AUDIT } else { "SELECT 1" };
-    format!("BEGIN ISOLATION LEVEL {isolation}; {write}; {audit}; COMMIT")
+    format!("BEGIN ISOLATION LEVEL {isolation}; {write}; INSERT INTO vectors_tokens VALUES ($token); {audit}; COMMIT")
 }

@@ -10,7 +10,7 @@ pub(super) const VIEWS: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: FINAL_AUDIT,
-    tokens: Some(TOKENS),
+    tokens: TOKENS,
     checks_catalog: false,
 };
 

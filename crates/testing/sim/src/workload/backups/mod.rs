@@ -21,6 +21,7 @@ use super::Shift;
 use super::errors::{PermittedErrors, is_injected_damage};
 use super::recorder::Recorded;
 use super::sql_client::{reserve_raw_table_ids, run_once};
+use super::tokens::Tokens;
 use crate::gateway::{Gateway, Gateways};
 use crate::{Random, World};
 
@@ -28,6 +29,7 @@ const SCHEMA: &str = "
     CREATE TYPE side AS ENUM ('debit', 'credit');
     CREATE TABLE ledger (id int PRIMARY KEY, amount int, side side, sides side[] DEFAULT '{debit}');
     CREATE INDEX ON ledger (amount);
+    CREATE TABLE tokens (token bigint);
     CREATE VIEW digest AS SELECT coalesce(string_agg(ledger::text, '' ORDER BY id), '') AS rows FROM ledger;
     CREATE TABLE expected AS SELECT * FROM digest";
 
@@ -76,6 +78,7 @@ const BRANCH_WRITE_ERRORS: PermittedErrors = PermittedErrors::new(
 #[derive(Clone)]
 pub(super) struct Backups {
     world: World,
+    tokens: Tokens,
     state: Arc<Mutex<State>>,
 }
 
@@ -94,7 +97,8 @@ struct State {
     acknowledged: u64,
 }
 
-fn next_write(random: &mut Random) -> String {
+/// The writes to a branch end with it, so only those to [`BOOKS`] have tokens.
+fn next_write(database: &str, random: &mut Random) -> String {
     let (id, amount) = (random.below(12), random.below(100));
     let write = match random.below(12) {
         0 => "TRUNCATE ledger".to_owned(),
@@ -105,7 +109,8 @@ fn next_write(random: &mut Random) -> String {
             "INSERT INTO ledger VALUES ({id}, {amount}, 'credit') ON CONFLICT (id) DO UPDATE SET amount = {amount}"
         ),
     };
-    format!("{write}; UPDATE expected SET rows = (TABLE digest)")
+    let token = if database == BOOKS { "INSERT INTO tokens VALUES ($token)" } else { "" };
+    format!("{write}; UPDATE expected SET rows = (TABLE digest); {token}")
 }
 
 fn any_database(random: &mut Random) -> &'static str {
@@ -125,13 +130,17 @@ fn next_branching(random: &mut Random) -> String {
 impl Backups {
     pub fn boxed(world: &World) -> Box<dyn Recorded> {
         let state = State { unscheduled: schedules::OPTIONS.into(), ..State::default() };
-        Box::new(Backups { world: world.clone(), state: Arc::new(Mutex::new(state)) })
+        let tokens = Tokens::new(world, ERRORS, BOOKS, "SELECT token FROM tokens");
+        Box::new(Backups { world: world.clone(), tokens, state: Arc::new(Mutex::new(state)) })
     }
 
     /// `None` if the node is down, or crashes.
     async fn run(&self, gateways: &Gateways, node: usize, database: &str, text: &str) -> Option<SqlResult<()>> {
         let errors = if BRANCHES.contains(&database) { BRANCH_WRITE_ERRORS } else { ERRORS };
-        let result = run_once(&self.world, errors, gateways, node, database, text).await?;
+        let result = match database {
+            BOOKS => self.tokens.run_once(gateways, node, text).await?,
+            _ => run_once(&self.world, errors, gateways, node, database, text).await?,
+        };
         self.state.lock().acknowledged += u64::from(result.is_ok());
         Some(result)
     }
@@ -258,7 +267,8 @@ impl Backups {
             } else if random.chance(0.15) {
                 self.change_branches(&gateways, node, &next_branching(&mut random)).await;
             } else if random.chance(0.8) {
-                self.write(&gateways, node, any_database(&mut random), &next_write(&mut random)).await;
+                let database = any_database(&mut random);
+                self.write(&gateways, node, database, &next_write(database, &mut random)).await;
             } else if self.succeeds(&gateways, node, "cairn", BACKUP).await && random.chance(0.5) {
                 self.restore(&gateways, node, &mut random).await;
                 self.audit(&gateways, node).await;
@@ -298,6 +308,10 @@ impl Recorded for Backups {
             }
             false
         })
+    }
+
+    fn tokens(&self) -> Option<&Tokens> {
+        Some(&self.tokens)
     }
 
     fn acknowledged(&self) -> u64 {
