@@ -44,7 +44,7 @@ impl Home for RocksHome {
 
     fn scratch(&self) -> Arc<dyn Scratch> {
         let (folder, engine) = (self.0.with_directory(|directory| directory.path().join("scratch")), self.0.clone());
-        Arc::new(FolderScratch::new(folder, self.is_encrypted(), move || spare_bytes(&engine)))
+        Arc::new(FolderScratch::new(folder, move || spare_bytes(&engine)))
     }
 
     fn is_encrypted(&self) -> bool {

@@ -1,9 +1,8 @@
 //! Scratch files in a folder. A file is unlinked as soon as it is open, so that it never outlives the process.
 //!
 //! The files share the disk with the store, which stops the node if a write fails. So they never take its last free space.
-//! Beside an encrypted store, each file is encrypted with a key that is only in memory.
+//! Each file is encrypted with a key that is only in memory, because it may have rows that must not be stored on this node.
 
-use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -20,14 +19,13 @@ const UNMEASURED_BYTES_MAX: u64 = 1 << 20;
 
 pub struct FolderScratch {
     folder: PathBuf,
-    is_encrypted: bool,
     next: AtomicU64,
     space: Arc<Space>,
 }
 
 struct NamelessFile {
     file: File,
-    cipher: Option<FileCipher>,
+    cipher: FileCipher,
     end: u64,
     space: Arc<Space>,
 }
@@ -55,13 +53,9 @@ impl Space {
 
 impl FolderScratch {
     /// The folder is created with the first file. `spare_bytes` measures the free space that the store does not need.
-    pub fn new(
-        folder: PathBuf,
-        is_encrypted: bool,
-        spare_bytes: impl Fn() -> u64 + Send + Sync + 'static,
-    ) -> FolderScratch {
+    pub fn new(folder: PathBuf, spare_bytes: impl Fn() -> u64 + Send + Sync + 'static) -> FolderScratch {
         let space = Arc::new(Space { spare_bytes: Box::new(spare_bytes), granted_bytes: AtomicU64::new(0) });
-        FolderScratch { folder, is_encrypted, next: AtomicU64::new(0), space }
+        FolderScratch { folder, next: AtomicU64::new(0), space }
     }
 }
 
@@ -72,12 +66,7 @@ impl Scratch for FolderScratch {
         let path = self.folder.join(self.next.fetch_add(1, Ordering::Relaxed).to_string());
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
         fs::remove_file(&path)?;
-        Ok(Box::new(NamelessFile {
-            file,
-            cipher: self.is_encrypted.then(FileCipher::random),
-            end: 0,
-            space: self.space.clone(),
-        }))
+        Ok(Box::new(NamelessFile { file, cipher: FileCipher::random(), end: 0, space: self.space.clone() }))
     }
 }
 
@@ -87,10 +76,8 @@ impl ScratchFile for NamelessFile {
         let start = self.end;
         // Even a failed write uses up its part of the key stream.
         self.end += bytes.len() as u64;
-        let mut bytes = Cow::Borrowed(bytes);
-        if let Some(cipher) = &self.cipher {
-            cipher.apply(start, bytes.to_mut().as_mut_slice());
-        }
+        let mut bytes = bytes.to_vec();
+        self.cipher.apply(start, &mut bytes);
         self.file.write_all_at(&bytes, start)?;
         Ok(start)
     }
@@ -98,9 +85,7 @@ impl ScratchFile for NamelessFile {
     fn read(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         let mut bytes = vec![0; len];
         self.file.read_exact_at(&mut bytes, offset)?;
-        if let Some(cipher) = &self.cipher {
-            cipher.apply(offset, &mut bytes);
-        }
+        self.cipher.apply(offset, &mut bytes);
         Ok(bytes.into())
     }
 }
@@ -113,7 +98,7 @@ mod tests {
     fn all_files_together_take_only_the_spare_space() {
         let (folder, spare) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU64::new(5)));
         let measured = spare.clone();
-        let scratch = FolderScratch::new(folder.path().to_owned(), false, move || measured.load(Ordering::Relaxed));
+        let scratch = FolderScratch::new(folder.path().to_owned(), move || measured.load(Ordering::Relaxed));
         let append = || scratch.create().unwrap().append(b"one").map_err(|error| error.kind());
         assert_eq!(append(), Ok(0));
         spare.store(2, Ordering::Relaxed);
@@ -123,11 +108,11 @@ mod tests {
     }
 
     #[test]
-    fn an_encrypted_file_has_other_bytes_on_the_disk() {
+    fn a_file_has_other_bytes_on_the_disk() {
         let folder = tempfile::tempdir().unwrap();
         let (first, link) = (folder.path().join("0"), folder.path().join("link"));
         fs::write(&first, "").and_then(|()| fs::hard_link(&first, &link)).unwrap();
-        let mut file = FolderScratch::new(folder.path().to_owned(), true, || u64::MAX).create().unwrap();
+        let mut file = FolderScratch::new(folder.path().to_owned(), || u64::MAX).create().unwrap();
         assert_eq!([file.append(b"a secret").unwrap(), file.append(b"a secret").unwrap()], [0, 8]);
         assert_eq!(file.read(2, 7).unwrap(), &b"secreta"[..]);
         let stored = fs::read(link).unwrap();
@@ -137,7 +122,7 @@ mod tests {
     #[test]
     fn a_file_has_no_name_and_keeps_its_bytes() {
         let folder = tempfile::tempdir().unwrap();
-        let scratch = FolderScratch::new(folder.path().join("scratch"), false, || u64::MAX);
+        let scratch = FolderScratch::new(folder.path().join("scratch"), || u64::MAX);
         let mut file = scratch.create().unwrap();
         assert_eq!(file.append(b"one").unwrap(), 0);
         assert_eq!(file.append(b"three").unwrap(), 3);
