@@ -1,6 +1,7 @@
 //! The job that detaches a branch: it copies the inherited rows of each table into its own storage, and then ends its link.
 //!
-//! The copies change no result, so there is nothing to revert. The checkpoint is the next key of the table in progress.
+//! The copies change no result, so there is nothing to revert. The checkpoint is the next key of the table in progress,
+//! unless that table has constraints.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,6 +84,10 @@ impl JobKind for DetachJob {
             let mut work = Work { done_before: job.progress, total_bytes, later_bytes: total_bytes };
             for (storage, span, bytes) in tables {
                 work.later_bytes -= bytes;
+                let constrained = catalog.relation_with_storage(storage).filter(|table| table.is_constrained());
+                if let Some(table) = constrained {
+                    service.txn.await_placement(storage, &table.name, &table.placement_rules()).await?;
+                }
                 if self.copy(job.lease(), storage, span, &work).await? {
                     let progress = work.progress(0);
                     service.jobs.retry(|| self.end_link(job.lease(), storage, progress)).await?;
@@ -109,7 +114,7 @@ impl DetachJob {
             let Some(link) = link.filter(|link| !link.is_detached && !is_dropped) else { return Ok(false) };
             if env.now().since(saved) >= CHECKPOINT_INTERVAL {
                 let progress = work.progress(client.stored_bytes(spans_in_bases(&link, &span)).await?);
-                let next = span.start.to_bytes();
+                let next = if client.is_constrained(&span.start)? { Bytes::new() } else { span.start.to_bytes() };
                 jobs.update(lease, |update| (update.job.checkpoint, update.job.progress) = (next.clone(), progress))
                     .await?;
                 saved = env.now();

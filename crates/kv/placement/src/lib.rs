@@ -49,6 +49,8 @@ pub use local_oracle::LocalOracle;
 pub use oracle::{ANNOUNCEMENT, Extension, Oracle, Taken};
 pub use placement::Placement;
 pub use registry::Registry;
-pub use replicas::{Action, Decision, Limits, Regions, Situation, can_colocate, colocating_move, plan, why_it_stays};
+pub use replicas::{
+    Action, Decision, Limits, REPLICAS, Regions, Situation, can_colocate, colocating_move, plan, why_it_stays,
+};
 pub use system_range::{CatalogKey, SystemRange};
 pub use timestamps::TimestampClient;

@@ -202,7 +202,20 @@ impl Limits {
 
 /// One decision at most for each range.
 pub fn plan(situation: &Situation<'_>) -> Vec<Decision> {
-    non_voters::plan(situation, plan_voters)
+    let mut decisions = non_voters::plan(situation, plan_voters);
+    decisions.retain(|decision| !breaks_constraints(situation, decision));
+    decisions
+}
+
+/// True if the decision copies keys to a node that their table's constraints exclude (protocol.md, rule 76). The other steps know
+/// no rules for a range that is yet to be split, and follow an alignment for a merge wherever it leads.
+fn breaks_constraints(situation: &Situation<'_>, decision: &Decision) -> bool {
+    let (Action::AddLearner { node }, Some(entry)) = (&decision.action, situation.directory.get(decision.range)) else {
+        return false;
+    };
+    let locality = situation.localities.get(node).cloned().unwrap_or_default();
+    let mut tables = entry.descriptor.spans.iter().flat_map(|span| topology::overlapping(situation.rules, span));
+    tables.any(|(_, rules)| !rules.constraints.are_met(&locality))
 }
 
 fn plan_voters(situation: &Situation<'_>) -> Vec<Decision> {
@@ -325,6 +338,12 @@ impl NodeModel<'_> {
         }
         if let Some(learner) = learners.iter().find(|learner| self.must_drain(learner.node)) {
             let why = self.drain_reason(learner.node);
+            return Some((Action::remove(vec![*learner]), why));
+        }
+        if let Some(own) = self.topology.rules(entry.descriptor.id).filter(|eligible| !eligible.follows_regions)
+            && let Some(learner) = learners.iter().find(|learner| !own.may_hold.contains(&learner.node))
+        {
+            let why = format!("{} does not match {}", learner.node, own.rules.constraints);
             return Some((Action::remove(vec![*learner]), why));
         }
         if let Some(learner) = learners.iter().find(|learner| self.is_stuck(entry, learner)) {

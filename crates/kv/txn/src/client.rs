@@ -55,6 +55,7 @@ impl TxnClient {
             lockers,
             lease: Arc::default(),
             change_announcer: Mutex::default(),
+            placement: Default::default(),
             spare_ids: Default::default(),
             received_ids: Default::default(),
             is_far: Default::default(),

@@ -152,6 +152,8 @@ struct Commit<'a> {
     has_version_intent: bool,
     /// True for PREPARE TRANSACTION, which stops before the decision.
     prepares: bool,
+    /// False if the record must not list the written keys (rule 77), and for PREPARE TRANSACTION.
+    may_stage: bool,
     /// True for a commit over several ranges whose resolution may be deferred (rule 61).
     is_small: bool,
     /// Set while a request with an unknown outcome is outstanding, or intents may exist.
@@ -195,6 +197,7 @@ impl<'a> Commit<'a> {
             version_key,
             has_version_intent: false,
             prepares,
+            may_stage: !prepares,
             is_small: false,
             undecided: Mutex::new(None),
             applied_in: SmallVec::new(),
@@ -225,6 +228,10 @@ impl<'a> Commit<'a> {
         }
         if needs_space || self.must_move_first() {
             self.move_on(None).await?;
+        }
+        if let Some(anchor) = self.unconstrained_anchor()? {
+            self.may_stage = false;
+            return self.over_several_ranges(anchor).await;
         }
         let (mut mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");

@@ -53,6 +53,10 @@ pub enum TxnError {
     /// 53100: a disk is too full for the write.
     #[error("{why}")]
     DiskFull { why: String },
+    /// A constrained storage has replicas on other nodes, so it takes no writes: 57P03 while they are moving, and 55000 if they
+    /// cannot.
+    #[error("{what}")]
+    Misplaced { what: String, why: String, is_moving: bool },
     /// 53200: the write buffer or the lock set could not grow.
     #[error("out of memory: {why}")]
     OutOfMemory { why: String },

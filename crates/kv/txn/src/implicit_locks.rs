@@ -62,6 +62,7 @@ impl Transaction {
     async fn intend(&self, kind: WriteKind, keys: Vec<Key>) -> TxnResult<bool> {
         let (core, Some(span)) = (self.core(), hull(keys.iter())) else { return Ok(true) };
         core.require_timestamp()?;
+        core.client.placement.until_placed(&keys).await?;
         {
             let state = &mut *core.state.lock();
             state.locks.ask(span);

@@ -95,6 +95,9 @@ impl Core {
         lock: Option<LockSpec>,
     ) -> TxnResult<Option<(RangeId, Option<Bytes>)>> {
         let Some(leader) = self.client.router.local_leader(key) else { return Ok(None) };
+        if lock.is_some_and(|lock| lock.absent_too) && !self.client.placement.is_placed(key) {
+            return Ok(None);
+        }
         if lock.is_some() {
             // The response may have arrived ahead of the request.
             if state.locker.reread.is_some() {

@@ -68,6 +68,9 @@ impl Core {
         }
         Box::pin(async move {
             let lock = self.with_lock_timeout(lock)?;
+            if lock.is_some_and(|lock| lock.absent_too) {
+                self.client.placement.until_placed(keys).await?;
+            }
             let is_check = untracked && !self.modes.is_read_only();
             let mut values = vec![None; keys.len()];
             let (mut at, own, ask) = self.read_buffer(keys, lock.is_some(), snapshot)?;

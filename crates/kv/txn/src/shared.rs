@@ -17,6 +17,7 @@ use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::own_commits::OwnCommits;
+use crate::placement::GuardSlot;
 use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;
@@ -33,6 +34,7 @@ pub(crate) struct Client {
     pub lockers: Lockers,
     pub lease: Arc<Lease>,
     pub change_announcer: Mutex<Option<Weak<dyn ChangeAnnouncer>>>,
+    pub placement: GuardSlot,
     pub spare_ids: SpareIds,
     pub received_ids: ReceivedIds,
     /// See [`TxnClient::set_far`](crate::TxnClient::set_far).

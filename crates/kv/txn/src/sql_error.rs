@@ -68,6 +68,12 @@ impl From<TxnError> for SqlError {
             E::DiskFull { why } => SqlError::new(sqlstate::DISK_FULL, "a disk is nearly full")
                 .with_detail(why)
                 .with_hint("DELETE, DROP and TRUNCATE are still possible, and CALL cairn.collect_garbage() frees their space at once. You can also free disk space or add a node."),
+            E::Misplaced { what, why, is_moving: true } => SqlError::new(sqlstate::CANNOT_CONNECT_NOW, what)
+                .with_detail(why)
+                .with_hint("Retry once cairn.ranges shows no violation for the table."),
+            E::Misplaced { what, why, is_moving: false } => SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, what)
+                .with_detail(why)
+                .with_hint("Start more nodes with such a locality, or change the parameter \"replicas\" or \"constraints\" of the table."),
             E::OutOfMemory { why } => SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why),
             too_large @ E::TooLarge { .. } => SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, too_large.to_string()),
             E::Corrupt { what } => SqlError::new(sqlstate::DATA_CORRUPTED, what),

@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use env::sync::{CachePadded, Mutex};
 use env::{FastPaths, PinnedCharge};
-use keyspace::{Key, Span, Timestamp, TxnId, system_span};
+use keyspace::{Key, Span, TableId, Timestamp, TxnId, system_span};
 use rpc::range::Mutation;
 
 pub(crate) use self::locker::Reread;
@@ -83,6 +83,8 @@ pub(crate) struct State {
     pub locker: Locker,
     pub inserts: Inserts,
     pub schema: Schema,
+    /// The written storages that have constraints, once [`Transaction::await_placement`](crate::Transaction::await_placement) has run.
+    pub constrained: Option<Vec<TableId>>,
     pub counters: Counters,
     pub phase: Phase,
     /// True once an undated transaction has made its one read.
@@ -116,6 +118,7 @@ impl State {
             locker: Locker::new(lock_memory),
             inserts: Inserts::default(),
             schema: Schema::default(),
+            constrained: None,
             counters: Counters::default(),
             phase: Phase::Open,
             has_read_undated: false,
@@ -138,6 +141,7 @@ impl State {
             locker,
             inserts,
             schema,
+            constrained,
             counters,
             phase,
             has_read_undated,
@@ -154,6 +158,7 @@ impl State {
         locker.clear();
         *inserts = Inserts::default();
         *schema = Schema::default();
+        *constrained = None;
         *counters = Counters::default();
         (*phase, *has_read_undated, *slot) = (Phase::Open, false, None);
     }

@@ -607,6 +607,9 @@ impl Transaction {
         if self.is_speculative() {
             self.stop_speculating().await?;
         }
+        if self.may_need_placement() {
+            self.await_placement().await?;
+        }
         if self.may_need_announcement() {
             self.announce_changes().await?;
         }

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use catalog::upgrade::{self, Converter};
-use catalog::{Catalog, Descriptor, DescriptorId};
+use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind, Mark, Table};
 use env::BoxFuture;
 use env::sync::RwLock;
-use keyspace::Timestamp;
+use keyspace::{TableId, Timestamp};
 use tokio::sync::Mutex;
 use txn::{CatalogTimestamp, GuardedTxn, TxnClient, TxnResult};
 
@@ -142,6 +142,14 @@ impl CatalogCache {
         self.snapshots.read().back().cloned()
     }
 
+    /// The relation that has this storage in the newest snapshot that knows it, and when its descriptor was written.
+    pub fn table_with_storage(&self, storage: TableId) -> Option<(Table, Timestamp)> {
+        self.snapshots.read().iter().rev().find_map(|snapshot| {
+            let table = snapshot.relation_with_storage(storage)?;
+            Some((table.clone(), snapshot.get(DescriptorKind::Relation, table.oid)?.0))
+        })
+    }
+
     pub fn client(&self) -> &TxnClient {
         &self.client
     }
@@ -168,6 +176,9 @@ impl CatalogCache {
                 return Ok(snapshot);
             }
             let catalog = self.read(reader, version).await?;
+            if catalog.marked(Mark::PlacementRules).next().is_some() {
+                self.client.expect_placement_rules();
+            }
             let mut snapshots = self.snapshots.write();
             let position = snapshots.partition_point(|snapshot| snapshot.base() < version);
             snapshots.insert(position, catalog.clone());

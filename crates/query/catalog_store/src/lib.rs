@@ -10,6 +10,7 @@
 //! * [`store_conversions`] rewrites the descriptors of older releases.
 //! * [`UsedTables`]: the tables that a transaction used, checked when its commit timestamp moves.
 //! * [`schema_diff`]: which changes of a descriptor affect which uses.
+//! * [`unlisted_rules`]: the placement rules of storage that no descriptor lists.
 //! * [`sequence`] and [`temporary`]: the values of sequences, and the storage of temporary relations.
 //!
 //! `docs/internals/catalog.md` describes the design.
@@ -24,6 +25,7 @@ pub mod schema_diff;
 pub mod sequence;
 pub mod temporary;
 mod transaction;
+pub mod unlisted_rules;
 mod upgrade;
 
 pub use bootstrap::{LikePostgres, Setup, bootstrap};

@@ -17,6 +17,7 @@
 //! | 9 notification | node, epoch, sequence | the notifications of one transaction; index 2 records how far they are deleted |
 //! | 10 temporary | node, storage id | a marker: a session on the node has a temporary relation there |
 //! | | index 2: node, session, kind, oid | a copy of a temporary descriptor that depends on permanent objects |
+//! | 12 unlisted rules | storage id, reason | the placement rules of new or dropped storage (`unlisted_rules.rs`) |
 //! | 20 statistics | storage id | the results of ANALYZE (`planner::statistics`) |
 //! | 30 jobs | see `jobs` | background jobs |
 //! | 31 slots | name | a replication slot (`changes::publish`) |

@@ -11,6 +11,7 @@
 //!     | database, transaction, COPIES, the written key, phase
 //! ```
 
+use catalog::TableDescriptor;
 use keyspace::encoding::put_uint;
 use keyspace::{IndexId, Key, Span, TableId, index_span, table_span};
 use prost::Message;
@@ -52,6 +53,19 @@ pub fn span_of(database: Oid) -> Span {
 /// `sequence` increases with each note of the transaction.
 pub fn write(txn: &Transaction, database: Oid, sequence: u64, command: CommandId, kind: Kind) -> SqlResult<()> {
     put(txn, key(txn, database, sequence), command, kind)
+}
+
+/// Fails unless a note may have keys or rows of the table. Notes are stored without regard to its constraints.
+pub fn check_may_hold_rows(table: &TableDescriptor) -> SqlResult<()> {
+    if !table.is_constrained() {
+        return Ok(());
+    }
+    Err(SqlError::not_supported(format!("logical replication of this change of table \"{}\"", table.name))
+        .with_detail("It would store rows of the table outside its constraints.")
+        .with_hint(
+            "Replace a change of the primary key by DELETE and INSERT, write each row once in a transaction, and change the schema \
+             in a transaction of its own.",
+        ))
 }
 
 /// `None` for a kind that a newer build has introduced.

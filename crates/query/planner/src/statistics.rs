@@ -98,6 +98,24 @@ impl TableStatistics {
         })
     }
 
+    /// The form in which the catalog stores those of `table`. That of a constrained table has counts and fractions, but no values.
+    pub fn encode_for(&self, table: &TableDescriptor) -> Vec<u8> {
+        if !table.is_constrained() {
+            return self.encode();
+        }
+        let without_values = |own: &ColumnStatistics| ColumnStatistics {
+            expression: own.expression.clone(),
+            null_fraction: own.null_fraction,
+            width: own.width,
+            distinct: own.distinct,
+            correlation: own.correlation,
+            ..ColumnStatistics::unknown(own.column, own.ty)
+        };
+        let columns = self.columns.iter().map(without_values).collect();
+        let groups = self.groups.iter().map(|group| GroupStatistics { common: Vec::new(), ..group.clone() }).collect();
+        TableStatistics { columns, groups, ..*self }.encode()
+    }
+
     /// Keeps some columns and expressions, and the groups that have all their members.
     pub fn retain(&mut self, keep: impl FnMut(&ColumnStatistics) -> bool) {
         self.columns.retain(keep);

@@ -118,7 +118,7 @@ impl Server {
         entry: &StatisticsEntry,
         baseline: Arc<Baseline>,
     ) -> SqlResult<()> {
-        let value = baseline.statistics.encode();
+        let value = baseline.statistics.encode_for(table);
         entry.set(baseline);
         if !table.is_temporary() {
             self.store(entry.storage, Some(value)).await?;

@@ -164,6 +164,15 @@ impl Cluster {
         disk.set_free_space(FreeSpace { free_bytes, total_bytes: DISK_BYTES });
     }
 
+    /// See [`MemoryDisk::contains`].
+    ///
+    /// # Panics
+    /// If the node's disk is not in memory.
+    pub fn disk_contains(&self, index: usize, needle: &[u8]) -> bool {
+        let SeatDisk::Memory(disk, _) = &self.slots[index].disk else { panic!("a folder cannot be searched") };
+        disk.contains(needle)
+    }
+
     /// Starts one more node, which joins, and waits until it can serve clients.
     pub async fn grow(&mut self) -> Result<(), NodeError> {
         let index = self.slots.len();

@@ -38,6 +38,7 @@ mod quorum;
 pub mod recovery;
 mod rediscovery;
 mod relay;
+mod residency;
 mod service;
 mod status;
 mod system_range;

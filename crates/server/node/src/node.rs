@@ -63,6 +63,8 @@ struct Inner {
     sql: Arc<gateway::Server>,
     contact: Arc<Contact>,
     quorums: Arc<Quorums>,
+    /// `txn` refers to it weakly.
+    _residency: Arc<dyn txn::PlacementGuard>,
     generations: Arc<Generations>,
     arrival: Mutex<health::Arrival>,
     founding: setup::Founding,

@@ -119,6 +119,10 @@ impl ClusterSight {
         let Some(at) = middle else {
             return Err(SqlError::new("55000", format!("{range} has fewer than two rows: there is nothing to split")));
         };
+        if self.txn.is_constrained(&at)? {
+            return Err(SqlError::not_supported("a manual split of a table with constraints")
+                .with_detail("The bounds of ranges are stored outside the constraints."));
+        }
         self.txn.split_and_keep_at(at.clone()).await?;
         self.placement.note(range, format!("split at {at}"), format!("an operator splits it, at {bytes} bytes"));
         Ok(format!("{range} is split at {at}"))

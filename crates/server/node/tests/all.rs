@@ -48,6 +48,7 @@ mod region_loss;
 mod regions;
 mod replaced_directories;
 mod reruns;
+mod residency;
 mod resource_groups;
 mod retention;
 mod round_trips;

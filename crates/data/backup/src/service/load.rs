@@ -1,9 +1,10 @@
 //! Loads the rows of a block into storage that no descriptor refers to yet.
 
 use bytes::Bytes;
+use catalog_store::unlisted_rules;
 use jobs::{Job, Lease};
 use keyspace::encoding::take_uint;
-use keyspace::{BlockBuilder, PackedWrite, Timestamp};
+use keyspace::{BlockBuilder, PackedWrite, TableId, Timestamp};
 use prost::Message;
 use sqlstate::{SqlError, SqlResult};
 use txn::{Transaction, TxnOptions};
@@ -33,15 +34,16 @@ impl Service {
         let keeps_order = load.plan.relocations.iter().flat_map(|it| &it.oids).all(|oids| oids.keys.is_empty());
         // A run is written only into empty storage.
         let run_bytes_max = ((stage == 0 || load.is_first) && keeps_order).then(|| self.txn.run_bytes_max());
+        let constrained = self.jobs.retry(|| async { Ok(unlisted_rules::storages(&self.txn).await?) }).await?;
         for piece in self.env.blocking(move || pieces(&owned, run_bytes_max)).await? {
-            self.jobs.retry(|| self.write(lease, stage, &piece)).await?;
+            self.jobs.retry(|| self.write(lease, stage, &piece, &constrained)).await?;
         }
         Ok(())
     }
 
     /// A delayed request of an earlier stage must not overwrite the newer rows of a later one, or those of a published table.
     /// A run is therefore written at the timestamp at which the job was still at its stage.
-    async fn write(&self, lease: Lease, stage: u64, piece: &Piece) -> SqlResult<()> {
+    async fn write(&self, lease: Lease, stage: u64, piece: &Piece, constrained: &[TableId]) -> SqlResult<()> {
         let txn = self.begin_at_stage(lease, stage).await?;
         match piece {
             Piece::Run(rows) => self.txn.ingest(txn.timestamp().at, rows.clone()).await?,
@@ -49,6 +51,7 @@ impl Service {
                 rows.iter().try_for_each(|(key, row)| txn.put(key.clone(), row.clone(), row.is_none()))?
             }
         }
+        txn.assume_placement(constrained)?;
         txn.commit().await?;
         Ok(())
     }

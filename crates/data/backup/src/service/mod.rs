@@ -5,6 +5,7 @@ mod catalog_history;
 mod deltas;
 mod load;
 mod pack;
+mod placement;
 mod plan;
 mod publish;
 mod row_ttl;

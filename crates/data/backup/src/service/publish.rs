@@ -14,7 +14,7 @@ use txn::{IDS_PER_REQUEST_MAX, IdKind, LockMode, LockSpec, LockWait, ScanSpec, T
 use types::{OBJECT_OID_MAX, Oid};
 
 use super::catalog_history::Source;
-use super::{Service, row_ttl, settings, statistics};
+use super::{Service, placement, row_ttl, settings, statistics};
 use crate::archive::Delta;
 use crate::delta::by_storage;
 use crate::protocol::{self, Position, Relocation, RestorePlan, Selection};
@@ -121,13 +121,15 @@ impl Service {
             if selection.scope.is_cluster() {
                 require_no_large_objects(&update.txn, &target).await?;
             }
-            update.commit().await?;
             let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
             let relocations = with_branches(relocations, source, selection);
-            let (types, objects) = (restored.types, restored.stored_oids.objects);
-            Ok(RestorePlan { relocations, types, objects, position: checkpoint.position })
+            placement::announce(&update.txn, &restored, &relocations)?;
+            update.commit().await?;
+            Ok((restored, relocations, checkpoint.position))
         };
-        self.jobs.retry(plan).await
+        let (restored, relocations, position) = self.jobs.retry(plan).await?;
+        placement::wait(&self.txn, &restored, &relocations).await?;
+        Ok(RestorePlan { relocations, types: restored.types, objects: restored.stored_oids.objects, position })
     }
 
     async fn allocate(&self, source: &Catalog, target: &Catalog, selection: &Selection) -> SqlResult<Checkpoint> {
@@ -162,6 +164,7 @@ impl Service {
         let relocations = relocations_for(&restored, selection, checkpoint.first_storage);
         let relocations = with_branches(relocations, source, selection);
         omissions.extend(statistics::restore(&update.txn, source, &restored, &relocations)?);
+        placement::withdraw(&update.txn, &restored, &relocations).await?;
         move_storage(&mut restored.descriptors, &relocations);
         if selection.scope.is_cluster() {
             omissions.extend(source.excluded.names.iter().map(|name| format!("the excluded database \"{name}\"")));

@@ -260,7 +260,10 @@ impl FeedRun<'_> {
                 for (key, value) in &page {
                     self.add(&catalog, source.table.oid, Operation::Read(&source.decode(key, value)?), at).await?;
                 }
-                scanned = page.last().map_or(scanned, |(key, _)| key.to_vec());
+                // The checkpoint is stored outside a table's constraints, so the scan of such a table restarts at its beginning.
+                if let Some((key, _)) = page.last().filter(|_| !source.table.is_constrained()) {
+                    scanned = key.to_vec();
+                }
                 if self.is_checkpoint_due() {
                     self.store(None, scanned.clone()).await?;
                 }

@@ -750,6 +750,21 @@ fn a_move_waits_for_a_better_node_that_is_busy() {
 }
 
 #[test]
+fn constrained_keys_are_not_copied_elsewhere_by_a_move_or_before_their_split() {
+    let mut cluster = Cluster::empty(0);
+    cluster.grow_at("region=eu", 3);
+    cluster.grow_at("region=us", 1);
+    (0..3).for_each(|_| cluster.add_range(&[1, 2, 3], 0));
+    cluster.govern(2, None, "region=eu", "");
+    cluster.govern(3, None, "region=eu", "");
+    // The table has only a part of range 3.
+    cluster.rules[1].0.end = cluster.rules[1].0.start.successor();
+    cluster.manual_moves.insert(RangeId(2), (NodeId(3), NodeId(4)));
+    cluster.settle();
+    assert_eq!([2, 3].map(|range| cluster.tier(range, "region")), [["eu"; 3]; 2]);
+}
+
+#[test]
 fn table_rules_are_met_or_reported_as_violated() {
     let mut cluster = Cluster::empty(0);
     for zone in ["region=us,zone=a", "region=us,zone=b", "region=eu,zone=a", "region=eu,zone=b"] {

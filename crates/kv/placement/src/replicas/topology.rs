@@ -61,21 +61,28 @@ pub(crate) fn rules_for<'r>(rules: &'r [(Span, PlacementRules)], spans: &SpanSet
     first_rules(rules, spans).filter(|(_, keys)| keys == spans).map(|(first, _)| first)
 }
 
-/// The rules of the first table in `spans` that has any, and all keys in `spans` that have the same ones.
+/// The rules of the first table in `spans` that has any, and the keys in `spans` that may share a range with it: those with the
+/// same rules, or only its own if it has constraints.
 pub(crate) fn first_rules<'r>(
     rules: &'r [(Span, PlacementRules)],
     spans: &SpanSet,
 ) -> Option<(&'r PlacementRules, SpanSet)> {
     let (mut first, mut keys) = (None, Vec::new());
     for span in spans {
-        let rest = &rules[rules.partition_point(|(table, _)| table.end <= span.start)..];
-        for (table, own) in rest.iter().take_while(|(table, _)| table.start < span.end) {
-            if *first.get_or_insert(own) == own {
+        for (table, own) in overlapping(rules, span) {
+            let (first_table, first_rules) = *first.get_or_insert((table, own));
+            if first_table == table || first_rules == own && own.constraints.is_empty() {
                 keys.push(table.intersection(span));
             }
         }
     }
-    Some((first?, keys.into_iter().collect()))
+    Some((first?.1, keys.into_iter().collect()))
+}
+
+/// The tables among `rules` that have keys in `span`.
+pub(super) fn overlapping<'r>(rules: &'r [(Span, PlacementRules)], span: &Span) -> &'r [(Span, PlacementRules)] {
+    let rest = &rules[rules.partition_point(|(table, _)| table.end <= span.start)..];
+    &rest[..rest.partition_point(|(table, _)| table.start < span.end)]
 }
 
 static NOWHERE: Locality = Locality { tiers: Vec::new() };

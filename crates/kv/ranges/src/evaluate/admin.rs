@@ -58,7 +58,7 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
     }
 }
 
-/// Returns the descriptor, whatever the request's epoch.
+/// Returns the descriptor, whatever the request's epoch. It lists every replica that still receives the log (rule 76).
 async fn describe(request: &Evaluation<'_>) -> KvResult<AdminReply> {
     loop {
         let ticket = match request.admit().await {
@@ -69,7 +69,11 @@ async fn describe(request: &Evaluation<'_>) -> KvResult<AdminReply> {
             admitted => admitted?,
         };
         let descriptor = (*request.replica.descriptor()).clone();
-        if request.confirm(&ticket).await {
+        // A removed voter has left the descriptor, but takes part until the joint configuration ends.
+        let identity = state::identity(&*request.shared.engine.snapshot(), descriptor.id).map_err(engine_error)?;
+        if identity.is_some_and(|identity| !identity.members.outgoing.is_empty()) {
+            request.shared.env.sleep(env::POLL_INTERVAL).await;
+        } else if request.confirm(&ticket).await {
             return Ok(AdminReply::Descriptors(vec![descriptor]));
         }
     }

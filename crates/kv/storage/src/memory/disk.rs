@@ -139,6 +139,16 @@ impl MemoryDisk {
         Ok(LogChanges::Everything(all))
     }
 
+    /// True if the log's files, a key or a value has these bytes, whether or not they are durable or in use.
+    pub fn contains(&self, needle: &[u8]) -> bool {
+        let state = self.state.lock();
+        let has = |bytes: &[u8]| bytes.windows(needle.len()).any(|window| window == needle);
+        let mut unflushed = state.tail.iter().flat_map(|(batch, _)| batch.operations());
+        state.files.any_content(has)
+            || state.base.entries.iter().flatten().any(|(key, value)| has(key) || has(value))
+            || unflushed.any(|it| matches!(it, Operation::Put { key, value, .. } if has(key) || has(value)))
+    }
+
     /// Sets the free space that the disk reports, which is unlimited by default. Writes succeed regardless.
     pub fn set_free_space(&self, free_space: FreeSpace) {
         self.state.lock().free_space = Some(free_space);

@@ -31,6 +31,10 @@ impl MemoryDirectory {
         MemoryDirectory(Arc::new(Mutex::new(files)))
     }
 
+    pub(super) fn any_content(&self, test: impl Fn(&[u8]) -> bool) -> bool {
+        self.0.lock().values().any(|file| test(&file.0.lock().bytes))
+    }
+
     /// The files after a power failure. `random_below(n)` returns an integer in `0..n`. If it always returns zero, the
     /// most is lost.
     pub fn after_crash(&self, random_below: &mut dyn FnMut(u64) -> u64) -> MemoryDirectory {

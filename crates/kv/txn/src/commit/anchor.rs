@@ -1,15 +1,41 @@
-//! Chooses the anchor, the written key whose range has the transaction's record (rule 8).
+//! Chooses the anchor, the key whose range has the transaction's record (rules 8 and 77).
 
-use keyspace::Key;
+use keyspace::{IndexId, Key, index_span, table_span};
 use rpc::range::Mutation;
 
 use super::Commit;
 use crate::TxnResult;
+use crate::placement::storage_of;
 
 /// The longest key that serves as the anchor without a search for a shorter one. Every intent repeats the anchor.
 const SHORT_ANCHOR_BYTES_MAX: usize = 1 << 10;
 
+/// No index has this id, so no row has a key in it.
+const NO_INDEX: IndexId = IndexId(0);
+
 impl Commit<'_> {
+    /// The anchor of a commit that writes to a constrained storage and to another one, and `None` for any other commit.
+    ///
+    /// It is the first written key without constraints, so a schema change keeps its record in the system range. If there is none,
+    /// or it is long, the anchor is a key that is not written and has no values.
+    pub(super) fn unconstrained_anchor(&self) -> TxnResult<Option<Key>> {
+        let state = self.core.state.lock();
+        let constrained = state.constrained.as_deref().unwrap_or_default();
+        let Some(first) = constrained.first() else {
+            return Ok(None);
+        };
+        let unwritten = |storage| index_span(storage, NO_INDEX).start;
+        let mut from = Key::MIN;
+        while let Some(key) = self.first_write_from(&state.buffer, from)? {
+            match storage_of(&key) {
+                Some(storage) if constrained.contains(&storage) => from = table_span(storage).end,
+                Some(storage) if key.len() > SHORT_ANCHOR_BYTES_MAX => return Ok(Some(unwritten(storage))),
+                _ => return Ok(Some(key)),
+            }
+        }
+        Ok((constrained.len() > 1).then(|| unwritten(*first)))
+    }
+
     /// Returns the first written key that is short, or else the shortest one.
     pub(super) async fn short_anchor(&self, first: Key) -> TxnResult<Key> {
         let (mut anchor, mut rest) = (first, Some(Key::MIN));

@@ -18,6 +18,7 @@ use rpc::range::{RangeBody, RecordOp, TxnState};
 use super::Commit;
 use super::several::Heartbeats;
 use crate::lock_set::{hull, without_overlaps};
+use crate::placement::storage_of;
 use crate::prepared::{NotPrepared, Preparation};
 use crate::resolve::record;
 use crate::state::Phase;
@@ -36,6 +37,9 @@ impl Transaction {
     /// Returns the timestamp of its row.
     pub fn prepare(self, preparation: Preparation) -> BoxFuture<'static, Result<Timestamp, NotPrepared>> {
         env::urgent(Box::pin(async move {
+            if self.may_need_placement() {
+                self.await_placement().await?;
+            }
             let core = self.core();
             let mut commit = Commit::begin(core, true)?;
             let outcome = commit.prepare(preparation).await;
@@ -133,7 +137,19 @@ impl Commit<'_> {
             extents = extents.chunks(extents.len().div_ceil(EXTENTS_MAX).max(1)).map(hull).collect();
             tokio::task::coop::consume_budget().await;
         }
-        Ok(extents)
+        let extents = extents.into_iter().map(|span| self.without_constrained_bounds(span));
+        Ok(without_overlaps(extents.collect::<TxnResult<_>>()?))
+    }
+
+    /// Extends a span to the ends of the constrained storages in which it begins or ends, because the system range stores it (rule 77).
+    fn without_constrained_bounds(&self, span: Span) -> TxnResult<Span> {
+        let storage_around = |bound: &Key| -> TxnResult<Option<Span>> {
+            let Some(storage) = storage_of(bound) else { return Ok(None) };
+            let is_written = self.core.state.lock().constrained.iter().flatten().any(|written| *written == storage);
+            Ok((is_written || self.client().is_constrained(bound)?).then(|| table_span(storage)))
+        };
+        let start = storage_around(&span.start)?.map_or(span.start, |storage| storage.start);
+        Ok(Span::new(start, storage_around(&span.end)?.map_or(span.end, |storage| storage.end)))
     }
 
     async fn store_locks(&self, locks: Vec<Lock>) -> TxnResult<()> {

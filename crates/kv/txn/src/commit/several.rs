@@ -296,7 +296,7 @@ impl Commit<'_> {
         let is_few =
             (work.rest.is_none() || env::sabotage("stage_a_large_commit")) && written().count() <= STAGED_KEYS_MAX;
         if is_few
-            && !self.prepares
+            && self.may_stage
             && work.locks_rest.is_none()
             && !self.is_behind
             && self.core.fast_paths.take(FastPath::ParallelCommit)

@@ -547,6 +547,11 @@ impl TableDescriptor {
         self.option("locality").is_some_and(|value| value.eq_ignore_ascii_case("global"))
     }
 
+    /// True if its keys and values may be stored only on some nodes.
+    pub fn is_constrained(&self) -> bool {
+        self.option("constraints").is_some_and(|value| !value.trim().is_empty())
+    }
+
     /// The placement rules in its storage parameters, which DDL has validated.
     pub fn placement_rules(&self) -> PlacementRules {
         let mut rules = PlacementRules { is_global: self.is_global(), ..PlacementRules::default() };

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, ColumnId, PublishedAction, StoredExpr, Table};
 use catalog_store::rows::{descriptor_span, parse_descriptor_key};
-use executor::change_notes::{DescriptorVersions, Kind, Phase, Truncation, visit_writes};
+use executor::change_notes::{DescriptorVersions, Kind, Phase, Truncation, check_may_hold_rows, visit_writes};
 use keyspace::{IndexId, TableId, index_span, table_span};
 use sqlstate::SqlResult;
 use types::Oid;
@@ -150,7 +150,8 @@ async fn end_phase(changes: Changes<'_>, phase: Phase<'_>) -> SqlResult<()> {
         }
         for index in [IndexId::PRIMARY, IndexId::LARGE_VALUES] {
             let copy = |key: &[u8], value: Option<&[u8]>| {
-                written.insert(table.0);
+                check_may_hold_rows(table)?;
+                written.insert(table.oid.0);
                 phase.copy(key, value)
             };
             let span = index_span(storage, index);
@@ -183,9 +184,9 @@ fn catalog_without_edits(changes: Changes<'_>) -> Catalog {
 }
 
 /// The tables that are logged or may become so, with their storage.
-fn stored_tables(catalog: &Catalog, database: Oid) -> Vec<(TableId, Oid)> {
+fn stored_tables(catalog: &Catalog, database: Oid) -> Vec<(TableId, &Table)> {
     let tables = catalog.relations(database).into_iter().filter(|table| table.is_table() && !table.is_temporary());
-    tables.filter_map(|table| Some((table.storage()?, table.oid))).collect()
+    tables.filter_map(|table| Some((table.storage()?, table))).collect()
 }
 
 /// No consumer reads a new table through a new publication yet, so restoring a dump copies nothing.

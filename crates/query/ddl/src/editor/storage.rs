@@ -2,6 +2,8 @@
 
 use catalog::{RelationKind, TableDescriptor};
 use catalog_store::rows;
+use catalog_store::unlisted_rules::{self, Reason};
+use keyspace::cluster_version::V10;
 use keyspace::{IndexId, TableId, index_span, table_span};
 use sqlstate::SqlResult;
 
@@ -19,8 +21,14 @@ pub fn own_index(editor: &Editor<'_>, storage: TableId, index: IndexId) {
     editor.cx.txn.own(index_span(storage, index), Some(rows::ahead_rows(storage, Some(index))));
 }
 
-/// Schedules the rows under a storage id for garbage collection (protocol rule 35).
+/// Schedules the rows under a storage id for garbage collection (protocol rule 35). They keep their constraints until then.
 pub fn drop_rows(editor: &mut Editor<'_>, storage: TableId) {
+    let table =
+        editor.catalog.relation_with_storage(storage).or_else(|| editor.cx.catalog.relation_with_storage(storage));
+    if let Some(table) = table.filter(|table| table.is_constrained() && editor.cx.txn.cluster_version() >= V10) {
+        let rules = unlisted_rules::value(&table.placement_rules());
+        editor.staged.write_row(unlisted_rules::key(storage, Reason::Dropped), rules);
+    }
     editor.staged.write_row(rows::dropped_key(storage, None), rows::dropped_value());
 }
 

@@ -17,6 +17,11 @@ pub fn keys(editor: &Editor<'_>, table: &Table, rows: &[Vec<ast::Expr>]) -> SqlR
     let Some(primary) = table.primary().filter(|_| table.stores_rows()) else {
         return Err(kinds::is_not(&table.name, ObjectKind::Table));
     };
+    if table.is_constrained() {
+        return Err(SqlError::not_supported("SPLIT AT on a table with constraints")
+            .with_detail("The bounds of ranges are stored outside the constraints.")
+            .with_hint("Partition the table, or give its primary key hash_shards."));
+    }
     let mut keys = Vec::with_capacity(rows.len());
     for row in rows {
         if row.len() > primary.columns.len() {

@@ -27,11 +27,13 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
             (Some(old), None) => {
                 let key = plan.row_key(old)?;
                 if let Some(command) = txn.first_writer(&key)? {
+                    change_notes::check_may_hold_rows(&plan.table)?;
                     let value = plan.format().primary().value_of(old).to_vec();
                     write(command, Kind::DeletedRow(DeletedRow { key: key.to_vec(), value }))?;
                 }
             }
             (Some(old), Some(new)) if differ(old, new, &plan.indexes[0].columns) => {
+                change_notes::check_may_hold_rows(&plan.table)?;
                 rows.push(KeyChange { old_key: plan.row_key(old)?.to_vec(), new_key: plan.row_key(new)?.to_vec() });
             }
             (Some(old), Some(new))
@@ -39,6 +41,7 @@ pub(super) fn note_changes(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
             {
                 let key = plan.row_key(old)?;
                 if txn.first_writer(&key)?.is_some() {
+                    change_notes::check_may_hold_rows(&plan.table)?;
                     let value = plan.format().primary().value_of(old).to_vec();
                     write(CommandId::default(), Kind::InterimRow(InterimRow { key: key.to_vec(), value }))?;
                 }

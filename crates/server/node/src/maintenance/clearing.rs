@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use catalog::{Catalog, Table};
 use catalog_store::rows;
+use catalog_store::unlisted_rules::{self, Reason};
 use env::probe;
 use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
@@ -65,6 +66,11 @@ struct Note {
 impl Note {
     fn span(&self) -> Span {
         self.index.map_or_else(|| table_span(self.storage), |index| index_span(self.storage, index))
+    }
+
+    /// Where the placement rules of the storage may be, if the note is for all of it.
+    fn rules_key(&self, reason: Reason) -> Option<Key> {
+        self.index.is_none().then(|| unlisted_rules::key(self.storage, reason))
     }
 
     /// True if no other storage can be between this one and `group`, whose storage ids descend.
@@ -266,6 +272,7 @@ impl Clearing {
             }
             if found[0].is_some() {
                 txn.put(claim_key, None, true)?;
+                unlisted_rules::remove(&txn, Vec::from_iter(note.rules_key(Reason::New))).await?;
             } else {
                 probe!("rows_ahead_of_a_failed_commit");
                 txn.put(ahead.dropped, Some(rows::dropped_value()), false)?;
@@ -281,6 +288,8 @@ impl Clearing {
         for note in notes {
             txn.put(note.key.clone(), None, true)?;
         }
+        let rules = notes.iter().rev().flat_map(|note| [Reason::New, Reason::Dropped].map(|it| note.rules_key(it)));
+        unlisted_rules::remove(&txn, rules.flatten().collect()).await?;
         txn.commit().await.map(drop)
     }
 

@@ -3,7 +3,7 @@
 //! A pass reads the whole range, so it runs only when the range's garbage and its writes since the last pass reach a
 //! fixed share of its versions. The cost of collection then follows the writes, not the size of the data. A range also
 //! earns credit for each round that it waits, so a little garbage is removed eventually too, sooner in a small range
-//! than in a large one.
+//! than in a large one. Up to a quarter of a large range may be garbage.
 //!
 //! A range has one GC threshold. If a protection of another table holds back much garbage, the range is split.
 //!

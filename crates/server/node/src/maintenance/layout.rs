@@ -33,6 +33,8 @@ pub struct Layout {
     members: SpanMap<Arc<Group>>,
     /// The storage of the tables with placement rules.
     ruled: SpanMap<()>,
+    /// The storage of the tables with constraints, each with the descriptor of its rows.
+    constrained: SpanMap<Table>,
     /// The keys that existing relations may have.
     used: SpanMap<()>,
     /// The tables without a key or an index.
@@ -119,6 +121,12 @@ fn spans_of(table: &Table) -> [Vec<Span>; 3] {
     [ruled.collect(), SpanSet::from_iter(used).as_slice().to_vec(), Vec::from_iter(keyless)]
 }
 
+/// A relation's part of [`Layout::constrained`].
+fn constrained_spans(table: &Table) -> impl Iterator<Item = (Span, &Table)> {
+    let forms = [table].into_iter().chain(table.rewrite.as_ref().map(|rewrite| &rewrite.target));
+    forms.filter(|_| table.is_constrained()).filter_map(|form| Some((storage_span(form.storage()?), form)))
+}
+
 impl Layout {
     pub fn new(catalog: &Catalog, has_groups: bool) -> Layout {
         let mut layout = Layout { has_groups, ..Layout::default() };
@@ -146,6 +154,12 @@ impl Layout {
             for (map, spans) in maps.iter_mut().zip(spans_of(table)) {
                 spans.into_iter().for_each(|span| map.insert(span, ()));
             }
+        }
+        for (span, _) in old.iter().copied().flat_map(constrained_spans) {
+            self.constrained.remove(&span);
+        }
+        for (span, table) in new.iter().copied().flat_map(constrained_spans) {
+            self.constrained.insert(span, table.clone());
         }
         if self.has_groups {
             self.update_groups(catalog, &old, &new);
@@ -198,12 +212,36 @@ impl Layout {
         ruled.is_none_or(|(table, ())| table.contains_span(&spans.hull()))
     }
 
+    /// The longest prefix of `key` that may be the bound of a range (protocol.md, rule 78). In a constrained table it has the index
+    /// and the shard, but no value other than a hidden row id.
+    pub fn public_prefix<'k>(&self, key: &'k Key) -> &'k [u8] {
+        let (Some((_, table)), Some(prefix)) = (self.constrained.at(key), index_prefix(key)) else { return key };
+        let Some(index) = keyspace::branch::index_of(key).and_then(|id| table.index(id)) else { return prefix };
+        let is_row_id = |column| table.row_id().is_some_and(|row_id| row_id.id == column);
+        if index.id == IndexId::PRIMARY && index.columns.iter().all(|part| is_row_id(part.column)) {
+            return key;
+        }
+        let mut rest = &key[prefix.len()..];
+        match index.shards.and_then(|_| encoding::take_int(&mut rest)) {
+            Some(_) => &key[..key.len() - rest.len()],
+            None => prefix,
+        }
+    }
+
+    /// True if the cut puts no value of a constrained table into the bounds of ranges.
+    pub fn may_cut_at(&self, cut: &Position) -> bool {
+        let key = cut.label();
+        self.public_prefix(&key).len() == key.len()
+    }
+
     fn member_at(&self, key: &Key) -> Option<(&Span, &Group)> {
         self.members.at(key).map(|(member, group)| (member, &**group))
     }
 
     pub fn position(&self, key: &Key) -> Position {
-        let Some((member, group)) = self.member_at(key) else { return Position::ungrouped(key.clone()) };
+        let Some((member, group)) = self.member_at(key) else {
+            return Position::ungrouped(self.public_prefix(key).into());
+        };
         Position { anchor: group.members[0].start.clone(), value: group.value_of(member, key).into(), key: key.clone() }
     }
 

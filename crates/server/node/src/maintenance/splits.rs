@@ -8,17 +8,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use catalog_store::unlisted_rules;
 use env::{Env, Mono, probe};
 use keyspace::cluster_version::V9;
 use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
-use rpc::KvResult;
 use rpc::cluster::ReplicaStatus;
 use rpc::range::RangeDescriptor;
+use rpc::{KvError, KvResult};
 use txn::TxnClient;
 
 use super::layout::{Layout, Layouts, Position};
+use super::thresholds::storage_span;
 use super::{halving, slices};
 
 /// The growth, in percent, after which a range that could not be split is measured again.
@@ -51,7 +53,7 @@ struct KnownSize {
     counted: Option<u64>,
     /// When the last measurement ended, if it has not corrected the size.
     uncorrected_at: Option<Mono>,
-    /// The range was too large at this many bytes, and could not be split because it is one row.
+    /// The range was too large at this many bytes, and has no key at which it may be split.
     stuck_bytes: Option<u64>,
 }
 
@@ -89,6 +91,9 @@ impl Splitter {
     /// Returns the size of the range if it is too large and cannot be split.
     async fn split_by_size(&self, range: RangeId) -> KvResult<Option<u64>> {
         let layout = self.layouts.current().await?;
+        if self.awaits_descriptor(range, &layout).await? {
+            return Ok(None);
+        }
         let (measured, limit) = (self.store.measure(range).await?, self.env.knobs().range_bytes_max.get());
         let Some(status) = self.store.status(range).filter(|_| measured.bytes > limit) else { return Ok(None) };
         let plan =
@@ -96,7 +101,7 @@ impl Splitter {
         let mut splits = plan(&layout);
         if splits.is_empty() {
             // A cut in the order of the keys adds no span.
-            splits = plan(&Layout::default());
+            splits = plan(&Layout::default()).into_iter().take_while(|(cut, _)| layout.may_cut_at(cut)).collect();
         }
         if splits.is_empty() {
             probe!("large_range_has_one_row");
@@ -109,6 +114,15 @@ impl Splitter {
             probe!("split_by_size");
         }
         Ok(None)
+    }
+
+    /// True if the range has constrained storage that the layout does not know, and so cannot tell where it may be cut.
+    async fn awaits_descriptor(&self, range: RangeId, layout: &Layout) -> KvResult<bool> {
+        let unlisted = unlisted_rules::storages(&self.txn).await;
+        let unlisted = unlisted.map_err(|error| KvError::Refused { why: error.to_string() })?;
+        let Some(status) = self.store.status(range) else { return Ok(false) };
+        let mut spans = unlisted.into_iter().map(storage_span);
+        Ok(spans.any(|span| status.descriptor.spans.overlaps(&span) && !layout.is_used(&span)))
     }
 
     pub async fn layout(&self) -> KvResult<Arc<Layout>> {
@@ -135,7 +149,11 @@ impl Splitter {
     ) -> KvResult<bool> {
         let LoadSplit { cuts, mut logs, why, accept } = split;
         let cuts = cuts.into_iter().filter_map(|cut| self.at_row(range.id, layout, cut).transpose());
-        let cuts = cuts.collect::<KvResult<Vec<Position>>>()?;
+        let mut cuts = cuts.collect::<KvResult<Vec<Position>>>()?;
+        cuts.retain(|cut| layout.may_cut_at(cut));
+        if cuts.is_empty() || self.awaits_descriptor(range.id, layout).await? {
+            return Ok(false);
+        }
         logs.retain(|_| self.store.cluster_version() >= V9);
         let (mut parts, mut is_split) = (VecDeque::from([(range.spans.clone(), &cuts[..])]), false);
         while let Some((spans, cuts)) = parts.pop_front() {

@@ -5,18 +5,21 @@
 //! split where a table with rules begins and ends, and a range of several spans splits off those with other
 //! rules, so that the same rules apply to all keys of a range.
 //!
-//! Each table with rules thus takes up to two more ranges, which are not merged until it is dropped.
+//! Each table with rules thus takes up to two more ranges, which are not merged until it is dropped. A constrained storage has
+//! its rules also before a descriptor lists it, and from its drop until it is cleared.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{Catalog, Mark};
+use catalog_store::unlisted_rules;
 use env::Env;
-use keyspace::{NodeId, PlacementRules, Span, SpanSet, Timestamp, catalog_version_key};
+use keyspace::{NodeId, PlacementRules, Span, SpanSet, TableId, Timestamp, catalog_version_key};
 use placement::{Placement, Regions};
 use ranges::Store;
 use rpc::range::{AdminRequest, RangeBody};
 use tokio::sync::watch;
-use txn::{TxnClient, TxnError, TxnResult};
+use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::heartbeat::Contact;
 use crate::maintenance::nearest_region::nearest_region;
@@ -34,8 +37,8 @@ pub struct TableRules {
     pub timeline: Arc<Collector>,
 }
 
-/// The term of the leader, with the last change of the catalog and the regions that were passed on to it.
-type Told = Option<(u64, Timestamp, Regions)>;
+/// The term of the leader, with the last changes of the catalog and of the unlisted rules, and the regions that were passed on to it.
+type Told = Option<(u64, [Timestamp; 2], Regions)>;
 
 impl TableRules {
     pub async fn run(self, mut stopping: watch::Receiver<bool>) {
@@ -55,16 +58,21 @@ impl TableRules {
         self.env.sleep(self.env.knobs().node_heartbeat).await;
         let term = *self.store.system_term().borrow();
         let Some(term) = term else { return Ok(()) };
-        // Reading the local version key is cheap.
-        let newest = self.store.system_key(&catalog_version_key(), None).map_err(unavailable)?.newest;
+        // Reading the local version keys is cheap.
+        let newest = |key| self.store.system_key(&key, None).map(|found| found.newest).map_err(unavailable);
+        let newest = [newest(catalog_version_key())?, newest(unlisted_rules::version_key())?];
         if *told != Some((term, newest, self.regions()?)) {
             // This node's copy of the settings may be older than what the previous leader has stored.
             let loaded = self.sql.load_settings().await;
             loaded.map_err(|error| TxnError::Unavailable { why: error.to_string(), range: None })?;
             let regions = self.regions()?;
             self.placement.set_regions(regions.clone()).await.map_err(unavailable)?;
-            let catalog = self.sql.catalogs().at(self.txn.timestamp().await?, None).await?;
-            self.placement.govern(rules(&catalog)).await.map_err(unavailable)?;
+            // One snapshot, because rules pass between the two places.
+            let txn = self.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+            let catalog = self.sql.catalogs().at(txn.timestamp(), None).await?;
+            let unlisted = unlisted_rules::read(&txn).await?;
+            txn.commit().await?;
+            self.placement.govern(rules(&catalog, unlisted)).await.map_err(unavailable)?;
             *told = Some((term, newest, regions));
         }
         self.cut().await;
@@ -111,13 +119,13 @@ impl TableRules {
     }
 }
 
-/// The tables that have placement rules, in key order.
-fn rules(catalog: &Catalog) -> Vec<(Span, PlacementRules)> {
-    let mut rules = Vec::new();
+/// The storages that have placement rules, in key order.
+fn rules(catalog: &Catalog, unlisted: BTreeMap<TableId, PlacementRules>) -> Vec<(Span, PlacementRules)> {
+    let mut rules = unlisted;
+    rules.retain(|storage, _| catalog.relation_with_storage(*storage).is_none());
     for table in catalog.marked_relations(Mark::PlacementRules) {
         let storages = table.storage().into_iter().chain(table.next_storage());
-        rules.extend(storages.map(|storage| (storage_span(storage), table.placement_rules())));
+        rules.extend(storages.map(|storage| (storage, table.placement_rules())));
     }
-    rules.sort_by(|(one, _), (other, _)| one.start.cmp(&other.start));
-    rules
+    rules.into_iter().map(|(storage, rules)| (storage_span(storage), rules)).collect()
 }

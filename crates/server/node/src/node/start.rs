@@ -14,7 +14,7 @@ use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
 use storage::Engine;
 use tokio::sync::watch;
-use txn::TxnClient;
+use txn::{PlacementGuard, TxnClient};
 
 use super::health::Arrival;
 use super::setup::Founding;
@@ -43,6 +43,7 @@ use crate::oracle::ClusterOracle;
 use crate::quorum::Quorums;
 use crate::rediscovery::{Greeters, Rediscovery};
 use crate::relay::RelayingTransport;
+use crate::residency::Residency;
 use crate::service::{Membership, NodeService};
 use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
@@ -347,6 +348,16 @@ impl Parts {
             memory: memory.clone(),
         });
         sql.register_directories(config.directories.clone());
+        let residency: Arc<dyn PlacementGuard> = Arc::new(Residency {
+            env: env.clone(),
+            node: place.node,
+            locality: config.locality.clone(),
+            txn: txn.clone(),
+            placement: placement.clone(),
+            sql: sql.clone(),
+            placed: Default::default(),
+        });
+        txn.set_placement_guard(Arc::downgrade(&residency));
         let contact = Arc::new(Contact::new(*version, config.versions));
         let quorums = Arc::new(Quorums {
             env: env.clone(),
@@ -397,6 +408,7 @@ impl Parts {
             contact,
             mover,
             quorums,
+            _residency: residency,
             generations: self.generations.clone(),
             stage: Mutex::new(Stage::Starting("the node is starting".into())),
             ready: watch::Sender::new(false),

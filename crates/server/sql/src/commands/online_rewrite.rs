@@ -124,14 +124,27 @@ async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, j
             let step = RewriteStep::Begin { statement, job: job.id, settings: &settings };
             CatalogStep { step, command, lease }.commit(cx).await?;
         }
-        copy_rows(cx, job).await?;
+        let is_constrained = tables_of(cx, job).await?.iter().any(|table| table.is_constrained());
+        let for_job = |error| if is_constrained { without_values(error) } else { error };
+        copy_rows(cx, job).await.map_err(for_job)?;
         let finish = CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease };
         match finish.commit(cx).await {
             // A job that copies no table keeps no schema change out. One has come in between, and now rows need work.
             Err(error) if is_rewrite_outdated(&error) && tables_of(cx, job).await?.is_empty() => {}
-            finished => return finished.map_err(keep_copy),
+            finished => return finished.map_err(keep_copy).map_err(for_job),
         }
     }
+}
+
+/// Removes what may quote a row from the error of a constrained table, because the job stores it in the system range.
+fn without_values(mut error: SqlError) -> SqlError {
+    // The messages of integrity violations and of an operator's interventions name only objects.
+    if !jobs::is_transient(&error) && !["23", "57"].iter().any(|class| error.state().starts_with(class)) {
+        error.0.message = "the table could not be rewritten".to_owned();
+    }
+    error
+        .with_detail("The details are withheld, because they may have values of a table with constraints.")
+        .with_hint("ALTER TABLE without CONCURRENTLY shows them.")
 }
 
 /// Makes a failure of the last step transient if time can remove its cause, so that the job is retried and keeps its copy.
@@ -190,7 +203,12 @@ async fn fraction(cx: &StatementContext, tables: &[Table], copied: u64) -> SqlRe
     Ok(if rows > 0.0 { copied as f64 / rows } else { 0.0 })
 }
 
+/// The key of a constrained table is left out, so the next run copies that table from its beginning.
 async fn save(cx: &StatementContext, job: &Job, position: &RewriteCheckpoint, fraction: f64) -> SqlResult<()> {
+    let mut position = position.clone();
+    if cx.server().config.txn.is_constrained(position.next_key.as_deref().unwrap_or_default())? {
+        position.next_key = None;
+    }
     let record = |update: &mut JobUpdate| {
         update.job.checkpoint = position.encode_to_vec().into();
         // Only the last step completes the job.

@@ -83,11 +83,20 @@ async fn prepare_commit(cx: &StatementContext) -> SqlResult<()> {
     if cx.session.is_speculative() && Box::pin(validation::validate(cx)).await? {
         return Ok(());
     }
+    await_placement(cx).await?;
     announce_global_writes(cx).await?;
     if cx.session.block_is(|block| block.open().is_some_and(|open| open.txn.may_need_announcement())) {
         Box::pin(announce_changes(cx)).await?;
     }
     Ok(())
+}
+
+/// Waits for the replicas of the constrained tables that the transaction has written. The commit would do this itself, but could not
+/// be cancelled.
+pub(super) async fn await_placement(cx: &StatementContext) -> SqlResult<()> {
+    let may_wait = |block: &Block| block.open().is_some_and(|open| open.txn.may_need_placement());
+    let Some(open) = cx.session.block_is(may_wait).then(|| cx.session.open()).flatten() else { return Ok(()) };
+    Box::pin(cx.guard(open.txn.await_placement())).await
 }
 
 /// Makes all nodes stop trusting their replicas of the global tables that the transaction has written (protocol.md, rule 73).

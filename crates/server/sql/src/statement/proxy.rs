@@ -75,7 +75,9 @@ async fn run_and_commit(
     };
     let needs_client = session.state.misses_client() || !session.state.take_notices().is_empty();
     let mut outcome = if needs_client { Forwarded::Unsupported } else { outcome.unwrap_or(Forwarded::Declined) };
-    if matches!(outcome, Forwarded::Written(_)) && announce_global_writes(&mut cx).await.is_err() {
+    if matches!(outcome, Forwarded::Written(_))
+        && (commit::await_placement(&cx).await.is_err() || announce_global_writes(&mut cx).await.is_err())
+    {
         outcome = Forwarded::Declined;
     }
     if matches!(outcome, Forwarded::Declined | Forwarded::Unsupported) {

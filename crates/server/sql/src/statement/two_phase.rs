@@ -55,6 +55,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     let open = snapshot::open_transaction(cx).await?;
     check_session_state(cx, &open)?;
     check_request(name, count_max)?;
+    commit::await_placement(cx).await?;
     let mut locks = session.state.advisory.to_prepare()?;
     let advisory_locks: Vec<AdvisoryLock> = locks
         .iter()
