@@ -55,7 +55,7 @@ pub struct Arguments {
     sabotage: Option<String>,
     /// The recorded workloads to run beside the standard ones: append, register, set, longfork, causal, g2, monotonic,
     /// sequential, upsert, families, notices, queue, sequence, listen, triggers, backups, reports, bulk, feed, slot, prepared,
-    /// migrations, regions, rewrites, branches, views, vectors, replicas, revocations, serials, tenants, undated; several with commas. The first
+    /// migrations, regions, rewrites, branches, views, vectors, replicas, residency, revocations, serials, tenants, undated; several with commas. The first
     /// nine run through SQL with the prefix `sql-` [default: two or three, chosen by the seed]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     workload: Vec<Kind>,

@@ -119,6 +119,10 @@ impl SimCluster {
         *self.inner.regions.lock() = regions;
     }
 
+    pub fn region(&self, node: usize) -> Option<&'static str> {
+        self.inner.regions.lock().get(node).copied()
+    }
+
     pub fn len(&self) -> usize {
         self.inner.slots.len()
     }

@@ -10,8 +10,8 @@ use txn::TxnOptions;
 use crate::cluster::SimCluster;
 use crate::faults::{FaultNumber, Saboteur};
 use crate::invariant::{
-    Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_oracle_follows, check_tiling,
-    compare_replicas, gap,
+    Agreement, LogMatching, OneLeader, OneLease, check_majority_serves, check_oracle_follows, check_residency,
+    check_tiling, compare_replicas, gap,
 };
 use crate::outage::Outage;
 use crate::region_loss::RegionLoss;
@@ -77,15 +77,18 @@ impl SimOptions {
         }
     }
 
-    /// The workloads of the run. One seed in seven adds [`Kind::Replicas`], except with a mutation, whose detection may
-    /// need the permanent losses that this workload rules out. One seed in three records its histories through SQL, again
+    /// The workloads of the run. One seed in seven adds [`Kind::Replicas`] and another [`Kind::Residency`], except with a
+    /// mutation, whose detection may need the permanent losses that they rule out. One seed in three records its histories through SQL, again
     /// except with a mutation, whose row in the table can name such workloads.
     fn choose_workloads(&self, random: &mut Random) -> Vec<Kind> {
         let uses_sql = self.seed % 3 == 1 && self.sabotage.is_none();
         let interface = if uses_sql { Interface::Sql } else { Interface::KeyValue };
         let mut drawn = Kind::draw(random, interface);
-        if self.seed % 7 == 4 && self.nodes > 1 && self.sabotage.is_none() {
-            drawn.push(Kind::Replicas);
+        match self.seed % 7 {
+            _ if self.nodes == 1 || self.sabotage.is_some() => {}
+            4 => drawn.push(Kind::Replicas),
+            5 => drawn.push(Kind::Residency),
+            _ => {}
         }
         self.workloads.clone().unwrap_or(drawn)
     }
@@ -166,6 +169,8 @@ struct Run {
     under_faults: Cell<Duration>,
     /// True while a table may ask for a single replica.
     changes_replicas: Cell<bool>,
+    /// True if tables have constraints. Their dropped storage keeps a single replica to the end of the run.
+    has_constraints: bool,
 }
 
 impl Run {
@@ -173,10 +178,11 @@ impl Run {
         let mut random = world.split_random();
         let clocks = draw_clocks(options.seed, options.nodes, &mut random);
         let (knobs, kinds) = (draw_knobs(&mut random), options.choose_workloads(&mut random));
-        let changes_replicas = kinds.contains(&Kind::Replicas);
+        let has_constraints = kinds.contains(&Kind::Residency);
+        let changes_replicas = kinds.contains(&Kind::Replicas) || has_constraints;
         let may_lose = options.first_nodes >= 3 && !changes_replicas;
         let cluster = SimCluster::new(world, fit_knobs(knobs, &kinds), &clocks);
-        if kinds.contains(&Kind::Regions) {
+        if kinds.contains(&Kind::Regions) || has_constraints {
             cluster.divide_into_regions();
         }
         draw_machines(options.seed, &cluster, &mut random);
@@ -200,6 +206,7 @@ impl Run {
             log_matching: LogMatching::default(),
             under_faults: Cell::default(),
             changes_replicas: Cell::new(changes_replicas),
+            has_constraints,
         }
     }
 
@@ -247,8 +254,12 @@ impl Run {
         breaking.end();
         self.world.set_wild(false);
         self.heal(&clients).await;
-        self.survive_an_outage().await;
-        self.recover_from_a_lost_region().await;
+        if self.has_constraints {
+            check_residency(&self.world, &self.cluster);
+        } else {
+            self.survive_an_outage().await;
+            self.recover_from_a_lost_region().await;
+        }
         // The histories are checked even after another violation, because they may explain it.
         self.recorded.iter().for_each(|recorded| recorded.check());
     }
@@ -304,6 +315,9 @@ impl Run {
         self.one_lease.check(&self.world, &self.cluster);
         if self.world.elapsed().as_millis() % 2_000 < CHECK_INTERVAL.as_millis() {
             self.log_matching.check(&self.world, &self.cluster, &self.ranges());
+            if self.has_constraints {
+                check_residency(&self.world, &self.cluster);
+            }
         }
         // Otherwise it would be replaced, which would hide the bug.
         if ![Fault::BadBlock, Fault::StrayRow, Fault::FailedSync, Fault::FullDisk]
@@ -372,7 +386,7 @@ impl Run {
 
     /// Waits until the tables whose `replicas` the audit has reset are replicated like all others.
     async fn until_default_replicas(&self) {
-        if !self.changes_replicas.replace(false) {
+        if self.has_constraints || !self.changes_replicas.replace(false) {
             return;
         }
         // Until placement has the new rules, a range may still shrink.

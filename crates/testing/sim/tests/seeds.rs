@@ -23,6 +23,13 @@ fn five_nodes_are_clean_while_tables_change_their_replicas() {
 }
 
 #[test]
+fn constrained_tables_stay_in_their_regions() {
+    let workloads = Some(vec!["residency".parse().unwrap()]);
+    let report = simulate(&SimOptions { workloads, ..SimOptions::new(12) });
+    assert!(report.is_clean() && report.too_thin().is_none(), "{report}");
+}
+
+#[test]
 fn five_nodes_recover_from_the_loss_of_their_primary_region() {
     let options = SimOptions { duration: Duration::ZERO, workloads: Some(Vec::new()), ..SimOptions::new(20) };
     assert_eq!(options.nodes, 5);

@@ -10,6 +10,7 @@ mod one_vote;
 mod oracle_follows;
 mod own_term;
 mod replicas_equal;
+mod residency;
 mod tiling;
 
 pub use catalog_cache::check_catalog_cache;
@@ -20,4 +21,5 @@ pub use one_lease::OneLease;
 pub use one_vote::OneVote;
 pub use oracle_follows::check_oracle_follows;
 pub use replicas_equal::{Agreement, compare_replicas};
+pub use residency::check_residency;
 pub use tiling::{check_tiling, gap};

@@ -26,6 +26,7 @@ use super::regions::Regions;
 use super::register::Register;
 use super::replicas;
 use super::reports::Reports;
+use super::residency;
 use super::revocations::Revocations;
 use super::rewrites;
 use super::scripted::Scripted;
@@ -143,6 +144,7 @@ pub enum Kind {
     Prepared,
     Branches,
     Replicas,
+    Residency,
     Revocations,
     Serials,
     Tenants,
@@ -196,6 +198,7 @@ impl Kind {
             Kind::Regions => "regions",
             Kind::Prepared => "prepared",
             Kind::Replicas => "replicas",
+            Kind::Residency => "residency",
             Kind::Revocations => "revocations",
             Kind::Serials => "serials",
             Kind::Tenants => "tenants",
@@ -235,6 +238,7 @@ impl Kind {
             Kind::Regions => Regions::boxed(world),
             Kind::Prepared => Prepared::boxed(world),
             Kind::Replicas => Scripted::boxed(world, &replicas::REPLICAS),
+            Kind::Residency => Scripted::boxed(world, &residency::RESIDENCY),
             Kind::Revocations => Revocations::boxed(world),
             Kind::Serials => Serials::boxed(world),
             Kind::Tenants => Scripted::boxed(world, &tenants::TENANTS),
@@ -256,7 +260,7 @@ impl FromStr for Kind {
         let occasional = || Kind::OCCASIONAL.iter().map(|(kind, _)| *kind);
         let through = |interface| History::ALL.map(|history| Kind::History(history, interface));
         let histories = || [Interface::KeyValue, Interface::Sql].into_iter().flat_map(through);
-        let all = || histories().chain(Kind::WATCHED).chain(occasional()).chain([Kind::Replicas]);
+        let all = || histories().chain(Kind::WATCHED).chain(occasional()).chain([Kind::Replicas, Kind::Residency]);
         all().find(|kind| kind.name() == name).ok_or_else(|| {
             let names: Vec<&str> = all().map(Kind::name).collect();
             format!("there are {}", names.join(", "))

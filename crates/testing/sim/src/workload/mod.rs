@@ -42,6 +42,7 @@ mod regions;
 mod register;
 mod replicas;
 mod reports;
+mod residency;
 mod revocations;
 mod rewrites;
 mod scripted;
@@ -68,6 +69,7 @@ pub use ledger::Ledger;
 pub use on_call::OnCall;
 pub use oracle::OracleWatch;
 pub use recorder::Recorded;
+pub use residency::{INSIDE_A, OUTSIDE_A};
 pub use shift::Shift;
 pub use tokens::Tokens;
 
