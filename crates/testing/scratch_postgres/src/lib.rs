@@ -107,6 +107,13 @@ pub fn version() -> (u32, u32) {
 fn program(path: &Path, folder: &Path) -> Command {
     let mut command = Command::new(path);
     command.current_dir(folder).env_clear().stdin(Stdio::null());
+    // Without this variable, the PROJ of conda-forge takes every grid file for installed, and some transformations of PostGIS fail.
+    command.envs(
+        path.ancestors()
+            .nth(2)
+            .map(|prefix| ("PROJ_DATA", prefix.join("share/proj")))
+            .filter(|(_, data)| data.is_dir()),
+    );
     if is_root() {
         command.uid(UNPRIVILEGED).gid(UNPRIVILEGED);
     }

@@ -12,10 +12,15 @@ pub trait Surface {
     /// The position on an edge that is nearest to `point`.
     fn nearest(&self, from: Coord, to: Coord, point: Coord) -> Coord;
 
+    /// The length of an edge. On the globe it includes the difference of heights, which a distance does not.
+    fn edge_length(&self, from: Coord, to: Coord) -> f64 {
+        self.distance(from, to)
+    }
+
     fn length(&self, path: &[Coord]) -> f64 {
         path.windows(2).fold(0.0, |sum, two| {
             interrupt::checkpoint();
-            sum + self.distance(two[0], two[1])
+            sum + self.edge_length(two[0], two[1])
         })
     }
 
@@ -25,7 +30,8 @@ pub trait Surface {
         leaves.flat_map(Shape::paths).fold(0.0, |sum, path| sum + self.length(path))
     }
 
-    /// The position at a fraction of the length of a line that is not empty, and the number of vertices before it.
+    /// The position at a fraction of the length of a line that is not empty, and the number of vertices before it. As in PostGIS,
+    /// that share of the [length](Surface::length) is measured out horizontally.
     fn interpolate(&self, line: &[Coord], fraction: f64) -> (Coord, usize) {
         let mut left = self.length(line) * fraction;
         for (at, two) in line.windows(2).enumerate().filter(|_| fraction < 1.0) {
@@ -41,13 +47,18 @@ pub trait Surface {
     /// The fraction of its length at which a line is nearest to `point`.
     fn locate(&self, line: &[Coord], point: Coord) -> f64 {
         let (mut least, mut found, mut passed) = (f64::INFINITY, 0.0, 0.0);
-        for two in line.windows(2) {
+        for (at, two) in line.windows(2).enumerate() {
             interrupt::checkpoint();
-            let nearest = self.nearest(two[0], two[1], point);
+            let (nearest, length) = (self.nearest(two[0], two[1], point), self.edge_length(two[0], two[1]));
             if self.distance(point, nearest) < least {
-                (least, found) = (self.distance(point, nearest), passed + self.distance(two[0], nearest));
+                // PostGIS takes the climb so far to be the share that the horizontal way has of the sloping edge.
+                let way = self.distance(two[0], nearest);
+                let z = if length > 0.0 { two[0].toward(two[1], way / length).z } else { two[0].z };
+                let is_end = at + 2 == line.len() && nearest.xy() == two[1].xy();
+                let part = if is_end { length } else { self.edge_length(two[0], Coord { z, ..nearest }) };
+                (least, found) = (self.distance(point, nearest), passed + part);
             }
-            passed += self.distance(two[0], two[1]);
+            passed += length;
         }
         if passed > 0.0 { found / passed } else { 0.0 }
     }

@@ -13,6 +13,19 @@ CREATE TABLE spatial_ref_sys (
 INSERT INTO spatial_ref_sys SELECT srid, auth_name, srid, srtext, proj4text FROM _postgis_reference_systems();
 SELECT pg_extension_config_dump('spatial_ref_sys', 'WHERE NOT @extschema@._postgis_reference_system_is_built_in(srid)');
 
+-- Transformations do not read the table, so a built-in system must keep its definition. PostGIS goes by a row's authority.
+CREATE FUNCTION _postgis_refuse_redefinition() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  RAISE feature_not_supported USING MESSAGE = format('changing the built-in reference system %s is not supported', NEW.srid),
+    HINT = 'Pass the PROJ string to ST_Transform.';
+END $$;
+CREATE TRIGGER keep_built_in_definitions AFTER UPDATE ON spatial_ref_sys FOR EACH ROW
+  WHEN (_postgis_reference_system_is_built_in(NEW.srid) AND OLD IS DISTINCT FROM NEW) EXECUTE FUNCTION _postgis_refuse_redefinition();
+CREATE TRIGGER keep_built_in_authorities AFTER INSERT ON spatial_ref_sys FOR EACH ROW
+  WHEN (_postgis_reference_system_is_built_in(NEW.srid)
+    AND (NEW.auth_srid = NEW.srid AND upper(NEW.auth_name) IN ('EPSG', 'ESRI', 'SPATIALREFERENCING.ORG')) IS NOT TRUE)
+  EXECUTE FUNCTION _postgis_refuse_redefinition();
+
 -- A column without a modifier may be described by check constraints, as AddGeometryColumn makes them.
 CREATE FUNCTION _postgis_constraint_value(relation oid, attribute smallint, pattern text) RETURNS text STABLE STRICT
   RETURN (SELECT max(substring(pg_get_constraintdef(oid) FROM pattern)) FROM pg_constraint

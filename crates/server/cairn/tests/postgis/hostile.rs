@@ -79,7 +79,7 @@ fn long_computations_are_cancelled_or_refused() {
         ("SELECT st_polygonize(a) FROM c", "0A000"),
         ("SELECT st_clusterkmeans(a, 2) OVER () FROM c", "0A000"),
         ("SELECT st_squaregrid(1, a) FROM c", "0A000"),
-        ("SELECT st_transform(st_point(0, 0, 4326), 102003)", "0A000"),
+        ("SELECT st_transform(st_point(0, 0, 4326), 102005)", "0A000"),
         ("SELECT st_transform(st_point(0, 0, 4326), '+proj=wintri')", "0A000"),
     ] {
         assert_eq!(wire.query(query).state(), state, "{query}");

@@ -7,8 +7,9 @@ use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::sphere::{Arc, Vector};
 use types::modules::postgis::{Axes, Bounds, Coord, Geometry, Shape, Spheroid, WGS_84};
 
+use super::figure::check_rings;
 use crate::linear::Surface;
-use crate::projection::System;
+use crate::projection;
 
 static WGS_84_SPHEROID: LazyLock<Geodesic> = LazyLock::new(Geodesic::wgs84);
 
@@ -25,7 +26,7 @@ impl Earth {
         let spheroid = match srid {
             0 | WGS_84 => *WGS_84_SPHEROID,
             _ => {
-                let (equatorial, polar) = System::of_srid(srid)?.radii();
+                let (equatorial, polar) = projection::radii(srid)?;
                 Geodesic::new(equatorial, 1.0 - polar / equatorial)
             }
         };
@@ -110,6 +111,7 @@ impl Earth {
         operands: [&Geometry; N],
         operation: impl Fn([Geometry; N]) -> SqlResult<Shape>,
     ) -> SqlResult<Geometry> {
+        operands.iter().try_for_each(|it| check_rings(it.shape()))?;
         let corners =
             Bounds::around(operands.iter().flat_map(|it| it.shape().coords()).map(|coord| Vector::of(coord).0));
         let center = operands[0].as_point().filter(|_| N == 1).unwrap_or(Vector(corners.center()).coord());
@@ -140,6 +142,10 @@ impl Surface for Earth {
             true => Vector::of(from).angle_to(Vector::of(to)) * self.mean_radius(),
             false => self.spheroid.inverse(from.y, from.x, to.y, to.x),
         }
+    }
+
+    fn edge_length(&self, from: Coord, to: Coord) -> f64 {
+        self.distance(from, to).hypot(to.z - from.z)
     }
 
     fn between(&self, from: Coord, to: Coord, fraction: f64) -> Coord {

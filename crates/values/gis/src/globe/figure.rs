@@ -33,7 +33,7 @@ impl Figure {
         let figure = geometry.derived(|shape| {
             Some(Figure::new(shape)).filter(|it| it.edges.iter().all(|edge| !edge.arc.is_ambiguous()))
         });
-        figure.as_ref().ok_or_else(|| SqlError::of_extension("Antipodal (180 degrees long) edge detected!"))
+        figure.as_ref().ok_or_else(antipodal_edge)
     }
 
     fn new(shape: &Shape) -> Figure {
@@ -150,6 +150,18 @@ impl Edge {
         let measured = pairs.map(|pair| ((pair[0].0 - pair[1].0).length(), pair));
         measured.into_iter().fold(measured[0], |best, next| if next.0 < best.0 { next } else { best })
     }
+}
+
+fn antipodal_edge() -> SqlError {
+    SqlError::of_extension("Antipodal (180 degrees long) edge detected!")
+}
+
+/// Fails if a ring has an edge between opposite positions, which could take any way around the globe.
+pub fn check_rings(shape: &Shape) -> SqlResult<()> {
+    let mut edges =
+        shape.leaves().filter(|leaf| leaf.dimension() == 2).flat_map(Shape::paths).flat_map(|ring| ring.windows(2));
+    let is_ambiguous = |two: &[Coord]| Arc { from: Vector::of(two[0]), to: Vector::of(two[1]) }.is_ambiguous();
+    if edges.any(is_ambiguous) { Err(antipodal_edge()) } else { Ok(()) }
 }
 
 /// Where each of two arcs passes from one side of the other to its other side.

@@ -5,4 +5,4 @@ mod earth;
 mod figure;
 
 pub use earth::Earth;
-pub use figure::{closest, covers, intersects};
+pub use figure::{check_rings, closest, covers, intersects};

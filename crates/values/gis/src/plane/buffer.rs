@@ -16,6 +16,9 @@ use super::simplify::douglas_peucker;
 const EXACT_VERTICES_MAX: usize = 200;
 const SIMPLIFICATION: f64 = 0.002;
 
+/// PostGIS may simplify away an edge that is shorter than this fraction of the distance.
+const FINE_EDGE: f64 = 0.025;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Corner {
     Round,
@@ -94,6 +97,7 @@ impl Offset {
     fn around(&self, leaf: &Shape, is_inward: bool) -> SqlResult<Vec<Shape>> {
         let reversed = |path: &[Coord]| -> Vec<Coord> { path.iter().rev().copied().collect() };
         let paths: Rings = if leaf.dimension() == 2 { polygons::rings_of(leaf) } else { vec![leaf.coords().collect()] };
+        paths.iter().try_for_each(|path| self.check_detail(path))?;
         let mut curves = Vec::new();
         for path in paths.into_iter().map(|path| self.thinned(path)) {
             let (first, last) = (path.first().copied(), path.last().copied());
@@ -117,6 +121,32 @@ impl Offset {
         }
         Operation { keeps_straight_vertices: self.radius == 0.0, ..Operation::filling(curves, FillRule::Positive) }
             .run()
+    }
+
+    /// Refuses a path whose bends are so tight for the radius that a style other than round has no definite result. The strips beside
+    /// its edges then fan out beyond a flat end, and the shape of a corner depends on which vertices are simplified away.
+    fn check_detail(&self, path: &[Coord]) -> SqlResult<()> {
+        let mut path = path.to_vec();
+        path.dedup_by_key(|coord| key(*coord));
+        let Some((first, last)) = path.first().zip(path.last()) else { return Ok(()) };
+        let is_open = key(*first) != key(*last);
+        let has_flat_ends = is_open && self.style.cap == Corner::Bevel;
+        let is_angular = self.style.join != Corner::Round || is_open && self.style.cap != Corner::Round;
+        let is_too_tight = |three: &[Coord]| {
+            let heading = |at: usize| (three[at + 1].y - three[at].y).atan2(three[at + 1].x - three[at].x);
+            let reach = self.radius * ((heading(1) - heading(0)) / 2.0).tan().abs();
+            let edge = distance(three[0], three[1]).min(distance(three[1], three[2]));
+            let is_near_end = [first, last].iter().any(|end| distance(**end, three[1]) < self.radius);
+            has_flat_ends && is_near_end && 2.0 * reach > edge
+                || edge < FINE_EDGE * self.radius && FINE_EDGE * reach > edge
+        };
+        if is_angular && path.windows(3).any(is_too_tight) {
+            return Err(SqlError::not_supported(
+                "a buffer that is not round and is much wider than the bends of its path",
+            )
+            .with_hint("Use round ends and joins, or simplify the path first with ST_Simplify."));
+        }
+        Ok(())
     }
 
     fn thinned(&self, mut path: Vec<Coord>) -> Vec<Coord> {

@@ -1,8 +1,10 @@
 //! A shape as a list of edges, and the location of a point relative to it.
 
 use std::ops::ControlFlow::{Break, Continue};
+use std::sync::OnceLock;
 
 use smallvec::SmallVec;
+use sqlstate::SqlResult;
 use types::modules::postgis::{Bounds, Coord, Geometry, Shape};
 
 use super::measure::signed_area;
@@ -43,6 +45,8 @@ pub struct Figure {
     pub has_area: bool,
     /// The boundary of its lines, sorted: the positions at which an odd number of them end.
     line_ends: Vec<Key>,
+    /// Whether an overlay accepts its shape, once that has been checked.
+    pub fitness: OnceLock<SqlResult<()>>,
 }
 
 /// Sorts a list, and keeps one of each value that occurs an odd number of times.
@@ -89,6 +93,7 @@ impl Figure {
             index: BoxIndex::new(edges.iter().map(|edge| edge.segment.bounds()).collect()),
             has_area: edges.iter().any(|edge| matches!(edge.role, Role::Ring { .. })),
             line_ends: odd(&mut ends),
+            fitness: OnceLock::new(),
             edges,
         }
     }
@@ -131,17 +136,22 @@ impl Figure {
         if !self.has_area || !self.index.bounds.contains(&Bounds { min: point.xy(), max: point.xy() }) {
             return Location::Exterior;
         }
-        let mut shells = SmallVec::<[u32; 8]>::new();
+        let mut crossings = SmallVec::<[((u32, u32), i32); 8]>::new();
         let on_ring = self.index.search(reaches_ray(point), |at| {
-            let Edge { segment, role: Role::Ring { shell, .. }, .. } = &self.edges[at] else { return Continue(()) };
-            shells.extend(segment.crosses_ray(point).then_some(*shell));
+            let Edge { segment, role: Role::Ring { shell, .. }, path } = &self.edges[at] else { return Continue(()) };
+            let direction = if segment.to.y > point.y { 1 } else { -1 };
+            crossings.extend(segment.crosses_ray(point).then_some(((*shell, *path), direction)));
             if segment.has(point) { Break(()) } else { Continue(()) }
         });
-        match on_ring {
-            Break(()) => Location::Boundary,
-            Continue(()) if odd::<_, SmallVec<[u32; 1]>>(&mut shells).is_empty() => Location::Exterior,
-            Continue(()) => Location::Interior,
+        if on_ring.is_break() {
+            return Location::Boundary;
         }
+        // As in PostGIS, a ring encloses the positions that it winds around, also if it does so twice.
+        crossings.sort_unstable();
+        let around = crossings.chunk_by(|a, b| a.0 == b.0).filter(|ring| ring.iter().map(|it| it.1).sum::<i32>() != 0);
+        let rings: SmallVec<[(u32, u32); 4]> = around.map(|ring| ring[0].0).collect();
+        let is_in_shell_only = |rings: &[(u32, u32)]| matches!(rings, [(shell, path)] if shell == path);
+        if rings.chunk_by(|a, b| a.0 == b.0).any(is_in_shell_only) { Location::Interior } else { Location::Exterior }
     }
 
     /// The rings that enclose a position, as pairs of their shell and their path, sorted.

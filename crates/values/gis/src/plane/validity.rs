@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use types::modules::postgis::{Coord, Kind, Shape};
+use sqlstate::{SqlError, SqlResult};
+use types::modules::postgis::{Coord, Geometry, Kind, Shape};
 
 use super::figure::{Edge, Figure, Role};
 use super::segment::{Meeting, key};
@@ -15,6 +16,43 @@ pub struct Fault {
 }
 
 const SELF_INTERSECTION: &str = "Self-intersection";
+const RING_SELF_INTERSECTION: &str = "Ring Self-intersection";
+const DISCONNECTED_INTERIOR: &str = "Interior is disconnected";
+
+/// Fails if the overlay of two geometries depends on the inside of a polygon that has no definite one.
+pub fn check_overlay(a: &Geometry, b: &Geometry) -> SqlResult<()> {
+    let are_near = a.bounds().zip(b.bounds()).is_some_and(|(a, b)| a.overlaps(&b));
+    let has_edges = a.shape().dimension() > 0 && b.shape().dimension() > 0;
+    if are_near && has_edges { check_operand(a).and_then(|()| check_operand(b)) } else { Ok(()) }
+}
+
+/// Fails if the geometry has no definite inside. A constant is checked only once.
+pub fn check_operand(geometry: &Geometry) -> SqlResult<()> {
+    match geometry.shape().dimension() {
+        2 => Figure::of(geometry).fitness.get_or_init(|| check_inside(geometry.shape())).clone(),
+        _ => Ok(()),
+    }
+}
+
+/// Like [`check_operand`], but the polygons of the geometry may overlap each other.
+pub fn check_members(geometry: &Geometry) -> SqlResult<()> {
+    geometry.shape().leaves().try_for_each(check_inside)
+}
+
+/// Rings that only touch leave no doubt about the inside.
+fn check_inside(shape: &Shape) -> SqlResult<()> {
+    match shape {
+        Shape::Multi(Kind::GeometryCollection, members) => members.iter().try_for_each(check_inside),
+        _ if shape.dimension() < 2 => Ok(()),
+        _ => match fault(shape).filter(|it| ![RING_SELF_INTERSECTION, DISCONNECTED_INTERIOR].contains(&it.reason)) {
+            Some(Fault { reason, at }) => {
+                let message = format!("TopologyException: Input geom is invalid: {reason} at {} {}", at.x, at.y);
+                Err(SqlError::of_extension(message).with_hint("Repair the polygon with ST_MakeValid."))
+            }
+            None => Ok(()),
+        },
+    }
+}
 
 pub fn fault(shape: &Shape) -> Option<Fault> {
     match shape {
@@ -76,7 +114,7 @@ fn check_areas(figure: &Figure) -> ControlFlow<Fault> {
             return Break(Fault { reason: SELF_INTERSECTION, at: meeting.points()[0] });
         };
         if figure.edges[pair[0]].path == figure.edges[pair[1]].path {
-            self_touch.get_or_insert(Fault { reason: "Ring Self-intersection", at });
+            self_touch.get_or_insert(Fault { reason: RING_SELF_INTERSECTION, at });
         }
         touches.extend(pair.map(|edge| (edge, at)));
         Continue(())
@@ -137,7 +175,7 @@ fn check_connection(figure: &Figure, touches: &[(usize, Coord)]) -> ControlFlow<
         if (shell, position) == (other_shell, other_position) {
             let [first, second] = [first, second].map(|path| root(&mut parents, path as usize));
             if first == second {
-                return Break(Fault { reason: "Interior is disconnected", at });
+                return Break(Fault { reason: DISCONNECTED_INTERIOR, at });
             }
             parents[first] = second;
         }

@@ -40,7 +40,7 @@ pub const FUNCTIONS: Table = &[
         SqlType::GEOMETRY.oid,
         typmod
     ))),
-    scalar!("_postgis_reference_system_is_built_in", |srid: i32| projection::definition(srid).is_some()),
+    scalar!("_postgis_reference_system_is_built_in", |srid: i32| projection::is_built_in(srid)),
 ];
 
 fn version() -> &'static str {

@@ -10,7 +10,7 @@ use crate::linear::Surface;
 use crate::plane::polygons::check_finite;
 use crate::plane::simplify::{rewrite_paths, simplify, simplify_preserving_topology, without_repetitions};
 use crate::plane::{Plane, measure, merge};
-use crate::projection::System;
+use crate::projection::{Name, transform};
 
 pub const FUNCTIONS: Table = &[
     scalar!("geometry", |it: Geom, typmod: i32, explicit: bool| {
@@ -20,16 +20,16 @@ pub const FUNCTIONS: Table = &[
     scalar!("st_transform", |it: Geom, srid: i32| match srid {
         ..=0 => refuse(format!("ST_Transform: {srid} is an invalid target SRID")),
         _ if srid == it.srid => Ok(it.owned()),
-        _ => system_of(&it)?.transform(&it, &System::of_srid(srid)?, srid),
+        _ => transform(&it, system_of(&it)?, Name::Srid(srid)),
     }),
     scalar!("st_transform", |it: Geom, first: &str, second: Option<&str>| match second {
-        Some(target) => System::parse(first)?.transform(&it, &System::parse(target)?, 0),
-        None => system_of(&it)?.transform(&it, &System::parse(first)?, 0),
+        Some(target) => transform(&it, Name::Text(first.to_owned()), Name::Text(target.to_owned())),
+        None => transform(&it, system_of(&it)?, Name::Text(first.to_owned())),
     }),
-    scalar!("st_transform", |it: Geom, source: &str, srid: i32| System::parse(source)?.transform(
+    scalar!("st_transform", |it: Geom, source: &str, srid: i32| transform(
         &it,
-        &System::of_srid(srid)?,
-        srid
+        Name::Text(source.to_owned()),
+        Name::Srid(srid)
     )),
     scalar!("st_force2d", |it: Geom| force(&it, None, None)),
     scalar!("st_force3d" | "st_force3dz", |it: Geom, z: f64| force(&it, Some(z), None)),
@@ -133,10 +133,10 @@ pub const FUNCTIONS: Table = &[
     }),
 ];
 
-fn system_of(geometry: &Geometry) -> SqlResult<System> {
+fn system_of(geometry: &Geometry) -> SqlResult<Name> {
     match geometry.srid {
         0 => refuse("ST_Transform: Input geometry has unknown (0) SRID"),
-        srid => System::of_srid(srid),
+        srid => Ok(Name::Srid(srid)),
     }
 }
 

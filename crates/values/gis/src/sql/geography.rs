@@ -11,7 +11,7 @@ use super::signature::{Geom, Table, check_srids, refuse, scalar};
 use crate::globe::{self, Earth};
 use crate::linear::Surface;
 use crate::plane::buffer::{Style, buffer};
-use crate::plane::{measure, overlay};
+use crate::plane::{measure, overlay, validity};
 
 pub const FUNCTIONS: Table = &[
     scalar!("geography", |call; it: Geom| Geography::of(it.owned(), call.ctx)),
@@ -49,12 +49,15 @@ pub const FUNCTIONS: Table = &[
     }),
     scalar!("st_area", |it: &Geography, on_spheroid: bool| {
         let earth = Earth::of(it.srid, on_spheroid)?;
+        globe::check_rings(it.shape())?;
         measure::area(it.shape(), |ring| earth.ring_area(ring))
     }),
     scalar!("st_length", |it: &Geography, on_spheroid: bool| Earth::of(it.srid, on_spheroid)?
         .total_length(it.shape(), 1)),
-    scalar!("st_perimeter", |it: &Geography, on_spheroid: bool| Earth::of(it.srid, on_spheroid)?
-        .total_length(it.shape(), 2)),
+    scalar!("st_perimeter", |it: &Geography, on_spheroid: bool| {
+        globe::check_rings(it.shape())?;
+        Earth::of(it.srid, on_spheroid)?.total_length(it.shape(), 2)
+    }),
     scalar!("st_lengthspheroid" | "st_length2dspheroid", |it: Geom, spheroid: &Spheroid| {
         let earth = Earth::of_spheroid(spheroid)?;
         earth.total_length(it.shape(), 1) + earth.total_length(it.shape(), 2)
@@ -70,6 +73,7 @@ pub const FUNCTIONS: Table = &[
     }),
     // The centroid is that on the sphere. The spheroid would move it by less than the error of PostGIS's own approximation.
     scalar!("st_centroid", |it: &Geography, _on_spheroid: bool| {
+        globe::check_rings(it.shape())?;
         flat(it, Earth::centroid(it.shape()).map_or(Shape::empty(Kind::GeometryCollection), Shape::point))
     }),
     // As in PostGIS, the nearest positions are those on the sphere.
@@ -112,7 +116,10 @@ pub const FUNCTIONS: Table = &[
     )),
     scalar!("st_intersection", |a: &Geography, b: &Geography| {
         check_srids("ST_Intersection", a, b)?;
-        let intersect = |[a, b]: [Geometry; 2]| Ok(overlay::intersection(&a, &b)?.shape().clone());
+        let intersect = |[a, b]: [Geometry; 2]| {
+            validity::check_overlay(&a, &b)?;
+            Ok(overlay::intersection(&a, &b)?.shape().clone())
+        };
         Earth::of(a.srid, true)?.in_plane([a, b], intersect).map(Geography::unchecked)
     }),
 ];

@@ -7,7 +7,7 @@ use super::signature::{Geom, Table, refuse, scalar};
 use crate::plane::buffer::{Style, buffer};
 use crate::plane::polygons::check_finite;
 use crate::plane::repair::{Method, repair};
-use crate::plane::{overlay, summary};
+use crate::plane::{overlay, summary, validity};
 
 pub const FUNCTIONS: Table = &[
     scalar!("st_intersection", |a: Geom, b: Geom, grid: Option<f64>| match check_operands(
@@ -17,7 +17,7 @@ pub const FUNCTIONS: Table = &[
     )? {
         () if b.is_empty() => Ok(b.owned()),
         () if a.is_empty() => Ok(a.owned()),
-        () => overlay::intersection(&a, &b),
+        () => validity::check_overlay(&a, &b).and_then(|()| overlay::intersection(&a, &b)),
     }),
     scalar!("st_difference", |a: Geom, b: Geom, grid: f64| match check_operands(
         "lwgeom_difference_prec",
@@ -25,7 +25,11 @@ pub const FUNCTIONS: Table = &[
         Some(grid)
     )? {
         () if a.is_empty() || b.is_empty() => Ok(a.owned()),
-        () => overlay::difference(&a, &b, false),
+        () => {
+            validity::check_overlay(&a, &b)?;
+            validity::check_operand(&a)?;
+            overlay::difference(&a, &b, false)
+        }
     }),
     scalar!("st_symdifference" | "st_symmetricdifference", |a: Geom, b: Geom, grid: Option<f64>| {
         check_operands("lwgeom_symdifference_prec", &[&a, &b], grid)?;
@@ -108,7 +112,7 @@ fn unless_one_is_empty(
     match (a.is_empty(), b.is_empty()) {
         (true, _) => Ok(b.owned()),
         (_, true) => Ok(a.owned()),
-        _ => overlay(&a, &b),
+        _ => validity::check_operand(&a).and(validity::check_operand(&b)).and_then(|()| overlay(&a, &b)),
     }
 }
 
@@ -116,7 +120,7 @@ pub fn union(all: &[&Geometry], grid: Option<f64>) -> SqlResult<Option<Geometry>
     check_operands("ST_Union", all, grid)?;
     match all.iter().all(|operand| operand.is_empty()) {
         true => Ok(all.iter().max_by_key(|operand| operand.shape().kind() as u8).copied().cloned()),
-        false => overlay::union(all).map(Some),
+        false => all.iter().try_for_each(|it| validity::check_members(it)).and_then(|()| overlay::union(all)).map(Some),
     }
 }
 

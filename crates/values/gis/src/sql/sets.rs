@@ -6,7 +6,7 @@ use types::modules::postgis::{Geometry, Shape};
 use types::{Datum, Row, SqlType};
 
 use super::signature::{Entry, Geom, entry, refuse};
-use crate::plane::overlay;
+use crate::plane::{overlay, validity};
 use crate::projection;
 
 macro_rules! set {
@@ -44,17 +44,16 @@ pub const FUNCTIONS: &[Entry<SetFn>] = &[
     }),
     set!("st_subdivide", |it: Geom, vertices_max: i32, grid: f64| match usize::try_from(vertices_max) {
         _ if grid > 0.0 => Err(SqlError::not_supported("an overlay with a grid size")),
-        Ok(count @ 5..) =>
-            Ok(overlay::subdivide(&it, count)?.into_iter().map(|part| vec![Datum::custom(part)]).collect()),
+        Ok(count @ 5..) => {
+            if it.shape().coords().count() > count {
+                validity::check_members(&it)?;
+            }
+            Ok(overlay::subdivide(&it, count)?.into_iter().map(|part| vec![Datum::custom(part)]).collect())
+        }
         _ => refuse("lwgeom_subdivide_prec: cannot subdivide to fewer than 5 vertices per output"),
     }),
-    set!("_postgis_reference_systems", || Ok(projection::built_in()
-        .map(|(srid, authority, it)| vec![
-            Datum::Int4(srid),
-            Datum::text(authority),
-            Datum::text(it.wkt),
-            Datum::text(it.proj4)
-        ])
+    set!("_postgis_reference_systems", || Ok(projection::catalog_rows()
+        .map(|(srid, texts)| [Datum::Int4(srid)].into_iter().chain(texts.map(Datum::text)).collect())
         .collect())),
 ];
 
