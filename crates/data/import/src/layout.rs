@@ -15,7 +15,9 @@ use crate::formula::looks_like_formula;
 use crate::quoting::{self, SEPARATORS};
 use crate::sheet::Sheet;
 use crate::text::Lines;
-use crate::{Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number};
+use crate::{
+    Cell, Error, Header, NO_SEPARATOR, Options, Origin, Quoting, Record, Source, date, delimited, number, units,
+};
 
 const SAMPLE_RECORDS: usize = 200;
 
@@ -42,6 +44,8 @@ pub(crate) struct Layout {
     /// All names are quoted, so a row that spells them with quotes is a header too.
     has_quoted_header: bool,
     pub is_sheet: bool,
+    /// The line below the header, if it seems to have the units of the columns.
+    pub units_line: Option<u64>,
     /// The rows of a sheet whose formulas add up other rows.
     total_rows: BTreeSet<u64>,
 }
@@ -66,7 +70,7 @@ impl Layout {
         let keeps_empty_rows = options.keeps_empty_rows || quoting == Quoting::Backslash;
         let is_for_spreadsheet = quoting == Quoting::Csv && source.has_utf8_mark()?;
         let layout = Layout { separator, quoting, row_end, keeps_empty_rows, is_for_spreadsheet, ..Layout::default() };
-        layout.with_header(&records, first_line, options.header, table, known.is_some())
+        layout.with_header(&records, first_line, options, table, known.is_some())
     }
 
     /// The strings of a sheet have no customary decimal mark, like those of a file with semicolons.
@@ -75,7 +79,7 @@ impl Layout {
         let records = sample_of(sheet.lines()?, first_line, |lines| sheet.next_record(lines))?;
         let (keeps_empty_rows, total_rows) = (options.keeps_empty_rows, sheet.total_rows.clone());
         let layout = Layout { separator: ';', keeps_empty_rows, is_sheet: true, total_rows, ..Layout::default() };
-        layout.with_header(&records, first_line, options.header, table, true)
+        layout.with_header(&records, first_line, options, table, true)
     }
 
     /// `records` is a sample that begins on `first_line`.
@@ -83,12 +87,12 @@ impl Layout {
         mut self,
         records: &[Record],
         first_line: u64,
-        header: Header,
+        options: &Options,
         table: Option<&[TableColumn]>,
         is_separator_known: bool,
     ) -> Result<Layout, Error> {
         let Some(first) = records.first() else { return Err(Error::Unreadable("it has no rows".to_owned())) };
-        let header = match (header, table) {
+        let header = match (options.header, table) {
             (Header::Absent, _) => {
                 let names = positional_names(first.cells.len(), table);
                 let quotes_everything = first.cells.len() > 1 && first.raw.contains('"');
@@ -106,6 +110,12 @@ impl Layout {
         check_no_rows_above(records, header)?;
         self.titles = records[..header].iter().map(|title| title.raw.clone()).collect();
         self.read_header(&records[header]);
+        if let [first, below @ ..] = &records[header + 1..]
+            && units::are_units(first, below, options, |cell| self.is_deliberate(cell))
+        {
+            // The types of an existing table decide whether it is a bad row.
+            self.units_line = (table.is_none() || options.units.is_some()).then_some(first.line);
+        }
         Ok(self)
     }
 

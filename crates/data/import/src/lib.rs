@@ -12,6 +12,7 @@
 
 #[cfg(feature = "xlsx")]
 mod archive;
+mod code_page;
 mod column;
 #[cfg(feature = "parquet")]
 mod columnar;
@@ -54,6 +55,7 @@ mod targets;
 mod tests;
 mod text;
 mod totals;
+mod units;
 #[cfg(feature = "xlsx")]
 mod workbook;
 

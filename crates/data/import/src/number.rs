@@ -88,6 +88,11 @@ pub(crate) fn is_code(text: &str) -> bool {
         || !has_fraction && (text.starts_with('+') || text.contains([' ', 'e', 'E', '(']))
 }
 
+/// True if the texts on both sides of a comma could be the items of a list, such as ids.
+pub(crate) fn is_pair(first: &str, second: &str) -> bool {
+    [first, second].iter().all(|item| is_digits(item) && (item.len() == 1 || !item.starts_with('0')))
+}
+
 /// PostgreSQL's spelling of a number that has no digits.
 pub(crate) fn special(text: &str) -> Option<&'static str> {
     let spellings = [

@@ -27,6 +27,7 @@ pub struct Options {
     pub quoting: Option<Quoting>,
     pub totals: Option<Treatment>,
     pub repeated_headers: Option<Treatment>,
+    pub units: Option<Treatment>,
     pub merged_numbers: Option<MergedNumbers>,
     pub accepted: Vec<Loss>,
     pub keeps_empty_rows: bool,
@@ -54,7 +55,7 @@ pub enum Quoting {
     None,
 }
 
-/// What becomes of the rows that look like totals or like the header. Without a decision they are bad rows.
+/// What becomes of the rows that look like totals, units or the header. Without a decision they are bad rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Treatment {
     Load,

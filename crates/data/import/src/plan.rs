@@ -97,7 +97,7 @@ impl Plan {
         if let Format::Delimited(layout) | Format::Sheet(layout, _) = &self.format { Some(layout) } else { None }
     }
 
-    /// The first pass. Totals, their footer and a repeated header say nothing about the types, unless they are loaded.
+    /// The first pass. Totals, their footer, units and a repeated header say nothing about the types, unless they are loaded.
     fn profile(&mut self) -> Result<Vec<Profile>, Error> {
         let (mut records, mut profiles, mut doubts) = (self.records()?, Vec::new(), Doubts::default());
         let (mut finder, mut repeated_headers, mut rows) = (TotalsFinder::default(), 0, 0);
@@ -114,6 +114,7 @@ impl Plan {
             }
             match self.layout().filter(|_| self.options.totals != Some(Treatment::Load)) {
                 _ if self.is_repeated_header(&record) => repeated_headers += 1,
+                _ if self.is_units(&record) => {}
                 Some(layout) => finder.push(record, layout).for_each(&mut note),
                 None => note(record),
             }
@@ -130,6 +131,9 @@ impl Plan {
         if self.options.repeated_headers == Some(Treatment::Skip) && repeated_headers > 0 {
             self.notes.push(format!("repeated headers skipped: {repeated_headers}"));
         }
+        let units =
+            self.layout().and_then(|layout| layout.units_line).filter(|_| self.options.units == Some(Treatment::Skip));
+        self.notes.extend(units.map(|line| format!("skipped the units on line {line}")));
         if self.options.totals == Some(Treatment::Skip) {
             let Totals { inner, last, has_footer } = &self.totals;
             let footer = if *has_footer { ", and the footer below them" } else { "" };
@@ -144,14 +148,21 @@ impl Plan {
             && self.layout().is_some_and(|layout| layout.repeats_header(record))
     }
 
+    fn is_units(&self, record: &Record) -> bool {
+        self.options.units != Some(Treatment::Load)
+            && self.layout().is_some_and(|layout| layout.units_line == Some(record.line))
+    }
+
     /// Why a record seems to be no data, and what the user has decided for such records.
     fn clutter(&self, record: &Record) -> Option<(&'static str, Option<Treatment>)> {
         const HEADER: &str = "it repeats the header (choose with --repeated-headers skip or --repeated-headers load)";
         const TOTALS: &str = "it looks like a row of totals (choose with --totals skip or --totals load)";
+        const UNITS: &str = "it looks like a row of units (choose with --units skip or --units load)";
         const FOOTER: &str = "it looks like a footer below the totals";
         let (Totals { inner, last, .. }, line) = (&self.totals, record.line);
         match () {
             () if self.is_repeated_header(record) => Some((HEADER, self.options.repeated_headers)),
+            () if self.is_units(record) => Some((UNITS, self.options.units)),
             () if *last == Some(line) || inner.contains(&line) => Some((TOTALS, self.options.totals)),
             () => last.is_some_and(|last| last < line).then_some((FOOTER, self.options.totals)),
         }

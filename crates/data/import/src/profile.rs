@@ -91,6 +91,8 @@ pub(crate) struct Profile {
     /// The ambiguous numbers in which the other mark would separate thousands, such as `1.250`.
     pub maybe_grouped: [Tally; 2],
     pub with_comma: Tally,
+    /// Some number with a comma is no list of two integers, as `3,05` and `-1,5` are not.
+    pub has_certain_comma: bool,
     pub orders: Evidence,
     /// The first separator of each date whose reading depends on the order.
     pub date_separators: BTreeSet<char>,
@@ -192,6 +194,8 @@ impl Profile {
         self.maybe_codes.add_if(text.starts_with(['+', '(']) || text.ends_with('-'), line, text);
         self.bracketed += u64::from(text.starts_with('('));
         self.with_comma.add_if(text.contains(','), line, text);
+        self.has_certain_comma |=
+            readings[0].is_none() && text.split_once(',').is_some_and(|(a, b)| !number::is_pair(a, b));
         for (needs_numeric, number) in self.needs_numeric.iter_mut().zip(&readings) {
             *needs_numeric |= number.as_ref().is_some_and(|number| number.parse::<i64>().is_err());
         }

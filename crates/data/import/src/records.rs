@@ -76,6 +76,7 @@ impl Format {
             ("--quoting", options.quoting.is_some()),
             ("--totals", options.totals.is_some()),
             ("--repeated-headers", options.repeated_headers.is_some()),
+            ("--units", options.units.is_some()),
             ("--header", matches!(options.header, Header::OnLine(_))),
             ("--keep-empty-rows", options.keeps_empty_rows),
         ];

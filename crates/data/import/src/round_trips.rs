@@ -52,7 +52,7 @@ proptest! {
             file += &format!("{}\n", joined(row, "\t", "\\N", escaped));
         }
         let (separator, quoting, totals) = (Some('\t'), Some(Quoting::Backslash), Some(Treatment::Load));
-        let options = Options { separator, quoting, totals, repeated_headers: totals, ..Options::default() };
+        let options = Options { separator, quoting, totals, repeated_headers: totals, units: totals, ..Options::default() };
         assert_eq!(read_delimited(&file, &options), rows, "{file:?}");
     }
 

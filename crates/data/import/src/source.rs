@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8};
 use tempfile::TempDir;
 
 use crate::text::{self, Bytes, CHUNK_BYTES, Lines};
-use crate::{Dialect, Error, folder};
+use crate::{Dialect, Error, code_page, folder};
 
 const PARQUET_MAGIC: &[u8] = b"PAR1";
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
@@ -168,33 +168,24 @@ impl Source {
         Ok(BufReader::with_capacity(CHUNK_BYTES, plain))
     }
 
-    /// The encoding that the first bytes indicate, by default UTF-8.
+    /// The encoding that a byte order mark indicates, by default UTF-8.
     pub(crate) fn apparent_encoding(&self) -> Result<&'static Encoding, Error> {
         let start = if self.path.is_dir() { Vec::new() } else { self.start(16)? };
         if let Some((_, what)) = OTHER_FORMATS.iter().find(|(magic, _)| start.starts_with(magic)) {
             return Err(Error::Unreadable(format!("it is {what}")));
         }
-        Ok(match (Encoding::for_bom(&start), &start[..]) {
-            (Some((encoding, _)), _) => encoding,
-            (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
-            (None, [0, 1..=255, 0, ..]) => UTF_16BE,
-            (None, _) => UTF_8,
-        })
+        Ok(Encoding::for_bom(&start).map_or(UTF_8, |(encoding, _)| encoding))
     }
 
-    /// The encoding of a text file. Only Unicode and Windows-1252 are taken without `--encoding`, because a short sample does
-    /// not tell the other legacy encodings apart.
+    /// The encoding of a text file.
     pub(crate) fn encoding(&self) -> Result<&'static Encoding, Error> {
-        let apparent = self.apparent_encoding()?;
-        if apparent != UTF_8 || self.has_utf8_mark()? {
-            return Ok(apparent);
-        }
-        match text::guess_encoding(self.bytes()?)? {
-            encoding if encoding == UTF_8 || encoding == WINDOWS_1252 => Ok(encoding),
-            other => Err(Error::Unreadable(format!(
-                "it is not UTF-8; name its encoding, as in --encoding {}, which is the likeliest",
-                other.name().to_lowercase()
-            ))),
+        let start = self.start(3)?;
+        match Encoding::for_bom(&start) {
+            Some((encoding, _)) => Ok(encoding),
+            None if start.contains(&0) => {
+                Err(Error::Unreadable("it has NUL bytes; name its encoding, as in --encoding utf-16le".to_owned()))
+            }
+            None => code_page::encoding_of(self.bytes()?),
         }
     }
 

@@ -25,6 +25,8 @@ pub(crate) struct Spelling<'a> {
     orders: Vec<DateOrder>,
     /// Some column certainly has points between thousands.
     groups_with_points: bool,
+    /// Some column certainly has decimal commas.
+    has_certain_comma: bool,
 }
 
 impl<'a> Spelling<'a> {
@@ -37,8 +39,9 @@ impl<'a> Spelling<'a> {
         marks.dedup();
         orders.dedup();
         let groups_with_points = of_kind(Kind::is_number).any(|it| it.grouped[DecimalMark::Comma as usize].count > 0);
+        let has_certain_comma = of_kind(Kind::is_number).any(|profile| profile.has_certain_comma);
         let (separator, is_sheet) = (layout.map(|it| it.separator), layout.is_some_and(|it| it.is_sheet));
-        Spelling { options, separator, is_sheet, marks, orders, groups_with_points }
+        Spelling { options, separator, is_sheet, marks, orders, groups_with_points, has_certain_comma }
     }
 
     /// Sets the mark or the order of a column. Returns notes where another reading is possible.
@@ -96,21 +99,23 @@ impl<'a> Spelling<'a> {
         let Some(mark) = flag.or_else(found) else {
             return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
         };
-        // The writer had a type for numbers and has not used it, so `1,3` may be a list.
-        if flag.is_none() && mark == DecimalMark::Comma && profile.has_typed_number && profile.with_comma.count > 0 {
+        // `1,3` may be a list: if the writer had a type for numbers and has not used it, or if nothing speaks for decimal commas.
+        let is_comma_customary = !self.is_sheet && self.separator == Some(';') && self.marks.len() < 2;
+        let is_comma_proven = profile.has_certain_comma || self.has_certain_comma && self.marks.len() < 2;
+        let may_be_list = profile.has_typed_number || is_new && !is_comma_customary && !is_comma_proven;
+        if flag.is_none() && mark == DecimalMark::Comma && may_be_list && profile.with_comma.count > 0 {
             return Err(refusal(&profile.with_comma, column, "--decimal-mark comma or --text"));
         }
         column.mark = mark;
         let may_have_fraction = column.kind != Kind::Integer && profile.unit().is_none();
         let is_customary = self.has_decimal_points() && mark == DecimalMark::Point && may_have_fraction;
         let is_guess = flag.is_none() && !profile.marks.is_strong() && !is_customary;
-        let may_be_list =
-            flag.is_none() && is_new && (self.is_sheet || self.separator != Some(';') || self.marks.len() > 1);
+        let is_unusual = flag.is_none() && is_new && !is_comma_customary;
         let examples = [
             Some(&profile.maybe_grouped[mark as usize]),
             (column.kind != Kind::Money || of_currency.is_none()).then_some(&profile.grouped[mark as usize]),
             is_guess.then_some(ambiguous),
-            may_be_list.then_some(&profile.with_comma),
+            is_unusual.then_some(&profile.with_comma),
         ];
         Ok(examples.into_iter().flatten().find_map(|values| was_read(values, column, "--decimal-mark and --text")))
     }

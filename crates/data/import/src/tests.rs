@@ -86,7 +86,7 @@ fn encodings_and_compression_are_found() {
         zstd::encode_all(CLEAN.as_bytes(), 1).unwrap(),
         encoding_rs::WINDOWS_1252.encode(CLEAN).0.into_owned(),
         format!("\u{feff}{CLEAN}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        CLEAN.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        format!("\u{feff}{CLEAN}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
     ] {
         assert_eq!(read(&bytes), READ);
     }
@@ -95,9 +95,49 @@ fn encodings_and_compression_are_found() {
     let options = Options { encoding: Some("cp1251".into()), ..Options::default() };
     assert_eq!(read_with(&cyrillic, &options, None), "city text\nКазань");
     assert!(read(encoding_rs::WINDOWS_1250.encode("city\nWrocław\n").0).contains("--encoding"));
-    for text in ["£5", "Hélène", "Málaga", "5 µm"] {
+    for text in ["£5", "Müller Straße", "José Peña", "Hélène à Besançon", "São João do Pará", "Åsa Sjöström"]
+    {
         assert_eq!(read(encoding_rs::WINDOWS_1252.encode(&format!("a\n{text}\n")).0), format!("a text\n{text}"));
     }
+}
+
+#[test]
+fn text_that_fits_another_code_page_needs_a_flag() {
+    use encoding_rs::{WINDOWS_1250, WINDOWS_1252, WINDOWS_1254, WINDOWS_1257};
+    for (encoding, texts) in [
+        (WINDOWS_1250, &["Dvořák", "Plzeň", "Třebíč", "Němec a Müller", "Gdańsk", "Győr", "Bucureşti"][..]),
+        (WINDOWS_1254, &["Yılmaz", "Iğdır", "Şişli", "İzmir"]),
+        (WINDOWS_1257, &["Kėdainiai", "Rīga"]),
+        (WINDOWS_1252, &["Hélène"]),
+    ] {
+        for text in texts {
+            let bytes = encoding.encode(&format!("a\n{text}\n")).0.into_owned();
+            assert!(read(&bytes).contains("--encoding windows-"), "{text}: {}", read(&bytes));
+            let options = Options { encoding: Some(encoding.name().to_owned()), ..Options::default() };
+            assert_eq!(read_with(&bytes, &options, None), format!("a text\n{text}"));
+        }
+    }
+    let unmarked: Vec<u8> = CLEAN.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert!(read(&unmarked).ends_with("--encoding utf-16le"));
+    assert_eq!(read_with(&unmarked, &Options { encoding: Some("utf-16le".into()), ..Options::default() }, None), READ);
+}
+
+#[test]
+fn a_row_of_units_needs_a_flag() {
+    let with = |units| Options { units: Some(units), ..Options::default() };
+    for units in [",kg,EUR", "-,[kg],", "text,kg,EUR", ",-,-"] {
+        let text = format!("name,weight,price\n{units}\nsaw,1.5,20\naxe,2,35\n");
+        assert!(
+            read(&text).starts_with("line 2: it looks like a row of units (choose with --units"),
+            "{}",
+            read(&text)
+        );
+        let rows = "name text|weight numeric|price bigint\nsaw|1.5|20\naxe|2|35";
+        assert_eq!(read_with(text.as_bytes(), &with(Treatment::Skip), None), rows);
+    }
+    assert_eq!(read_with(b"size\nXL\n42\n", &with(Treatment::Load), None), "size text\nXL\n42");
+    assert_eq!(read_with(b"a,b\nx,1\ny,2\n", &with(Treatment::Skip), None), "a text|b bigint\nx|1\ny|2");
+    assert_eq!(read("a,b\nx,n/a\ny,2\n"), "a text|b text\nx|n/a\ny|2");
 }
 
 #[test]
@@ -138,6 +178,9 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
         ("a,b\nx,1.250\ny,\"0,5\"\n", "--decimal-mark", comma(), "x|1250\ny|0.5"),
         ("a\n1.250\n2.500\n\"1.000,5\"\n", "--decimal-mark", comma(), "1250\n2500\n1000.5"),
         ("a;b\nx;1,250\ny;2,500\nz;0.5\n", "--text", text("b"), "x|1,250\ny|2,500\nz|0.5"),
+        ("a,b\nx,\"1,2\"\n", "--text", text("b"), "x|1,2"),
+        ("a\tb\nx\t1,2\ny\t3\n", "--decimal-mark", comma(), "x|1.2\ny|3"),
+        ("a;b\n0.5;1,2\n", "--text", text("b"), "0.5|1,2"),
         ("price;lat\n1,50;52.520\n", "--text", text("lat"), "1.50|52.520"),
         ("tags,kg\n\"1,2\",1.250\n", "--text", text("tags"), "1,2|1.250"),
         ("a\n13/01/2025\n01/13/2025\n01/02/2025\n", "--date-order", text("a"), "13/01/2025\n01/13/2025\n01/02/2025"),
@@ -237,13 +280,12 @@ fn a_guess_names_its_column_and_an_example() {
         ("a;b\nx;1.250,75\n", "column b: \"1.250,75\" was read as 1250.75"),
         ("a;b\n1.000,5;52.520\n", "column b: \"52.520\" was read as 52520"),
         ("a,b\n0.5,\"101,102\"\n", "column b: \"101,102\" was read as 101102"),
-        ("a,b\nx,\"1,2\"\n", "column b: \"1,2\" was read as 1.2"),
+        ("a,b\nx,\"1,05\"\n", "column b: \"1,05\" was read as 1.05"),
         ("a\tb\nx\t1.250\n", "column b: \"1.250\" was read as 1.250"),
         ("a,b\n17/02/2025,03/04/2025\n", "column b: \"03/04/2025\" was read as 2025-04-03"),
         ("b\n01/02/2025\n03/04/2025\n01/13/2025\n", "column b: \"01/02/2025\" was read as 2025-01-02"),
         ("b\n02.03.2025\n", "column b: \"02.03.2025\" was read as 2025-03-02"),
         ("b\n14.2.2020\n", "column b: \"14.2.2020\" was read as 2020-02-14"),
-        ("a\tb\nx\t1,2\n", "column b: \"1,2\" was read as 1.2"),
         ("a,b\nx,\"2001,3,4\"\n", "column b: \"2001,3,4\" was read as 2001-03-04"),
         ("b\n4711-1-2\n", "column b: \"4711-1-2\" was read as 4711-01-02"),
         ("b\n2025-01-01 10:00\n2025-01-01 10:00+02\n", "\"2025-01-01 10:00\" was read in the session's time zone"),

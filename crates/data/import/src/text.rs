@@ -1,9 +1,8 @@
 //! Turns the bytes of a file into text, and splits that at any kind of line break.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 
-use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::{Encoding, UTF_8};
+use encoding_rs::Encoding;
 use encoding_rs_rw::{DecodingReader, MalformedError};
 
 use crate::Error;
@@ -13,33 +12,7 @@ pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 
-/// The detector takes a country as its prior. Without one, it misreads Western files with few accents, such as `£5` and
-/// `Hélène`. With one, it reads `Wrocław` as `Wroc³aw`, so a symbol before a letter withdraws it.
-const WESTERN_COUNTRY: &[u8] = b"de";
-
 pub(crate) type Bytes = BufReader<Box<dyn Read + Send>>;
-
-/// The likeliest encoding of bytes that have no byte order mark.
-///
-/// One character of UTF-8 decides for UTF-8. The detector would read a damaged file in a legacy encoding, and so change all
-/// its other characters.
-pub(crate) fn guess_encoding(mut input: Bytes) -> io::Result<&'static Encoding> {
-    let (mut detector, mut line) = (EncodingDetector::new(Iso2022JpDetection::Deny), Vec::new());
-    let mut prior = Some(WESTERN_COUNTRY);
-    let is_symbol_in_word = |pair: &[u8]| matches!(pair, [0xa1..=0xb4 | 0xb6..=0xbf, b'a'..=b'z' | 0xe0..]);
-    while input.by_ref().take(CHUNK_BYTES as u64).read_until(b'\n', &mut line)? > 0 {
-        if !line.is_ascii() {
-            if line.utf8_chunks().any(|chunk| !chunk.valid().is_ascii()) {
-                return Ok(UTF_8);
-            }
-            detector.feed(&line, false);
-            prior = prior.filter(|_| !line.windows(2).any(is_symbol_in_word));
-        }
-        line.clear();
-    }
-    detector.feed(b"\n", true);
-    Ok(detector.guess(prior, Utf8Detection::Allow))
-}
 
 /// The input as UTF-8. A malformed sequence is an error, and is never replaced.
 pub(crate) fn decoded(input: Bytes, encoding: &'static Encoding) -> Bytes {

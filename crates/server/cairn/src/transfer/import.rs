@@ -77,6 +77,9 @@ pub struct Arguments {
     /// What to do with rows that repeat the header
     #[arg(long, value_name = "ACTION", value_parser = ["skip", "load"])]
     repeated_headers: Option<String>,
+    /// What to do with a row of units below the header
+    #[arg(long, value_name = "ACTION", value_parser = ["skip", "load"])]
+    units: Option<String>,
     /// Decides whether a number in a merged cell belongs to each of its rows, or only to the first
     #[arg(long, value_name = "ACTION", value_parser = ["repeat", "once"])]
     merged_numbers: Option<String>,
@@ -132,6 +135,7 @@ impl Arguments {
             }),
             totals: self.totals.as_deref().map(treatment),
             repeated_headers: self.repeated_headers.as_deref().map(treatment),
+            units: self.units.as_deref().map(treatment),
             merged_numbers: self.merged_numbers.as_deref().map(merged),
             accepted: self.accept.clone(),
             keeps_empty_rows: self.keep_empty_rows,
@@ -160,6 +164,7 @@ impl Arguments {
             ("--quoting", self.quoting.is_some(), is_text),
             ("--totals", self.totals.is_some(), has_header),
             ("--repeated-headers", self.repeated_headers.is_some(), has_header),
+            ("--units", self.units.is_some(), has_header),
             ("--merged-numbers", self.merged_numbers.is_some(), contents == Contents::Zip),
             ("--keep-empty-rows", self.keep_empty_rows, has_header),
             ("--sheet", self.sheet.is_some(), contents == Contents::Zip),

@@ -1,0 +1,40 @@
+//! Finds a row of units, such as `kg` and `EUR`, directly below the header.
+
+use crate::{Cell, Options, Record, date, number};
+
+/// What people write for a missing value.
+const MISSING: [&str; 10] = ["-", "–", "?", "n/a", "na", "nan", "none", "null", "unknown", "\\N"];
+
+/// True if the record has mostly words in the columns whose values `below` it are numbers or dates.
+pub(crate) fn are_units(
+    record: &Record,
+    below: &[Record],
+    options: &Options,
+    is_deliberate: impl Fn(&Cell) -> bool,
+) -> bool {
+    let is_null = |cell: &Cell| cell.is_blank() || options.nulls.contains(&cell.text);
+    let is_missing = |cell: &Cell| is_null(cell) || MISSING.iter().any(|it| cell.text.trim().eq_ignore_ascii_case(it));
+    let has_measures = |column: usize| {
+        let values = below.iter().filter_map(|row| row.cells.get(column)).filter(|cell| !is_missing(cell));
+        let (measures, others): (Vec<&Cell>, Vec<&Cell>) = values.partition(|cell| is_measure(cell));
+        measures.len() > 9 * others.len()
+    };
+    let cells = record.cells.iter().enumerate().filter(|(_, cell)| !is_null(cell));
+    let (measured, texts): (Vec<_>, Vec<_>) = cells.partition(|(column, _)| has_measures(*column));
+    // A dash stands for a number without a unit, unless the row has a name and so is a row of data.
+    let is_named = texts.iter().any(|(_, cell)| !is_missing(cell));
+    let is_word = |cell: &Cell| match is_missing(cell) {
+        true => !is_named && cell.text.trim() == "-",
+        false => !is_measure(cell) && !is_deliberate(cell),
+    };
+    measured.iter().filter(|(_, cell)| is_word(cell)).count()
+        > measured.iter().filter(|(_, cell)| is_measure(cell)).count()
+}
+
+fn is_measure(cell: &Cell) -> bool {
+    let text = cell.text.trim();
+    let amount = number::split_unit(text).map(|(_, amount)| amount);
+    number::readings(amount.as_deref().unwrap_or(text)) != [None, None]
+        || number::special(text).is_some()
+        || date::precision(text).is_some()
+}
