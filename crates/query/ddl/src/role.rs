@@ -7,39 +7,29 @@ use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, bu
 use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
-    AlterRole, CreateRole, DropObjects, MembershipOptions, Name, RoleChange, RoleName, RoleOption, SetVariable,
+    AlterRole, CreateRole, DropBehavior, DropObjects, MembershipOptions, Name, RoleChange, RoleName, RoleOption,
+    SetVariable,
 };
 use types::{Datum, Oid, SqlType};
 
+use crate::access::role_powers::{self, require_create_role, require_power_over};
 use crate::access::{membership, owned};
 use crate::editor::roles::{Role, check_name, check_not_predefined, find, named, session_user};
 use crate::removal::remove;
 use crate::settings::assign;
 use crate::{Editor, database};
 
-/// Fails with `message` unless the current role has CREATEROLE.
-fn require_create_role(editor: &Editor<'_>, message: &str) -> SqlResult<()> {
-    match editor.principal().has_attribute(|role| role.create_role) {
-        true => Ok(()),
-        false => Err(SqlError::permission_denied(message)),
-    }
-}
-
 pub async fn create(editor: &mut Editor<'_>, create: &CreateRole) -> SqlResult<()> {
     let name = &create.name.text;
     let mut role = RoleDescriptor { login: create.login, ..RoleDescriptor::new(editor.cx.new_oid().await?, name) };
     apply(editor, &mut role, &create.options)?;
-    match role {
-        RoleDescriptor { superuser: true, .. } => editor.current_role().require_superuser("create superusers")?,
-        RoleDescriptor { replication: true, .. } => {
-            editor.current_role().require_superuser("create replication users")?
-        }
-        RoleDescriptor { bypass_rls: true, .. } => editor.current_role().require_superuser("create bypassrls users")?,
-        _ => require_create_role(editor, "permission denied to create role")?,
-    }
+    role_powers::authorize_new(editor, &role)?;
     check_name(name)?;
     check_free(editor, name)?;
     editor.save(role.clone());
+    if role_powers::follow_18(editor) && !editor.principal().is_superuser() {
+        membership::make_creator_admin(editor, role.oid)?;
+    }
     apply_memberships(editor, &role, &create.options)
 }
 
@@ -78,25 +68,20 @@ fn apply(editor: &Editor<'_>, role: &mut RoleDescriptor, options: &[RoleOption])
 }
 
 fn apply_memberships(editor: &mut Editor<'_>, role: &RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
-    let grantor = editor.cx.user;
     for option in options {
         match option {
             RoleOption::InRole(groups) => {
                 for group in groups {
                     let (group, member) = (find(editor, group)?, RoleName::Named(Name::new(&role.name, 0)));
-                    membership::require_admin(editor, &group)?;
-                    membership::grant(
-                        editor,
-                        &[member],
-                        Membership::new(group.oid, grantor),
-                        MembershipOptions::default(),
-                    )?;
+                    let added = Membership::new(group.oid, membership::authorize(editor, &group)?);
+                    membership::grant(editor, &[member], added, MembershipOptions::default())?;
                 }
             }
             RoleOption::Role(members) | RoleOption::Admin(members) => {
                 let admin = matches!(option, RoleOption::Admin(_)).then_some(true);
                 let options = MembershipOptions { admin, ..MembershipOptions::default() };
-                membership::grant(editor, members, Membership::new(role.oid, grantor), options)?;
+                let added = Membership::new(role.oid, membership::authorize(editor, role)?);
+                membership::grant(editor, members, added, options)?;
             }
             _ => {}
         }
@@ -145,7 +130,7 @@ pub fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
     check_not_predefined(&role, "Cannot alter reserved roles.")?;
     match &alter.change {
         RoleChange::Options(options) => {
-            authorize_options(editor, &role, options)?;
+            role_powers::authorize_options(editor, &role, options)?;
             apply(editor, &mut role, options)?;
             if role.oid == builtin::ROOT && !role.superuser {
                 return Err(SqlError::permission_denied("permission denied to alter role")
@@ -155,31 +140,14 @@ pub fn alter(editor: &mut Editor<'_>, alter: &AlterRole) -> SqlResult<()> {
             apply_memberships(editor, &role, options)
         }
         RoleChange::Members { revoke, members } => {
-            membership::require_admin(editor, &role)?;
-            let (added, options) = (Membership::new(role.oid, editor.cx.user), MembershipOptions::default());
+            let named = Membership::new(role.oid, membership::authorize(editor, &role)?);
             if *revoke {
-                membership::revoke(editor, &role, members, options)
+                membership::revoke(editor, members, named, MembershipOptions::default(), DropBehavior::Restrict)
             } else {
-                membership::grant(editor, members, added, options)
+                membership::grant(editor, members, named, MembershipOptions::default())
             }
         }
         RoleChange::Set { database, variable } => set(editor, role, database.as_ref(), variable),
-    }
-}
-
-/// Any role may change its own password.
-fn authorize_options(editor: &Editor<'_>, role: &RoleDescriptor, options: &[RoleOption]) -> SqlResult<()> {
-    let names = |option: RoleOption| options.iter().any(|named| discriminant(named) == discriminant(&option));
-    if role.superuser || names(RoleOption::Superuser(true)) {
-        editor.current_role().require_superuser("alter superuser roles or change superuser attribute")
-    } else if role.replication || names(RoleOption::Replication(true)) {
-        editor.current_role().require_superuser("alter replication roles or change replication attribute")
-    } else if names(RoleOption::BypassRls(true)) {
-        editor.current_role().require_superuser("change bypassrls attribute")
-    } else if role.oid == editor.cx.user && matches!(options, [RoleOption::Password(_)]) {
-        Ok(())
-    } else {
-        require_create_role(editor, "permission denied")
     }
 }
 
@@ -192,7 +160,7 @@ fn set(
     if role.superuser {
         editor.current_role().require_superuser("alter superusers")?;
     } else if role.oid != editor.cx.user {
-        require_create_role(editor, "permission denied")?;
+        require_power_over(editor, &role, "permission denied")?;
     }
     if let Some(name) = database {
         return database::set_variable(editor, name, Some(role.oid), variable);
@@ -234,6 +202,7 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
         if role.superuser {
             editor.current_role().require_superuser("drop superusers")?;
         }
+        require_power_over(editor, &role, "permission denied to drop role")?;
         owned::check_unused(editor, &role)?;
         forget_member_of(editor, role.oid);
         forget_settings_of(editor, role.oid);
@@ -271,7 +240,7 @@ pub fn rename(editor: &mut Editor<'_>, name: &Name, to: &str) -> SqlResult<()> {
     if role.superuser {
         editor.current_role().require_superuser("rename superusers")?;
     }
-    require_create_role(editor, "permission denied to rename role")?;
+    require_power_over(editor, &role, "permission denied to rename role")?;
     let mut role = RoleDescriptor { name: to.to_owned(), ..Arc::unwrap_or_clone(role) };
     // The hash includes the name. The empty text matches no password, whereas a role without one may be trusted.
     if let Some(hash) = role.password.as_mut().filter(|stored| is_md5(stored)) {

@@ -65,6 +65,9 @@ pub trait Settings: Send + Sync {
     /// The session's value of a configuration parameter, as SHOW prints it.
     fn current_setting(&self, name: &str) -> SqlResult<String>;
 
+    /// True if ALTER SYSTEM has set `server_version` to 18.
+    fn is_cluster_at_18(&self) -> bool;
+
     /// True if this is the name of a built-in configuration parameter.
     fn is_setting(&self, name: &str) -> bool;
 

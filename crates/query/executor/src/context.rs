@@ -133,6 +133,12 @@ impl Context {
         self.shared.host.session().ok_or_else(no_session)
     }
 
+    /// Makes `role`, if there is one, the current role until the result is dropped.
+    pub(crate) fn run_as(&self, role: Option<types::Oid>) -> SqlResult<Option<Box<dyn Send>>> {
+        let Some(role) = role else { return Ok(None) };
+        Ok(self.session()?.run_as(role))
+    }
+
     /// `None` without a session, where the settings cannot change.
     pub(crate) fn mark_settings(&self) -> Option<Box<dyn SettingsMark>> {
         self.shared.host.session().map(|session| session.mark_settings())

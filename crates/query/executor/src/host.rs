@@ -121,6 +121,10 @@ pub trait Authority {
     /// Makes `role` the current role until the result is dropped. `None` if nothing has to be restored.
     fn run_as(&self, role: Oid) -> Option<Box<dyn Send>>;
 
+    /// The role under which an AFTER trigger runs that is queued now: at version 18, the current one. `None` stands for the role
+    /// that is current when it fires.
+    fn trigger_role(&self) -> Option<Oid>;
+
     /// Takes on the table's owner and the settings of its online rewrite until the result is dropped. They apply to the
     /// contexts that [`Context::with_catalog`] makes meanwhile.
     fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>>;

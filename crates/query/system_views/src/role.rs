@@ -132,7 +132,7 @@ pub(super) fn members(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
         let make = |membership: &Membership| {
             row! { selection;
                 // A membership has no stored OID.
-                oid: Oid(0x8000_0000 | role.oid.0.wrapping_mul(65_599).wrapping_add(membership.role.0)),
+                oid: Oid(0x8000_0000 | [membership.grantor, role.oid, membership.role].iter().fold(0_u32, |sum, oid| sum.wrapping_mul(65_599).wrapping_add(oid.0))),
                 roleid: membership.role,
                 member: role.oid,
                 grantor: shown_grantor(cx, membership),

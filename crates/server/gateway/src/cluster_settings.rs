@@ -84,6 +84,11 @@ impl Server {
         self.settings.values().text(SURVIVE).is_some_and(|value| value == "region")
     }
 
+    /// True if the cluster's `server_version` is 18, as this node has last read it.
+    pub fn defaults_to_version_18(&self) -> bool {
+        self.settings.values().text("server_version").is_some_and(|version| version == "18")
+    }
+
     /// `cairn.colocation`, as this node has last read it.
     pub fn colocates(&self) -> bool {
         self.settings.values().text(COLOCATION).is_none_or(|value| value == "on")

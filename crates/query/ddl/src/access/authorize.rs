@@ -277,10 +277,8 @@ impl Check<'_, '_> {
         match object.kind {
             ObjectKind::Role => match editor.catalog.role(name) {
                 Some(role) if role.superuser => Err(SqlError::permission_denied("must be superuser")),
-                Some(_) if !editor.principal().has_attribute(|role| role.create_role) => {
-                    Err(SqlError::permission_denied("must have CREATEROLE privilege"))
-                }
-                _ => Ok(()),
+                Some(role) => super::role_powers::require_power_over(editor, role, "must have CREATEROLE privilege"),
+                None => Ok(()),
             },
             kind if address::built_in(object).is_some() => {
                 let kind = crate::command::keywords(kind).to_lowercase();

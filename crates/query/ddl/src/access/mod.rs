@@ -12,6 +12,7 @@ pub mod large_object;
 pub mod membership;
 pub mod owned;
 pub mod ownership;
+pub mod role_powers;
 
 use sqlstate::SqlResult;
 use syntax::ast::{Access, Ddl, ObjectKind};

@@ -147,6 +147,7 @@ struct RowEvent {
     event: TriggerEvent,
     triggers: TriggerNumbers,
     changes: usize,
+    role: Option<Oid>,
     /// The widths of the old and the new row of each, if it has them.
     widths: [Option<usize>; 2],
     /// Set once the transition tables that its triggers read are closed.
@@ -165,6 +166,7 @@ struct StatementEvent {
     plan: Arc<WritePlan>,
     event: TriggerEvent,
     triggers: TriggerNumbers,
+    role: Option<Oid>,
     tables: Transition,
     /// A row trigger has read the transition tables, so later commands start another event.
     is_closed: bool,
@@ -230,7 +232,13 @@ impl AfterQueue {
             if let Some(position) = self.statements.iter().position(|it| it.is_open_for(root.table.oid, *event)) {
                 let triggers = Firing::for_statement(root, *event).select(ctx, TriggerTiming::After, assigned).await?;
                 let statement = self.statements.remove(position);
-                self.statements.push(StatementEvent { triggers, rows_before: Some(self.rows.len()), ..statement });
+                let role = if triggers.is_empty() { None } else { ctx.session()?.trigger_role() };
+                self.statements.push(StatementEvent {
+                    triggers,
+                    role,
+                    rows_before: Some(self.rows.len()),
+                    ..statement
+                });
             }
         }
         Ok(())
@@ -255,6 +263,7 @@ impl AfterQueue {
             plan: plan.clone(),
             event,
             triggers: TriggerNumbers::new(),
+            role: None,
             tables: Transition {
                 old: capture(|trigger| &trigger.old_table),
                 new: capture(|trigger| &trigger.new_table),
@@ -296,15 +305,15 @@ impl AfterQueue {
     fn queue_row_event(&mut self, ctx: &Context, change: &Change, triggers: TriggerNumbers) -> SqlResult<()> {
         let (event, rows) = (change.event(), [change.old.as_ref(), change.new.as_ref()]);
         rows.into_iter().flatten().try_for_each(|row| self.queued_rows.push(ctx, row))?;
-        let widths = rows.map(|row| row.map(Row::len));
+        let (widths, role) = (rows.map(|row| row.map(Row::len)), ctx.session()?.trigger_role());
         if let Some(last) = self.rows.last_mut().filter(|last| last.tables.is_none())
             && Arc::ptr_eq(&last.plan, &change.plan)
-            && (last.event, last.widths, &last.triggers) == (event, widths, &triggers)
+            && (last.event, last.widths, &last.triggers, last.role) == (event, widths, &triggers, role)
         {
             last.changes += 1;
             return Ok(());
         }
-        self.rows.push(RowEvent { plan: change.plan.clone(), event, triggers, changes: 1, widths, tables: None });
+        self.rows.push(RowEvent { plan: change.plan.clone(), event, triggers, changes: 1, role, widths, tables: None });
         self.charge(ctx, size_of::<RowEvent>())
     }
 
@@ -376,6 +385,7 @@ impl AfterQueue {
             let due = statement.rows_before.unwrap_or(usize::MAX).clamp(fired, rows.len());
             fire_row_events(ctx, &rows[fired..due], &mut queued_rows).await?;
             fired = due;
+            let _as_role = ctx.run_as(statement.role)?;
             for number in &statement.triggers {
                 let tables = statement.tables.named_by(&statement.plan.table.triggers[*number]);
                 Firing::for_statement(&statement.plan, statement.event).call(ctx, *number, &tables).await?;
@@ -457,11 +467,12 @@ impl RowEvent {
             let constraint = Constraint::of_trigger(&plan.table, trigger);
             if let Some(deferred) = constraint.deferred_in(ctx) {
                 let (table, catalog) = (plan.table.clone(), ctx.shared.catalog.clone());
-                let work = Work::Trigger { table, catalog, event, old: old.clone(), new: new.clone() };
+                let work = Work::Trigger { table, catalog, event, old: old.clone(), new: new.clone(), role: self.role };
                 deferred.add(ctx, constraint, work)?;
                 continue;
             }
             let tables = tables.as_ref().map(|tables| tables.named_by(trigger)).unwrap_or_default();
+            let _as_role = ctx.run_as(self.role)?;
             Firing { plan, event, old: old.as_ref(), new: new.as_ref() }.call(ctx, number, &tables).await?;
         }
         Ok(())

@@ -109,7 +109,7 @@ async fn run(ctx: &mut Context, mut events: Vector<Arc<Event>>) -> SqlResult<()>
                 checks.of(event.constraint).row_keys.extend_from_slice(keys)
             }
             Work::Parents(keys) => checks.of(event.constraint).parent_keys.extend_from_slice(keys),
-            Work::Trigger { table, catalog, event: trigger_event, old, new } => {
+            Work::Trigger { table, catalog, event: trigger_event, old, new, role } => {
                 checks.run(ctx, is_alone && events.len() < after_exclusions).await?;
                 let Some(plan) = plan_of(ctx, &event.constraint)? else { continue };
                 check_same_columns(table, &plan.table)?;
@@ -119,8 +119,9 @@ async fn run(ctx: &mut Context, mut events: Vector<Arc<Event>>) -> SqlResult<()>
                         [old, new].map(|row| row.as_ref().map(|row| with_current_types(ctx, &plan, row, catalog)));
                     let firing = Firing { plan: &plan, event: *trigger_event, old: old.as_ref(), new: new.as_ref() };
                     let waiting = ctx.shared.deferred.as_deref().map(|deferred| deferred.hold_waiting(&events));
+                    let as_role = ctx.run_as(*role)?;
                     firing.call_trigger(ctx, trigger, &[]).await?;
-                    drop(waiting);
+                    drop((as_role, waiting));
                     ctx.follow_session_catalog();
                 }
             }

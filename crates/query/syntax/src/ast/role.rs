@@ -130,6 +130,7 @@ pub struct MembershipChange {
     pub groups: Vec<RoleName>,
     pub members: Vec<RoleName>,
     pub grantor: Option<RoleName>,
+    pub behavior: DropBehavior,
 }
 
 /// The options that a GRANT or REVOKE of roles names.

@@ -63,7 +63,7 @@ fn tables_named(
 ) -> SqlResult<Vec<Table>> {
     let relation = cx.find_table(catalog, name)?;
     if relation.is_table() || matches!(relation.kind, RelationKind::View { .. }) {
-        cx.principal(catalog).require(&Securable::Relation(relation.oid), privileges_for(mode))?;
+        cx.principal(catalog).require(&Securable::Relation(relation.oid), privileges_for(cx, mode))?;
     }
     match &relation.kind {
         RelationKind::Table { .. } if only => Ok(vec![relation]),
@@ -85,7 +85,7 @@ fn tables_named(
                     continue;
                 }
                 let role = read.role.unwrap_or_else(|| cx.state().role().oid);
-                catalog.principal(path.database, role).require(&read.object, privileges_for(mode))?;
+                catalog.principal(path.database, role).require(&read.object, privileges_for(cx, mode))?;
                 let family = catalog.table(oid).into_iter().flat_map(|table| catalog.with_descendants(table));
                 permitted.extend(family.map(|table| table.oid));
             }
@@ -93,7 +93,7 @@ fn tables_named(
             // They are locked only if the role could lock them by name.
             let principal = cx.principal(catalog);
             for (table, _) in bound.tables.own() {
-                if principal.has(&Securable::Relation(table.oid), privileges_for(mode)) {
+                if principal.has(&Securable::Relation(table.oid), privileges_for(cx, mode)) {
                     permitted.extend(catalog.with_descendants(table).into_iter().map(|table| table.oid));
                 }
             }
@@ -110,9 +110,12 @@ fn is_never_locked(relation: &TableDescriptor) -> bool {
 }
 
 /// Any one of these privileges permits the mode.
-fn privileges_for(mode: LockMode) -> Privileges {
+fn privileges_for(cx: &StatementContext, mode: LockMode) -> Privileges {
+    let is_version_18 = cx.state().active().server_version >= catalog::ServerVersion::V18;
     let any_mode = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE | Privileges::MAINTAIN;
     match mode {
+        LockMode::AccessShare if is_version_18 => any_mode | Privileges::INSERT | Privileges::SELECT,
+        LockMode::RowShare if is_version_18 => any_mode | Privileges::INSERT,
         LockMode::AccessShare => Privileges::SELECT | Privileges::MAINTAIN,
         LockMode::RowExclusive => any_mode | Privileges::INSERT,
         _ => any_mode,

@@ -426,6 +426,10 @@ impl services::Settings for Host<'_> {
         variable::value_of(self.cx, name)
     }
 
+    fn is_cluster_at_18(&self) -> bool {
+        self.cx.server().defaults_to_version_18()
+    }
+
     fn is_setting(&self, name: &str) -> bool {
         settings::find(name).is_some()
     }

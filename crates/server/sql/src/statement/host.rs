@@ -392,6 +392,11 @@ impl Authority for SessionHost {
         Some(Box::new(self.cx().act_as(role)))
     }
 
+    fn trigger_role(&self) -> Option<Oid> {
+        let state = self.cx().state();
+        (state.active().server_version >= catalog::ServerVersion::V18).then(|| state.role_oid())
+    }
+
     fn enter_rewrite(&self, table: &TableDescriptor) -> SqlResult<Option<Box<dyn Send>>> {
         self.cx().enter_rewrite(table)
     }

@@ -91,7 +91,14 @@ pub(in crate::write) enum Work {
     /// The primary keys of rows that were written, for a unique or exclusion constraint.
     Exclusion(Vec<Key>),
     /// The rows have the columns of `table`, and the types of `catalog`.
-    Trigger { table: Table, catalog: Arc<Catalog>, event: TriggerEvent, old: Option<Row>, new: Option<Row> },
+    Trigger {
+        table: Table,
+        catalog: Arc<Catalog>,
+        event: TriggerEvent,
+        old: Option<Row>,
+        new: Option<Row>,
+        role: Option<Oid>,
+    },
 }
 
 impl Constraint {

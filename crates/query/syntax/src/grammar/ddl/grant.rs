@@ -45,8 +45,7 @@ impl Parser<'_> {
             has_option = self.take(TokenKind::Comma);
         }
         let grantor = self.granted_by()?;
-        self.revoke_behavior(revoke);
-        Ok(MembershipChange { revoke, options, groups, members, grantor })
+        Ok(MembershipChange { revoke, options, groups, members, grantor, behavior: self.revoke_behavior(revoke) })
     }
 
     fn membership_option<'o>(&mut self, options: &'o mut MembershipOptions) -> SyntaxResult<&'o mut Option<bool>> {
