@@ -38,6 +38,8 @@ pub(crate) struct Lines {
     in_quotes: bool,
     /// The last byte scanned was an escape that is not a quote.
     escaped: bool,
+    /// Whether the end-of-copy marker must be alone on its line, and in CSV on the last one, as at version 18.
+    pub is_marker_strict: bool,
 }
 
 /// What a byte means for the current line.
@@ -67,6 +69,7 @@ impl Lines {
             csv,
             in_quotes: false,
             escaped: false,
+            is_marker_strict: false,
         }
     }
 
@@ -180,6 +183,7 @@ impl Lines {
     /// `\.` before a line ending is the end-of-copy marker. In the text format a backslash also escapes any other byte.
     fn backslash(&mut self) -> SqlResult<Step> {
         const CORRUPT: &str = "end-of-copy marker corrupt";
+        const NOT_ALONE: &str = "end-of-copy marker is not alone on its line";
         const MISMATCH: &str = "end-of-copy marker does not match previous newline style";
         let is_csv = self.csv.is_some();
         match self.peek(1) {
@@ -193,6 +197,15 @@ impl Lines {
             (None, _) => return Ok(Step::Undecided),
             (Some(b'\n'), _) if is_crlf && last == 2 => (MISMATCH, true),
             (Some(b'\n'), Some(Ending::Cr)) | (Some(b'\r'), Some(Ending::Lf | Ending::CrLf)) => (MISMATCH, false),
+            (Some(b'\n' | b'\r'), _) if self.is_marker_strict && self.seen > self.start => (NOT_ALONE, true),
+            // A psql before version 18 sends the marker after the last line of CSV too.
+            (Some(b'\n' | b'\r'), _) if self.is_marker_strict && is_csv => {
+                return Ok(match self.peek(last + 1) {
+                    None => Step::Undecided,
+                    Some(0) => Step::EndOfCopy,
+                    Some(_) => self.data(b'\\'),
+                });
+            }
             (Some(b'\n' | b'\r'), _) => return Ok(Step::EndOfCopy),
             _ => (CORRUPT, true),
         };
@@ -267,5 +280,22 @@ mod tests {
         let invalid = "invalid byte sequence for encoding \"UTF8\": 0xe9 0x0a 0x62";
         assert_eq!(read(CSV, "utf8", b"a\ncaf\xe9\nb\n"), ["a", invalid]);
         assert_eq!(read(CSV, "utf8", b"a\0\n"), ["invalid byte sequence for encoding \"UTF8\": 0x00"]);
+    }
+
+    #[test]
+    fn a_strict_marker_hides_no_data() {
+        let count = |csv, data: &[u8]| {
+            let (mut lines, mut count) = (Lines::new(csv, Converter::default()), 0);
+            lines.is_marker_strict = true;
+            lines.feed(data)?;
+            lines.finish()?;
+            while lines.next()?.is_some() {
+                count += 1;
+            }
+            SqlResult::Ok(count)
+        };
+        assert_eq!(count(CSV, b"a\n\\.\nb\n\\.\n").unwrap(), 3);
+        assert_eq!(count(None, b"a\n\\.\nb\n").unwrap(), 1);
+        assert!(count(None, b"a\\.\nb\n").is_err());
     }
 }

@@ -66,6 +66,7 @@ impl<'a> Load<'a> {
             let rejects = Rejects::of(given, session);
             let input = Input::new(plan.input(0), ctx.clone(), &columns, options.format);
             let reader = RowReader::new(Arc::new(options), forced, table.name.clone(), columns)
+                .with_strict_marker(ctx.shared.host.settings().is_version_18)
                 .tolerating(given.default.clone(), rejects.clone());
             let node = plan.try_map(|plan| if let Node::Modify(node) = &plan.node { Some(&**node) } else { None });
             let node =

@@ -50,6 +50,14 @@ impl RowReader {
         RowReader { source, parser, awaits_header, is_complete: false }
     }
 
+    /// Chooses the rules of version 18 for the end-of-copy marker.
+    pub fn with_strict_marker(mut self, is_strict: bool) -> RowReader {
+        if let Source::Lines(lines) = &mut self.source {
+            lines.is_marker_strict = is_strict;
+        }
+        self
+    }
+
     /// Applies the options DEFAULT and ON_ERROR.
     pub fn tolerating(mut self, default_marker: Option<String>, rejects: Option<Arc<Rejects>>) -> RowReader {
         self.parser.fields = Fields::with_default_marker(default_marker.map(String::into_bytes));

@@ -1,6 +1,7 @@
 //! Names of locales, as CREATE DATABASE and the `lc_*` settings take them, and the versions of their sort keys.
 
-use types::{Collation, KeyFormat};
+use keyspace::cluster_version::V10;
+use types::{Collation, KeyFormat, OrderVersion};
 
 use crate::descriptor::{IndexColumn, IndexDescriptor, TableDescriptor};
 
@@ -30,6 +31,11 @@ impl Locale {
             && territory.starts_with(|c: char| c.is_ascii_uppercase());
         is_regional.then_some(Locale::Regional)
     }
+}
+
+/// The version that a new database gets at this cluster version.
+pub fn newest_order_version(cluster_version: u32) -> OrderVersion {
+    if cluster_version >= V10 { OrderVersion::V2 } else { OrderVersion::V1 }
 }
 
 impl TableDescriptor {

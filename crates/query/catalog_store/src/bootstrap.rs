@@ -50,7 +50,7 @@ impl LikePostgres {
         match Locale::parse(name)? {
             Locale::C => Some("C"),
             Locale::CUtf8 => (!name.is_empty()).then_some(name),
-            Locale::Regional => CollationRules::libc(name).is_ok().then_some(name),
+            Locale::Regional => CollationRules::libc(name, types::OrderVersion::V2).is_ok().then_some(name),
         }
     }
 }

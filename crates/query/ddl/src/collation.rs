@@ -32,8 +32,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCollation) -> SqlRes
         CollationSource::Copy(name) => copy(editor, name)?,
         CollationSource::Definitions(list) => define(editor, &DefinitionList(list))?,
     };
-    let rules =
-        if is_icu { Some(CollationRules::icu(&locale, deterministic)?) } else { CollationRules::libc(&locale)? };
+    let rules = match is_icu {
+        true => Some(CollationRules::icu(&locale, deterministic)?),
+        false => CollationRules::libc(&locale, editor.catalog.order_version(editor.database()))?,
+    };
     let name = create.name.name.text.clone();
     if let Err(error) = check_free(editor, schema, &name) {
         return editor.notices().skip_or_fail(create.if_not_exists, error);

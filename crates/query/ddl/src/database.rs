@@ -41,8 +41,6 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
                 sqlstate::INVALID_PARAMETER_VALUE,
                 "invalid create database strategy",
             )?,
-            // Each index records the version of its own sort keys.
-            "collation_version" => {}
             "oid" => return Err(SqlError::not_supported("choosing the OID of a database")),
             _ => return Err(unrecognized(option)),
         }

@@ -16,13 +16,18 @@ use crate::selection::Selection;
 const ANY_ENCODING: i32 = -1;
 
 pub(super) fn rows(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec<Row> {
-    // One for each layout.
-    static BUILT_IN: [OnceLock<Fixed>; 2] = [OnceLock::new(), OnceLock::new()];
-    let relation = selection.relation;
-    let built_in = || Fixed::new(Collation::all().map(|collation| one(relation, &describe(collation))).collect());
-    let mut rows = BUILT_IN[relation.since as usize].get_or_init(built_in).rows(selection);
+    // One for each layout and version.
+    static BUILT_IN: [[OnceLock<Fixed>; 2]; 2] = [const { [OnceLock::new(), OnceLock::new()] }; 2];
+    let (relation, version) = (selection.relation, cx.catalog.order_version(cx.database()));
+    let built_in = || Fixed::new(built_ins(cx).map(|collation| one(relation, &describe(collation))).collect());
+    let mut rows = BUILT_IN[relation.since as usize][version as usize].get_or_init(built_in).rows(selection);
     rows.extend(cx.catalog.collations(cx.database()).into_iter().map(|collation| one(relation, collation)));
     rows
+}
+
+fn built_ins(cx: &VirtualContext<'_>) -> impl Iterator<Item = Collation> + use<> {
+    let version = cx.catalog.order_version(cx.database());
+    Collation::all().map(move |collation| collation.in_version(version))
 }
 
 /// The schema and name of a collation; `None` if it does not exist.
@@ -36,7 +41,7 @@ pub(super) fn identity<'a>(cx: &VirtualContext<'a>, oid: Oid) -> Option<(&'a str
 /// The OIDs and owners of all collations.
 pub(super) fn owners(cx: &VirtualContext<'_>) -> Vec<(Oid, Oid)> {
     let users = cx.catalog.collations(cx.database()).into_iter().map(|collation| (collation.oid, collation.owner));
-    Collation::all().map(|collation| (collation.oid(), ROOT)).chain(users).collect()
+    built_ins(cx).map(|collation| (collation.oid(), ROOT)).chain(users).collect()
 }
 
 /// The schemas and names of all collations.

@@ -141,6 +141,7 @@ impl Active {
                     _ => ByteaOutput::Hex,
                 },
                 extra_float_digits: number(IDS.extra_float_digits) as i32,
+                is_version_18: is_chosen(&ServerVersion::V18),
             },
             client_encoding: Encoding::named(&text(IDS.client_encoding))
                 .and_then(|encoding| encoding.converter().ok())

@@ -10,12 +10,22 @@ const SORTED: &str = "SELECT string_agg(x, ' ' ORDER BY x) FROM unnest('{Zoe,ada
 
 #[test]
 fn statements_have_the_results_of_postgres() {
+    check_script(ENGLISH, include_str!("database_collation.sql"));
+}
+
+#[test]
+fn a_locale_of_the_c_library_has_its_order() {
+    check_script("LOCALE 'en_US.utf8'", include_str!("c_library_order.sql"));
+}
+
+/// Runs the statements of `script` in a database with these options. A line that begins with `-- = ` has the expected result.
+fn check_script(options: &str, script: &str) {
     support::block_on(async {
         let server = support::server(Vec::new()).await;
-        support::must(&mut support::connect(&server).await, &format!("CREATE DATABASE en {ENGLISH}")).await;
+        support::must(&mut support::connect(&server).await, &format!("CREATE DATABASE en {options}")).await;
         let startup = sql::session::Startup { user: "root".into(), database: "en".into(), ..Default::default() };
         let mut session = sql::session::Session::connect(&server, startup).await.unwrap();
-        let (mut lines, mut differences) = (include_str!("database_collation.sql").lines().peekable(), Vec::new());
+        let (mut lines, mut differences) = (script.lines().peekable(), Vec::new());
         while let Some(statement) = lines.find(|line| line.ends_with(';')) {
             let expected = lines.peek().and_then(|line| line.strip_prefix("-- = ")).unwrap_or_default();
             let line =
@@ -101,6 +111,42 @@ async fn a_database_has_the_locale_of_its_options_or_of_its_template() {
     }
     assert!(cluster.fails("CREATE DATABASE other TEMPLATE english LOCALE 'C'").await.starts_with("22023"));
     assert!(cluster.fails(&format!("CREATE DATABASE other {ENGLISH} ICU_RULES '&b<a'")).await.starts_with("0A000"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_and_its_copies_keep_their_collation_version() {
+    const ORDER: &str = r#"SELECT min(w), 'a c' < 'ab' COLLATE "en_US", '"B"'::jsonb < '"a"' FROM word"#;
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    cluster.run("CREATE DATABASE old LOCALE 'en_US.utf8' COLLATION_VERSION '49.0.2.4'").await;
+    cluster.run("CREATE DATABASE new LOCALE 'en_US.utf8'").await;
+    cluster.connect("root", "old").await;
+    cluster.run("CREATE TABLE word (w text PRIMARY KEY); INSERT INTO word VALUES ('ab'), ('a c')").await;
+    cluster.connect("root", "cairn").await;
+    cluster.run("CREATE DATABASE copy TEMPLATE old STRATEGY wal_log").await;
+    cluster.run("BACKUP TO 'file:a'").await;
+    cluster.run("RESTORE DATABASE old AS again FROM 'file:a'").await;
+    assert!(cluster.fails("RESTORE TABLE old.public.word AS new.public.word FROM 'file:a'").await.starts_with("0A000"));
+    for name in ["old", "copy", "again"] {
+        cluster.connect("root", name).await;
+        assert_eq!(cluster.run(ORDER).await, "a c|t|t", "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_ascii_has_a_case_under_the_ctype_c() {
+    const CASE: &str = r"SELECT upper(w), capitals, w ILIKE 'ÉA', w ILIKE ANY ('{ÉA}'), regexp_replace(w, '\w', '_'),
+        collation for (lower(w)), (SELECT count(*) FROM word WHERE w ~* 'É') FROM word";
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    for (name, options) in [("plain", "LOCALE 'C'"), ("sorted", "LC_COLLATE 'en_US.utf8' LC_CTYPE 'C'")] {
+        cluster.connect("root", "cairn").await;
+        cluster.run(&format!("CREATE DATABASE {name} {options}")).await;
+        cluster.connect("root", name).await;
+        cluster
+            .run("CREATE TABLE word (w text PRIMARY KEY, capitals text GENERATED ALWAYS AS (upper(w)) STORED)")
+            .await;
+        cluster.run("INSERT INTO word VALUES ('éa')").await;
+        assert_eq!(cluster.run(CASE).await, "éA|éA|f|f|é_|\"default\"|0", "{name}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

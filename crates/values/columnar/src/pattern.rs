@@ -28,7 +28,7 @@ impl<'p> TextPattern<'p> {
         let parts = match source {
             "texteq" | "textne" if is_bytewise => vec![&**constant],
             "bpchareq" | "bpcharne" if is_bytewise => vec![types::without_padding(constant)],
-            "textlike" | "textnlike" if !constant.contains(['_', '\\']) => constant.split('%').collect(),
+            "textlike" | "textnlike" if is_bytewise && !constant.contains(['_', '\\']) => constant.split('%').collect(),
             _ => return None,
         };
         let mut parts = parts.into_iter().map(str::as_bytes);

@@ -123,6 +123,14 @@ pub fn can_push_down(expr: &Expr) -> bool {
 
 fn is_self_contained(node: &Expr) -> bool {
     match node {
+        // The previous release has no variants, and searches strings by their bytes under every collation.
+        Expr::Call { function, .. } if types::procs::original_of(*function).is_some() => false,
+        Expr::Call { function, .. } | Expr::AnyAll { operator: function, .. }
+            if !is_comparison(*function)
+                && node.children().iter().any(|arg| !arg.ty().collation.is_deterministic()) =>
+        {
+            false
+        }
         Expr::Call { function, .. } if operators::by_function(*function).is_none() && !is_listed(*function) => false,
         Expr::Call { function, args, ty } if !is_comparison(*function) && has_catalog_type(args, *ty) => false,
         Expr::Cast { method: CastMethod::Relabel, .. } => true,
@@ -325,6 +333,7 @@ fn take_settings(input: &mut &[u8]) -> Result<Settings, Malformed> {
         interval_style,
         bytea_output,
         extra_float_digits,
+        is_version_18: false,
     })
 }
 

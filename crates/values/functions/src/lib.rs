@@ -36,7 +36,10 @@ pub use accumulate::Accumulator;
 pub use definitions::{AggregateDefinition, ExprDefinitions, Function, Operator, UserFunction};
 pub use modules::text_search::{Dictionary, LexemeCounts, Rewriter, document_vector, token_type};
 pub use native::{Call, ScalarFn};
-pub use scalar::{Native, apply_typmod, call, check_collation, native, nest_arrays, satisfies_typmod, write_json};
+pub use scalar::{
+    Native, apply_typmod, call, check_collation, indeterminate_collation, native, nest_arrays, satisfies_typmod,
+    uses_ctype, write_json,
+};
 pub use tree::{
     Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
     UserAggregate, codec, populates_row,

@@ -221,12 +221,12 @@ fn subscripts(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     Ok(Box::new((0..length).map(value)))
 }
 
-fn text_to_table(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
+fn text_to_table(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     let optional = |at: usize| match args.get(at) {
         Some(Datum::Text(text)) => Some(&**text),
         _ => None,
     };
-    Ok(column(optional(0).map_or(Vec::new(), |text| scalar::split_text(text, optional(1), optional(2)))))
+    Ok(column(optional(0).map_or(Vec::new(), |text| scalar::split_text(call, text, optional(1), optional(2)))))
 }
 
 fn json_elements(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {

@@ -27,6 +27,7 @@ fn compare_other(a: &Datum, b: &Datum, ty: SqlType) -> Ordering {
             compare_special_text(a, b, ty)
         }
         (Datum::Text(a), Datum::Text(b)) => ty.collation.compare(a, b),
+        (Datum::Jsonb(a), Datum::Jsonb(b)) => a.compare(b, ty.collation),
         (Datum::Array(a), Datum::Array(b)) if ty.oid == SqlType::OIDVECTOR.oid => {
             a.elements.len().cmp(&b.elements.len()).then_with(|| compare_arrays(a, b, ty.collation))
         }
@@ -84,7 +85,6 @@ fn compare_natural(a: &Datum, b: &Datum) -> Ordering {
         (D::Interval(a), D::Interval(b)) => a.comparison_micros().cmp(&b.comparison_micros()),
         (D::Uuid(a), D::Uuid(b)) => a.cmp(b),
         (D::Oid(a), D::Oid(b)) => a.cmp(b),
-        (D::Jsonb(a), D::Jsonb(b)) => a.cmp(b),
         (D::Array(a), D::Array(b)) => compare_arrays(a, b, Collation::DEFAULT),
         (D::Record(a), D::Record(b)) => compare_fields(a, b),
         (D::Enum(a), D::Enum(b)) => a.key().cmp(b.key()),

@@ -37,6 +37,8 @@ pub struct Settings {
     /// If positive, floats are written in the shortest form that reads back exactly. Otherwise it is added to the 15
     /// significant digits of double precision, or the 6 of real.
     pub extra_float_digits: i32,
+    /// The session's `server_version` is 18. Immutable functions must not read it, and programs do not carry it.
+    pub is_version_18: bool,
 }
 
 impl Default for Settings {
@@ -47,6 +49,7 @@ impl Default for Settings {
             interval_style: IntervalStyle::default(),
             bytea_output: ByteaOutput::Hex,
             extra_float_digits: 1,
+            is_version_18: false,
         }
     }
 }

@@ -173,7 +173,7 @@ fn put_value(out: &mut Vec<u8>, value: &Datum, ty: SqlType, purpose: Purpose) {
         Datum::Jsonb(document) if matches!(&**document, Jsonb::Array(elements) if elements.is_empty()) => {
             marked(&|out| out.push(0))
         }
-        Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document)),
+        Datum::Jsonb(document) => marked(&|out| put_jsonb(out, document, ty.collation)),
         Datum::Array(array) if ty.oid == SqlType::OIDVECTOR.oid && purpose == Purpose::Order => marked(&|out| {
             encoding::put_uint(out, array.elements.len() as u64);
             put_array(out, array, ty.collation, purpose);
@@ -202,22 +202,26 @@ fn put_row(out: &mut Vec<u8>, row: &RecordValue, purpose: Purpose) {
     out.push(ROW_END);
 }
 
-pub fn put_jsonb(out: &mut Vec<u8>, value: &Jsonb) {
+pub fn put_jsonb(out: &mut Vec<u8>, value: &Jsonb, collation: Collation) {
+    let put_string = |out: &mut Vec<u8>, text: &str| match collation.is_linguistic() {
+        true => encoding::put_bytes(out, &collation.sort_key(text)),
+        false => encoding::put_bytes(out, text.as_bytes()),
+    };
     out.push(value.rank() + 1);
     match value {
         Jsonb::Null => {}
-        Jsonb::String(text) => encoding::put_bytes(out, text.as_bytes()),
+        Jsonb::String(text) => put_string(out, text),
         Jsonb::Number(number) => put_numeric(out, number),
         Jsonb::Bool(value) => out.push(u8::from(*value)),
         Jsonb::Array(elements) => {
             encoding::put_uint(out, elements.len() as u64);
-            elements.iter().for_each(|element| put_jsonb(out, element));
+            elements.iter().for_each(|element| put_jsonb(out, element, collation));
         }
         Jsonb::Object(pairs) => {
             encoding::put_uint(out, pairs.len() as u64);
             for (key, member) in pairs {
-                encoding::put_bytes(out, key.as_bytes());
-                put_jsonb(out, member);
+                put_string(out, key);
+                put_jsonb(out, member, collation);
             }
         }
     }
@@ -500,7 +504,10 @@ mod tests {
         check_order(SqlType::BPCHAR, &["", "a  ", "ab"].map(Datum::text));
         let swedish = SqlType::TEXT.with_collation(Collation::by_name("sv-x-icu").unwrap());
         check_order(swedish, &["", "a", "A", "ab", "B", "z", "a\u{308}", "ä"].map(Datum::text));
-        let english = Collation::of_database(crate::CollationRules::libc("en_US.utf8").unwrap().unwrap());
+        let english = Collation::of_database(
+            crate::CollationRules::libc("en_US.utf8", crate::OrderVersion::V2).unwrap().unwrap(),
+            crate::OrderVersion::V2,
+        );
         assert!(restores(SqlType::TEXT.with_collation(english)));
         check_order(SqlType::TEXT.with_collation(english), &["", "a", "A", "ä", "ab", "B"].map(Datum::text));
         let numbers = [

@@ -91,8 +91,8 @@ pub use numeric::Numeric;
 pub use oid::Oid;
 pub use part_types::PartTypes;
 pub use sql_type::{
-    Collation, CollationRules, OBJECT_OID_MAX, RANGE_TYPES, RangeEntry, RecordColumns, SqlType, TypeCategory,
-    TypeEntry, TypeKind, UserTypeId, UserTypeKind, all, by_name, by_oid, format_type, format_type_under,
+    Collation, CollationRules, OBJECT_OID_MAX, OrderVersion, RANGE_TYPES, RangeEntry, RecordColumns, SqlType,
+    TypeCategory, TypeEntry, TypeKind, UserTypeId, UserTypeKind, all, by_name, by_oid, format_type, format_type_under,
     numeric_precision_and_scale, parse_name, typmod_in, typmod_of_words, typmod_out, user_type,
 };
 pub use type_shape::{Attribute, DomainConstraints, EnumLabel, RowType, TypeShape, UserType};

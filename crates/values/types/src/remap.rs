@@ -113,7 +113,7 @@ impl SqlType {
             self.typmod = SqlType::record_of(columns).typmod;
         }
         self.oid = map(self.oid);
-        if !self.collation.is_linguistic_default() {
+        if !self.collation.is_default() {
             self.collation = Collation::from_oid(map(self.collation.oid()));
         }
     }

@@ -124,10 +124,7 @@ impl<'c> Renumbering<'c> {
 
     /// The OID of a linguistic collation encodes its rules.
     fn free_collation_oid(&self, collation: &CollationDescriptor) -> Option<Oid> {
-        let rules = match collation.is_icu {
-            true => CollationRules::icu(&collation.locale, collation.deterministic).ok(),
-            false => CollationRules::libc(&collation.locale).ok().flatten(),
-        };
+        let rules = CollationRules::of_oid(collation.oid.0);
         let is_free =
             |oid: &Oid| self.target.collation(*oid).is_none() && !self.objects.values().any(|it| *it == oid.0);
         rules?.oids().find(is_free)

@@ -24,8 +24,10 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     let schema = target_schema(oids.target, &scope.target)?;
     let root = source_table(oids.source, &scope.source)?;
     let mut tables = members(oids.source, root);
-    if oids.source.default_collation(root.database) != oids.target.default_collation(schema.database) {
-        tables.iter().try_for_each(check_independent_of_collation)?;
+    let defaults = [oids.source.default_collation(root.database), oids.target.default_collation(schema.database)];
+    let version = oids.target.order_version(schema.database);
+    if defaults[0] != defaults[1] || oids.source.order_version(root.database) != version {
+        tables.iter().try_for_each(|table| check_independent_of_collation(table, defaults, version))?;
     }
     let objects = statistics_objects(&oids, &tables, scope, schema.oid);
     let own: BTreeSet<Oid> = tables.iter().map(|table| table.oid).chain(objects.iter().map(Descriptor::oid)).collect();
@@ -67,8 +69,13 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
 }
 
 /// The keys and the bound expressions of a table have the collation of its database, and a restore does not compute them again.
-fn check_independent_of_collation(table: &TableDescriptor) -> SqlResult<()> {
-    let is_affected = |ty: SqlType| ty.is_collatable() && ty.collation.is_default() || ty.has_parts();
+fn check_independent_of_collation(
+    table: &TableDescriptor,
+    [from, to]: [types::Collation; 2],
+    version: types::OrderVersion,
+) -> SqlResult<()> {
+    let has_default = |ty: SqlType| (ty.follows(from) || ty.follows(to)) && ty.collation.is_default() || ty.has_parts();
+    let is_affected = |ty: SqlType| from != to && has_default(ty) || ty.collation.in_version(version) != ty.collation;
     let stored = (table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
         .chain(table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions))
         .chain(table.checks.iter().map(|check| &check.condition))
@@ -79,7 +86,7 @@ fn check_independent_of_collation(table: &TableDescriptor) -> SqlResult<()> {
     {
         let feature = format!("restoring table \"{}\" into a database with another collation", table.name);
         return Err(SqlError::not_supported(feature)
-            .with_hint("Restore it into a database with the locale of the original, and copy it with pg_dump."));
+            .with_hint("Restore it into a database with the locale and the COLLATION_VERSION of the original, and copy it with pg_dump."));
     }
     Ok(())
 }

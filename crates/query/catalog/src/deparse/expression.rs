@@ -7,6 +7,7 @@ use super::Deparser;
 use super::sharing::{Equality, FirstPair, Sharing, When};
 use crate::descriptor::{ArgMode, ColumnReference, TableDescriptor};
 use crate::quote::quote_ident;
+use crate::server_version::ServerVersion;
 use crate::system_column::SystemColumn;
 
 /// What the column references of an expression stand for.
@@ -421,6 +422,8 @@ impl<'a> ExprWriter<'a> {
     }
 
     fn cast(&mut self, arg: &'a Expr, ty: SqlType) {
+        let implies_test = self.deparser.path.version >= ServerVersion::V18 && Expr::casts_json_scalar(arg.ty(), ty);
+        let arg = arg.below_json_null_test().filter(|_| implies_test).unwrap_or(arg);
         match arg {
             Expr::Const { value, ty: own } if own.oid == ty.oid || is_untyped(arg) => {
                 self.push(self.deparser.literal(value, *own))

@@ -1,7 +1,7 @@
 //! Databases, schemas and comments.
 
 use keyspace::TableId;
-use types::{Collation, CollationRules, Oid};
+use types::{Collation, CollationRules, Oid, OrderVersion};
 
 use super::{Acl, BuiltinAcls, DefaultAcl};
 
@@ -31,6 +31,7 @@ pub struct DatabaseDescriptor {
     pub icu_locale: Option<String>,
     /// Set for the provider `builtin`, whose order is that of the code points.
     pub builtin_locale: Option<String>,
+    pub order_version: OrderVersion,
     pub is_template: bool,
     /// `ALLOW_CONNECTIONS false`.
     pub refuses_connections: bool,
@@ -61,6 +62,7 @@ impl DatabaseDescriptor {
             ctype: None,
             icu_locale: None,
             builtin_locale: None,
+            order_version: OrderVersion::V1,
             is_template: false,
             refuses_connections: false,
             connection_limit: None,
@@ -94,9 +96,9 @@ impl DatabaseDescriptor {
         let rules = match (&self.icu_locale, &self.builtin_locale) {
             (Some(locale), _) => CollationRules::icu(locale, true).ok(),
             (None, Some(_)) => None,
-            (None, None) => CollationRules::libc(self.collate()).ok().flatten(),
+            (None, None) => CollationRules::libc(self.collate(), self.order_version).ok().flatten(),
         };
-        rules.map_or(Collation::DEFAULT, Collation::of_database)
+        rules.map_or(Collation::DEFAULT, |rules| Collation::of_database(rules, self.order_version))
     }
 
     /// The settings of a role in this database.

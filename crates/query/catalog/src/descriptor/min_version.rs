@@ -22,7 +22,18 @@ const NEW_FEATURES: &[Feature] = &[
     (V9, |table| table.columns.iter().any(|column| column.ty.collation.is_linguistic_default())),
     (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
     (V10, |table| table.option("ttl_time_zone").is_some()),
+    (V10, calls_variant),
 ];
+
+/// Whether an expression of the table calls a [variant](types::procs::variant_of).
+fn calls_variant(table: &TableDescriptor) -> bool {
+    let stored = (table.indexes.iter().flat_map(|index| index.expressions.iter().chain(&index.predicate)))
+        .chain(table.partition_scheme().into_iter().flat_map(|scheme| &scheme.expressions))
+        .chain(table.checks.iter().map(|check| &check.condition))
+        .chain(table.columns.iter().flat_map(|column| column.generated.iter().chain(&column.default)));
+    let mut trees = stored.filter_map(|stored| stored.tree());
+    trees.any(|tree| tree.any(&mut |node| node.builtin_function().and_then(types::procs::original_of).is_some()))
+}
 
 impl Descriptor {
     /// The cluster version that must be active before the descriptor is written.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use functions::Expr;
 use types::casts::CastContext;
 use types::text_search::{Definition as TextSearchDefinition, Template};
-use types::{KeyFormat, Oid};
+use types::{KeyFormat, Oid, OrderVersion};
 
 use self::record::{Field, Record, Value, codes, fields, put_field, read_field, record, variants};
 use crate::descriptor::*;
@@ -79,8 +79,9 @@ impl Descriptor {
 record!(DatabaseDescriptor {
     1 oid, 2 name, 3 owner, 4 collate, 5 ctype, 6 is_template, 7 refuses_connections, 8 connection_limit, 9 settings,
     10 role_settings, 11 acl, 12 default_acls, 13 builtin_acls, 30 large_objects, 31 has_large_object_comments,
-    32 expires_at, 40 icu_locale, 41 builtin_locale,
+    32 expires_at, 40 icu_locale, 41 builtin_locale, 50 order_version,
 });
+codes!(OrderVersion { 1 V1, 2 V2 } or V1);
 record!(SchemaDescriptor { 1 oid, 2 database, 3 name, 4 owner, 5 acl });
 record!(RoleDescriptor {
     1 oid, 2 name, 3 superuser, 4 inherit, 5 create_role, 6 create_db, 7 login, 8 replication, 9 bypass_rls,

@@ -39,6 +39,26 @@ impl Catalog {
         *entry.collation.get_or_init(|| database.collation())
     }
 
+    /// Like [`Catalog::default_collation`], it never changes.
+    pub fn order_version(&self, database: Oid) -> types::OrderVersion {
+        self.unrecorded_database(database).map(|database| database.order_version).unwrap_or_default()
+    }
+
+    /// Whether only ASCII characters are letters under the default collation. That never changes either.
+    pub fn has_ascii_ctype(&self, database: Oid) -> bool {
+        self.unrecorded_database(database).is_some_and(|database| {
+            let ctype = database.builtin_locale.as_deref().unwrap_or(database.ctype());
+            database.order_version == types::OrderVersion::V2 && database.icu_locale.is_none() && ctype == "C"
+        })
+    }
+
+    fn unrecorded_database(&self, oid: Oid) -> Option<&crate::DatabaseDescriptor> {
+        match &self.objects.descriptors.get(&(DescriptorKind::Database, oid))?.descriptor {
+            Descriptor::Database(database) => Some(database),
+            _ => None,
+        }
+    }
+
     /// The result of `compute`, which must depend only on `table`, on `key` and on the catalog that it is given. It is
     /// reused until one of its lookups gives another result. Each caller should have a key type of its own.
     pub fn derived<K, V>(&self, table: &Table, key: K, compute: impl FnOnce(&Catalog) -> V) -> Arc<V>

@@ -298,7 +298,7 @@ impl Catalog {
     pub fn collation_oid(&self, path: &SearchPath, schema: Option<&str>, name: &str) -> Option<Oid> {
         let built_in = Collation::by_name(name).filter(|_| schema.is_none_or(|schema| schema == "pg_catalog"));
         let user = self.resolve_collation(path, schema, name).filter(|_| built_in.is_none_or(Collation::is_addition));
-        user.map(|found| found.oid).or(built_in.map(Collation::oid))
+        user.map(|found| found.oid).or_else(|| Some(built_in?.in_version(self.order_version(path.database)).oid()))
     }
 
     // ---- routines, operators and casts ----

@@ -4,10 +4,10 @@
 //! because the installation scripts of many applications name one.
 
 use catalog::DatabaseDescriptor;
-use catalog::locale::Locale;
+use catalog::locale::{Locale, newest_order_version};
 use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
-use types::{Collation, CollationRules};
+use types::{Collation, CollationRules, OrderVersion};
 
 use crate::Editor;
 
@@ -20,6 +20,7 @@ pub(super) struct LocaleOptions {
     icu_locale: Option<String>,
     icu_rules: Option<String>,
     builtin_locale: Option<String>,
+    version: Option<String>,
 }
 
 impl LocaleOptions {
@@ -33,6 +34,7 @@ impl LocaleOptions {
             "icu_locale" => &mut self.icu_locale,
             "icu_rules" => &mut self.icu_rules,
             "builtin_locale" => &mut self.builtin_locale,
+            "collation_version" => &mut self.version,
             _ => return None,
         })
     }
@@ -46,6 +48,12 @@ impl LocaleOptions {
         template: Option<&DatabaseDescriptor>,
         is_blank: bool,
     ) -> SqlResult<()> {
+        database.order_version = match template {
+            // A branch can be reset to a later state of its parent.
+            Some(template) if !is_blank || !super::is_standard(&template.name) => template.order_version,
+            _ if self.version.as_deref() == Some(Collation::VERSION) => OrderVersion::V1,
+            _ => newest_order_version(editor.cx.txn.cluster_version()),
+        };
         self.set_names(editor, database, template)?;
         self.set_provider(editor, database, template)?;
         let rules = self.icu_rules.as_deref().filter(|rules| !rules.is_empty());
@@ -133,7 +141,7 @@ fn stored_name(editor: &Editor<'_>, name: &str) -> SqlResult<Option<String>> {
     match Locale::parse(name) {
         _ if name.is_empty() => Ok(None),
         Some(Locale::C) => Ok(Some("C".to_owned())),
-        Some(Locale::Regional) if CollationRules::libc(name).is_err() => {
+        Some(Locale::Regional) if CollationRules::libc(name, OrderVersion::V2).is_err() => {
             warn(editor, name, "");
             Ok(None)
         }
@@ -154,7 +162,11 @@ fn use_code_points(editor: &Editor<'_>, database: &mut DatabaseDescriptor, circu
 
 /// Upper and lower case follow the collation. That matters where LC_CTYPE has other rules for the letter i.
 fn check_case_mapping(editor: &Editor<'_>, database: &DatabaseDescriptor) {
-    let of_ctype = CollationRules::libc(database.ctype()).ok().flatten().map(Collation::of_database);
+    let version = database.order_version;
+    let of_ctype = CollationRules::libc(database.ctype(), version)
+        .ok()
+        .flatten()
+        .map(|rules| Collation::of_database(rules, version));
     if of_ctype.is_some_and(Collation::is_turkic) && !database.collation().is_turkic() {
         let message = format!("LC_CTYPE \"{}\" has no effect, because case follows the collation", database.ctype());
         editor.notices().warning(sqlstate::WARNING, message);

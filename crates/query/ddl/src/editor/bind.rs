@@ -77,8 +77,9 @@ impl<'e> DefinitionBinder<'e> {
 
     /// The collation of a column of this type without COLLATE. Names sort by their bytes in every database.
     pub fn default_collation(self, ty: SqlType) -> Collation {
-        let is_text = ty.is_collatable() && !matches!(ty.base(), SqlType::NAME | SqlType::NAME_ARRAY);
-        if is_text { self.catalog.default_collation(self.path.database) } else { Collation::DEFAULT }
+        let default = self.catalog.default_collation(self.path.database);
+        let follows = ty.follows(default) && !matches!(ty.base(), SqlType::NAME | SqlType::NAME_ARRAY);
+        if follows { default } else { Collation::DEFAULT }
     }
 
     pub fn check_collatable(self, ty: SqlType) -> SqlResult<()> {

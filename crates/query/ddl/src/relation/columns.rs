@@ -65,6 +65,14 @@ impl ColumnType {
         ColumnType { declared, collation: collation.map(Collation::oid), dimensions: None }
     }
 
+    /// Fails for the output of a query whose collations conflict.
+    pub fn check_collation(self, column: &str) -> SqlResult<()> {
+        match self.collation == Some(Collation::CONFLICT.oid()) {
+            true => Err(functions::indeterminate_collation(&format!("column \"{column}\""))),
+            false => Ok(()),
+        }
+    }
+
     /// Fails unless this is the type of the column with which a definition is merged. The error calls that `subject`.
     pub fn check_merge(self, editor: &Editor<'_>, column: &ColumnDescriptor, subject: &str) -> SqlResult<()> {
         let (known, name) = (column.declared_type(), &column.name);

@@ -284,6 +284,23 @@ pub fn pairs_needing_casts<'t>(
     pairs.filter(|(own, theirs)| needs_user_cast(own.ty, theirs.ty)).collect()
 }
 
+/// Fails with 42P21 unless both sides of the key agree on which values are equal.
+fn check_collations(table: &TableDescriptor, key: &ForeignKeyDescriptor, target: &TableDescriptor) -> SqlResult<()> {
+    let pairs = key.columns.iter().zip(&key.target_columns);
+    let mut pairs = pairs.filter_map(|(own, theirs)| table.column(*own).zip(target.column(*theirs)));
+    let Some((own, theirs)) =
+        pairs.find(|(own, theirs)| own.ty.for_equality().collation != theirs.ty.for_equality().collation)
+    else {
+        return Ok(());
+    };
+    let message = format!("foreign key constraint \"{}\" cannot be implemented", key.name);
+    let detail = format!(
+        "Key columns \"{}\" and \"{}\" have different collations, and one is nondeterministic.",
+        own.name, theirs.name
+    );
+    Err(SqlError::new(sqlstate::COLLATION_MISMATCH, message).with_detail(detail))
+}
+
 /// Fails with 42804 unless each column can reference its counterpart.
 pub fn check_comparable(
     editor: &Editor<'_>,
@@ -291,6 +308,9 @@ pub fn check_comparable(
     key: &ForeignKeyDescriptor,
     target: &TableDescriptor,
 ) -> SqlResult<()> {
+    if editor.path.version >= catalog::ServerVersion::V18 {
+        check_collations(table, key, target)?;
+    }
     let pairs = pairs_needing_casts(table, key, target);
     if pairs.is_empty() {
         return Ok(());

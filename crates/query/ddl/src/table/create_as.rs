@@ -37,6 +37,7 @@ pub async fn create_from(
         let name = create.columns.get(position).map_or(field.name.as_str(), Name::as_str);
         let ty = ColumnType::of_output(editor, &query.plan, position);
         columns::check_storable(editor, ty.declared, name)?;
+        ty.check_collation(name)?;
         columns::define(editor, &mut table, name, ty)?;
     }
     crate::options::colocation::check_keys(editor, &table, &create.storage.options)?;

@@ -86,6 +86,7 @@ fn set_columns(editor: &Editor<'_>, view: &mut TableDescriptor, query: &Plan, na
     for (position, field) in fields.iter().enumerate() {
         let name = names.get(position).map_or(field.name.as_str(), Name::as_str);
         let ty = ColumnType::of_output(editor, query, position);
+        ty.check_collation(name)?;
         match existing.get(position) {
             Some(column) => check_unchanged(editor, column, name, ty)?,
             None => columns::define(editor, view, name, ty).map(drop)?,

@@ -30,7 +30,8 @@ impl<R: Runtime> Interpreter<'_, R> {
         let variable = &self.program.function().variables[id];
         let value = match variable.default {
             Some(default) => return self.assign_expression(id, default).await,
-            None if variable.cursor.is_some() => {
+            // At version 18, OPEN chooses a name that is not in use.
+            None if variable.cursor.is_some() && !self.runtime.evaluator()?.shared.host.settings().is_version_18 => {
                 Value { ty: self.frame.declared(id), ..Value::text(variable.name.as_str()) }
             }
             None => Value::NULL,

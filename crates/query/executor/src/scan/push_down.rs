@@ -78,7 +78,17 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     columns(expr, &mut |column| is_readable &= column < layout.width);
     let mut expr = is_readable.then(|| expr.clone())?;
     fold_constants(&mut expr, ctx);
+    let settings = ctx.shared.host.settings();
+    // Programs do not carry the server version, on which the meaning of a zone's abbreviation depends.
+    if settings.is_version_18 && settings.time_zone.name() != "UTC" && expr.any(&mut reads_zoned_time) {
+        return None;
+    }
     (!expr.any(&mut is_long_list) && !has_large_constants(&expr) && can_push_down(&expr)).then_some(expr)
+}
+
+fn reads_zoned_time(node: &Expr) -> bool {
+    use types::{CastMethod, SqlType};
+    matches!(node, Expr::Cast { method: CastMethod::InOut, ty, .. } if matches!(ty.base(), SqlType::TIMESTAMPTZ | SqlType::TIMETZ))
 }
 
 /// True if the constants are too large for a request, or too large to be copied for each row.

@@ -148,6 +148,7 @@ impl Binder<'_> {
             let as_array = |arg| cast(arg, CastMethod::Relabel, SqlType::OID_ARRAY, CastContext::Implicit);
             call.args = call.args.into_iter().map(as_array).collect();
         }
+        self.check_operands(call.found.function.id(), &call.args, at)?;
         let user = self.user_aggregate(&call, at)?;
         let function = AggregateKind(call.found.function.id().0);
         Ok(Aggregate {

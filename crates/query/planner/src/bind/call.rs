@@ -300,7 +300,7 @@ impl Binder<'_> {
     /// Orders and converts the arguments, adds defaults, and collects VARIADIC arguments into an array.
     pub(super) fn function_call(
         &mut self,
-        found: FunctionMatch,
+        mut found: FunctionMatch,
         mut args: Vec<Expr>,
         at: ast::At,
     ) -> SqlResult<FunctionCall> {
@@ -350,6 +350,10 @@ impl Binder<'_> {
             // The functions of large objects lock and write, as a routine may.
             let only_reads = matches!(entry.name, "lo_get" | "lo_open" | "loread");
             self.findings.calls_volatile_routine |= entry.source.starts_with("be_lo") && !only_reads;
+        }
+        if let Function::BuiltIn(entry) = &mut found.function {
+            *entry = self.variant(entry, &args);
+            self.apply_ctype(entry.id, &mut args);
         }
         Ok(FunctionCall { ty: self.result_type(&found, &args), found, args })
     }

@@ -340,7 +340,7 @@ impl Binder<'_> {
         let counts = |ty: &SqlType| !literal::is_untyped(*ty) || !holds_records(common.into());
         let types: Vec<SqlType> = types.iter().copied().filter(counts).collect();
         let common = SqlType::from(common).with_typmod(resolve::common_typmod(&types, common));
-        let collation = types.iter().map(|ty| ty.collation).find(|collation| !collation.is_default());
+        let collation = self.implicit_collation(types.iter().map(|ty| ty.collation));
         Ok(collation.filter(|_| common.is_collatable()).map_or(common, |collation| common.with_collation(collation)))
     }
 

@@ -1,14 +1,15 @@
 //! Collation derivation.
 //!
 //! The collation of an expression is part of its type. It passes from operands to a collatable result. One that COLLATE
-//! states is explicit and overrides that of a column, and two different explicit collations cannot be combined.
+//! states is explicit and overrides that of a column, and two different explicit collations cannot be combined. Two different implicit
+//! ones give [`Collation::CONFLICT`], which is an error only where a collation is needed.
 
 use catalog::quote::quote_ident;
 use functions::Expr;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast;
 use types::casts::CastContext;
-use types::{CastMethod, Collation, Datum, SqlType};
+use types::{CastMethod, Collation, Datum, FunctionId, SqlType};
 
 use super::coerce::cast;
 use super::{Binder, literal};
@@ -27,6 +28,7 @@ impl Binder<'_> {
     pub(super) fn collation_for(&self, arg: &Expr, at: ast::At) -> SqlResult<Expr> {
         let value = match arg.ty() {
             SqlType::UNKNOWN if !is_explicit(arg) => Datum::Null,
+            ty if ty.collation == Collation::CONFLICT => Datum::Null,
             ty => {
                 let ty = self.collatable(literal::settled_type(ty), at)?;
                 Datum::text(quote_ident(self.collation_name(ty.collation)))
@@ -45,12 +47,15 @@ impl Binder<'_> {
     /// Gives a newly bound expression the collation of its operands.
     pub(super) fn derive_collation(&mut self, mut expr: Expr, at: ast::At) -> SqlResult<Expr> {
         self.collate_name(&mut expr);
+        if let Expr::AnyAll { left, array, operator, .. } = &expr {
+            self.check_operands(*operator, [&**left, &**array], at)?;
+        }
         if result_type(&mut expr).is_none() {
             return Ok(expr);
         }
         let Some(collation) = self.input_collation(expr.children(), at)? else { return Ok(expr) };
         if let Expr::Call { function, .. } = &expr {
-            functions::check_collation(*function, collation)?;
+            functions::check_collation(*function, collation, self.has_searches_of_18())?;
         }
         if collation.is_ascii() || collation == Collation::UNICODE_FAST {
             expr = self.ilike_under(collation, expr, at)?;
@@ -61,6 +66,38 @@ impl Binder<'_> {
         Ok(expr)
     }
 
+    /// Fails if a built-in function cannot work under the collation of its operands.
+    pub(super) fn check_operands<'e>(
+        &self,
+        function: FunctionId,
+        operands: impl IntoIterator<Item = &'e Expr>,
+        at: ast::At,
+    ) -> SqlResult<()> {
+        let collation = self.input_collation(operands, at)?;
+        collation.map_or(Ok(()), |collation| functions::check_collation(function, collation, self.has_searches_of_18()))
+    }
+
+    /// A view that was defined at version 18 also works in the sessions of version 15.
+    fn has_searches_of_18(&self) -> bool {
+        self.is_version_18() || self.is_stored()
+    }
+
+    /// Fails for values that are sorted or grouped without a collation.
+    pub(super) fn require_collation(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        if ty.collation != Collation::CONFLICT {
+            return Ok(());
+        }
+        let error = self.error_at(at, sqlstate::COLLATION_MISMATCH, "collation mismatch between implicit collations");
+        Err(error.with_hint("You can choose the collation by applying the COLLATE clause to one or both expressions."))
+    }
+
+    /// The collation that results from implicit ones; `None` if all are the default. A stored query must stay valid, so there the first
+    /// one applies.
+    pub(super) fn implicit_collation(&self, collations: impl Iterator<Item = Collation>) -> Option<Collation> {
+        let mut named = collations.filter(|collation| !collation.is_default());
+        if self.is_stored() { named.next() } else { named.reduce(Collation::combined) }
+    }
+
     /// Gives the operands of a comparison one collation, since the function that compares them reads it from their types.
     /// Equality needs that only under a nondeterministic collation, and otherwise keeps its indexes.
     pub(super) fn align_collations(&self, operands: &mut [&mut Expr], symbol: &str, at: ast::At) -> SqlResult<()> {
@@ -69,19 +106,22 @@ impl Binder<'_> {
             && matches!(symbol, "<" | "<=" | ">" | ">=" | "~~*" | "!~~*")
             && collations().any(Collation::is_default)
             && !collations().all(Collation::is_default);
-        if !overrides_database && !collations().any(Collation::is_named_linguistic) {
+        let has_conflict = collations().any(|collation| collation == Collation::CONFLICT);
+        if !overrides_database && !has_conflict && !collations().any(Collation::is_named_linguistic) {
             return Ok(());
         }
         let common = self.input_collation(operands.iter().map(|operand| &**operand), at)?.unwrap_or(Collation::DEFAULT);
-        let is_ambiguous = collations().any(|other| other != common && !other.is_default());
+        let is_ambiguous = has_conflict || collations().any(|other| other != common && !other.is_default());
         if is_ambiguous && !operands.iter().any(|operand| is_explicit(operand)) {
             return Err(indeterminate_collation());
         }
         if matches!(symbol, "=" | "<>") && collations().all(Collation::is_deterministic) {
             return Ok(());
         }
-        for operand in operands {
-            if !operand.ty().collation.is_default() || !self.stays_constant(operand) {
+        // The operand of a list meets each item without the others.
+        let is_list = operands.len() > 2;
+        for (position, operand) in operands.iter_mut().enumerate() {
+            if !operand.ty().collation.is_default() || !self.stays_constant(operand) || is_list && position == 0 {
                 **operand = under_collation(std::mem::replace(*operand, literal::null()), common);
             }
         }
@@ -120,13 +160,13 @@ impl Binder<'_> {
         operands: impl IntoIterator<Item = &'e Expr>,
         at: ast::At,
     ) -> SqlResult<Option<Collation>> {
-        let (mut explicit, mut implicit) = (Vec::new(), None);
+        let (mut explicit, mut implicit) = (Vec::new(), Vec::new());
         for operand in operands {
             let collation = operand.ty().collation;
             if self.findings.has_explicit_collation && is_explicit(operand) {
                 explicit.push(collation);
             } else if !collation.is_default() {
-                implicit.get_or_insert(collation);
+                implicit.push(collation);
             }
         }
         if let Some(other) = explicit.iter().find(|other| other.oid() != explicit[0].oid()) {
@@ -134,7 +174,7 @@ impl Binder<'_> {
             let message = format!("collation mismatch between explicit collations \"{first}\" and \"{other}\"");
             return Err(self.error_at(at, sqlstate::COLLATION_MISMATCH, message));
         }
-        Ok(explicit.first().copied().or(implicit))
+        Ok(explicit.first().copied().or_else(|| self.implicit_collation(implicit.into_iter())))
     }
 
     fn collation_name(&self, collation: Collation) -> &str {
@@ -162,8 +202,7 @@ impl Binder<'_> {
 }
 
 pub(super) fn indeterminate_collation() -> SqlError {
-    SqlError::new(sqlstate::INDETERMINATE_COLLATION, "could not determine which collation to use for string comparison")
-        .with_hint("Use the COLLATE clause to set the collation explicitly.")
+    functions::indeterminate_collation("string comparison")
 }
 
 /// The expression below any COLLATE clauses.

@@ -40,11 +40,13 @@ impl Operand {
 impl Binder<'_> {
     /// Refuses a type whose values cannot be grouped or made distinct.
     pub(super) fn require_equality(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        self.require_collation(ty, at)?;
         if self.has_comparison("=", ty) { Ok(()) } else { Err(self.missing_operator("an equality", ty, at)) }
     }
 
     /// Refuses a type whose values cannot be sorted.
     pub(super) fn require_ordering(&self, ty: SqlType, at: ast::At) -> SqlResult<()> {
+        self.require_collation(ty, at)?;
         if self.has_comparison("<", ty) {
             return Ok(());
         }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use functions::{Aggregate, Expr};
-use types::{Collation, SqlType};
+use types::{CastMethod, Collation, FunctionId, SqlType};
 
 use super::Binder;
 use crate::plan::failure::sort_alike;
@@ -32,6 +32,20 @@ impl Binder<'_> {
             && matches!(*ty, SqlType::NAME | SqlType::NAME_ARRAY)
         {
             *ty = ty.with_collation(Collation::C);
+        }
+    }
+
+    /// In a database whose `LC_CTYPE` is "C", makes a function of case or of character classes know only ASCII. The pattern carries
+    /// that if there is one, so that the text can still match an index.
+    pub(super) fn apply_ctype(&self, function: FunctionId, args: &mut [Expr]) {
+        if functions::uses_ctype(function)
+            && self.catalog().has_ascii_ctype(self.environment.path.database)
+            && args.iter().all(|arg| arg.ty().collation.is_default())
+            && let [carrier] | [_, carrier, ..] = args
+        {
+            let arg = Box::new(std::mem::replace(carrier, super::literal::null()));
+            let ty = arg.ty().with_collation(Collation::ASCII_DEFAULT);
+            *carrier = Expr::Cast { arg, method: CastMethod::Relabel, ty, explicit: false };
         }
     }
 

@@ -136,7 +136,7 @@ impl Binder<'_> {
             *self.findings.has_changed_modifier.get_mut() |= from.typmod >= 0 && to.typmod < 0;
             return Ok(cast(bound, CastMethod::Relabel, to, CastContext::Explicit));
         }
-        self.explicit(bound, to, at)
+        self.explicit(self.without_json_null(bound, to), to, at)
     }
 
     /// Whether `value` has the type `to`, but with a modifier or a domain that a cast to `to` removes.
@@ -195,7 +195,7 @@ impl Binder<'_> {
     fn extreme(&mut self, args: &[ast::Expr], greatest: bool, at: ast::At) -> SqlResult<Expr> {
         let (mut args, ty) = self.unified(args, if greatest { "GREATEST" } else { "LEAST" })?;
         self.align_collations(&mut Vec::from_iter(&mut args), "<", at)?;
-        self.require_ordering(ty, at)?;
+        self.require_ordering(ty.for_equality(), at)?;
         Ok(Expr::Extreme { args, greatest, ty })
     }
 

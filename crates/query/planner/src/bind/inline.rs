@@ -40,6 +40,11 @@ pub(super) struct Arguments<'a> {
 impl Arguments<'_> {
     fn variable(&self, position: usize) -> Option<Variable> {
         let erased = self.values.get(position)?.ty();
+        let erased = if self.routine.standard_body.is_some() {
+            erased.with_collation(types::Collation::DEFAULT)
+        } else {
+            erased
+        };
         // The type of a value has no domain, but the body chooses overloads by the parameter's.
         let declared = self.routine.inputs().nth(position).map(|parameter| SqlType::from(parameter.ty));
         let declared = declared.map(|ty| {

@@ -46,7 +46,7 @@ impl Binder<'_> {
         let first = args.first().map_or(SqlType::TEXT, Expr::ty);
         let mismatch = |binder: &Self, message: &str| Err(binder.error_at(at, sqlstate::DATATYPE_MISMATCH, message));
         let usual = match clauses.construct {
-            C::Object | C::Array if args.iter().any(|arg| arg.ty() == SqlType::JSONB) => SqlType::JSONB,
+            C::Object | C::Array if args.iter().any(|arg| arg.ty().base() == SqlType::JSONB) => SqlType::JSONB,
             C::Object | C::Array | C::Scalar => SqlType::JSON,
             C::Format if clauses.format == Some(JsonFormat::Utf8) && first != SqlType::BYTEA => {
                 return mismatch(self, "JSON ENCODING clause is only allowed for bytea input type");
@@ -54,7 +54,7 @@ impl Binder<'_> {
             C::Format if !holds_json(first) => {
                 return mismatch(self, "cannot use non-string types with explicit FORMAT JSON clause");
             }
-            C::Format if matches!(first, SqlType::JSON | SqlType::JSONB) => return Ok(args.remove(0)),
+            C::Format if matches!(first.base(), SqlType::JSON | SqlType::JSONB) => return Ok(args.remove(0)),
             C::Format | C::Parse => SqlType::JSON,
             C::Serialize => SqlType::TEXT,
             _ if !holds_json(first) => {
@@ -153,7 +153,7 @@ impl Binder<'_> {
 
 /// Whether a value of the type can be the text of a document.
 fn holds_json(ty: SqlType) -> bool {
-    matches!(ty, SqlType::JSON | SqlType::JSONB | SqlType::BYTEA) || ty.category() == TypeCategory::String
+    matches!(ty.base(), SqlType::JSON | SqlType::JSONB | SqlType::BYTEA) || ty.category() == TypeCategory::String
 }
 
 /// Whether the conversion of values, or of their elements, through text is independent of settings and of the catalog.

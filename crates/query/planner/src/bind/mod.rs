@@ -86,6 +86,7 @@ mod upfront;
 mod upgrade;
 mod user_aggregate;
 mod variables;
+mod variants;
 mod view;
 mod window;
 mod write;

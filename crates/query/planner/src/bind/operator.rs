@@ -96,7 +96,9 @@ impl Binder<'_> {
         match self.function_by_id(found.operator.function)? {
             Function::BuiltIn(entry) if !entry.returns_set => {
                 self.declare_populated_row(entry.id, &mut args);
-                self.with_text_cast(Expr::Call { function: entry.id, args, ty: found.result.into() }, at)
+                self.apply_ctype(entry.id, &mut args);
+                let function = self.variant(entry, &args).id;
+                self.with_text_cast(Expr::Call { function, args, ty: found.result.into() }, at)
             }
             function => self.call_function(function, args, at),
         }
@@ -176,6 +178,9 @@ impl Binder<'_> {
         if functions::by_id(found.operator.function).is_none() && self.level().clause.without_subqueries().is_none() {
             return self.compare_elements(name, left, array, all, at);
         }
+        let mut operands = [left, array];
+        self.apply_ctype(found.operator.function, &mut operands);
+        let [left, array] = operands;
         let (left, array) = self.checked_operands(left, name.name, array, at)?;
         Ok(Expr::AnyAll {
             left: Box::new(left),

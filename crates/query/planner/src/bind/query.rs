@@ -156,11 +156,12 @@ impl Binder<'_> {
             let declarations =
                 [&left, &right].into_iter().map(|it| self.output_domain(it, it.result_node().ids[column]));
             let common = self.combined_type(common, declarations);
+            let values = [&left, &right].into_iter().filter_map(|operand| selected(operand, column)).collect();
+            let common = self.with_explicit_collation(common, values, place(column))?;
             if kind != SetKind::Union || !all {
                 self.require_equality(common, place(column))?;
             }
-            let values = [&left, &right].into_iter().filter_map(|operand| selected(operand, column)).collect();
-            types.push(self.with_explicit_collation(common, values, place(column))?);
+            types.push(common);
         }
         let (mut left, mut right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
         if kind != SetKind::Union {

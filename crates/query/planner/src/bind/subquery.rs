@@ -231,6 +231,7 @@ impl Binder<'_> {
             let mut operand = self.implicit(operand, wanted, at)?;
             let mut column = self.implicit(column, found.right.into(), at)?;
             self.align_collations(&mut [&mut operand, &mut column], name.name, at)?;
+            self.check_operands(found.operator.function, [&operand, &column], at)?;
             operands.push(self.checked_ctid(operand, left_place));
             columns.push(self.checked_ctid_from(inner.result_fields()[columns.len()].origin, column, right_place));
         }

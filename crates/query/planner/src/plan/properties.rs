@@ -119,7 +119,8 @@ impl Node {
     /// Whether the work of this node itself may depend on the settings under which it is done.
     pub fn reads_settings(&self) -> bool {
         // The JSON aggregates print their arguments.
-        let is_dependent = |call: &Aggregate| call.user.is_some() || matches!(call.ty, SqlType::JSON | SqlType::JSONB);
+        let is_dependent =
+            |call: &Aggregate| call.user.is_some() || matches!(call.ty.base(), SqlType::JSON | SqlType::JSONB);
         self.is_write()
             || self.any_expr(reads_settings)
             || self.set_calls().any(|call| call.function.volatility() != Volatility::Immutable)

@@ -40,8 +40,11 @@ impl Signature {
             // The modifier of a record names its columns.
             parameters.push(argument.filter(|argument| ty == SqlType::RECORD && argument.is_row()).unwrap_or(ty));
         }
-        // As in PostgreSQL, the body compares its arguments under the collation of the call.
-        if let Some(collation) = arg_types.iter().map(|ty| ty.collation).find(|it| !it.is_default()) {
+        // As in PostgreSQL, the body compares its arguments under the collation of the call, unless it was bound when it was
+        // defined.
+        let named = arg_types.iter().map(|ty| ty.collation).filter(|it| !it.is_default());
+        let of_call = named.reduce(types::Collation::combined).filter(|it| *it != types::Collation::CONFLICT);
+        if let Some(collation) = of_call.filter(|_| routine.standard_body.is_none()) {
             let collatable = parameters.iter_mut().filter(|ty| definitions.erase_domain(**ty).is_collatable());
             collatable.for_each(|ty| *ty = ty.with_collation(collation));
         }

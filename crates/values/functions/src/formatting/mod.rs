@@ -35,7 +35,7 @@ pub(crate) const FUNCTIONS: &[Table] = &[
         scalar!("interval_to_char", |i: &Interval, template: &str| datetime_write::interval(i, template)),
         scalar!("to_date", |text: &str, template: &str| moment::date(text, template).map(Date)),
         scalar!("to_timestamp", |call; text: &str, template: &str| {
-            moment::timestamptz(text, template, &call.ctx.settings.time_zone).map(TimestampTz)
+            moment::timestamptz(text, template, call.ctx.settings).map(TimestampTz)
         }),
     ],
     &[

@@ -20,9 +20,13 @@ pub(super) fn date(text: &str, template: &str) -> SqlResult<i32> {
     Moment::of(read(text, template)?, text)?.date(text)
 }
 
-pub(super) fn timestamptz(text: &str, template: &str, zone: &TimeZone) -> SqlResult<i64> {
+pub(super) fn timestamptz(text: &str, template: &str, settings: &types::Settings) -> SqlResult<i64> {
     let found = read(text, template)?;
-    let utc = Moment::of(found, text)?.utc(zone)?;
+    let moment = Moment::of(found, text)?;
+    let utc = match found.abbreviation.and_then(|abbreviation| abbreviation.in_session_zone(settings)) {
+        Some(zone) => Moment { offset: None, ..moment }.utc(&zone)?,
+        None => moment.utc(&settings.time_zone)?,
+    };
     Ok(if found.precision > 0 { round_timestamp(utc, found.precision) } else { utc })
 }
 

@@ -69,7 +69,7 @@ impl<'a> Writer<'a> {
             number,
             out: String::new(),
             sign,
-            has_brackets: template.has_brackets && (is_negative || !template.is_fill),
+            has_brackets: template.has_brackets && (has_own_sign || is_negative || !template.is_fill),
             is_sign_written,
             last_relevant: last_relevant(template, number),
             slot: 0,

@@ -88,6 +88,6 @@ fn push_key(path: &mut Vec<u8>, key: &str) {
 
 fn scalar_entry(path: &[u8], scalar: &Jsonb) -> Vec<u8> {
     let mut entry = [path, &[SCALAR][..]].concat();
-    keys::put_jsonb(&mut entry, scalar);
+    keys::put_jsonb(&mut entry, scalar, types::Collation::DEFAULT);
     entry
 }

@@ -283,13 +283,13 @@ const TEXT: Table = &[
             _ => None,
         }
     }),
-    scalar!("text_to_array", |text: Option<&str>, separator: Option<&str>| {
-        check_pieces(text, separator)?;
-        text.map(|text| Datum::array(SqlType::TEXT, split(text, separator, None)))
+    scalar!("text_to_array", |call; text: Option<&str>, separator: Option<&str>| {
+        check_pieces(call, text, separator)?;
+        text.map(|text| Datum::array(SqlType::TEXT, split(call, text, separator, None)))
     }),
-    scalar!("text_to_array_null", |text: Option<&str>, separator: Option<&str>, null: Option<&str>| {
-        check_pieces(text, separator)?;
-        text.map(|text| Datum::array(SqlType::TEXT, split(text, separator, null)))
+    scalar!("text_to_array_null", |call; text: Option<&str>, separator: Option<&str>, null: Option<&str>| {
+        check_pieces(call, text, separator)?;
+        text.map(|text| Datum::array(SqlType::TEXT, split(call, text, separator, null)))
     }),
 ];
 
@@ -311,24 +311,27 @@ fn joined(call: &Call<'_>, array: &ArrayValue, separator: &str, null: Option<&st
 }
 
 /// Checked before the elements are allocated.
-fn check_pieces(text: Option<&str>, separator: Option<&str>) -> SqlResult<()> {
+fn check_pieces(call: &Call<'_>, text: Option<&str>, separator: Option<&str>) -> SqlResult<()> {
     let text = text.unwrap_or_default();
     let pieces = match separator {
         None => text.len(),
         Some("") => 1,
-        Some(separator) => text.matches(separator).count() + 1,
+        Some(separator) => super::search::split(call.collation(), text, separator).count(),
     };
     if pieces as i64 > ELEMENTS_MAX { Err(too_large()) } else { Ok(()) }
 }
 
 /// Without a separator each character is a piece; pieces equal to `null` are NULL.
-pub(crate) fn split(text: &str, separator: Option<&str>, null: Option<&str>) -> Vec<Datum> {
-    let piece = |piece: &str| if null == Some(piece) { Datum::Null } else { Datum::text(piece) };
+pub(crate) fn split(call: &Call<'_>, text: &str, separator: Option<&str>, null: Option<&str>) -> Vec<Datum> {
+    let collation = call.collation();
+    let piece = |piece: &str| {
+        if null.is_some_and(|null| collation.equal(null, piece)) { Datum::Null } else { Datum::text(piece) }
+    };
     match separator {
         _ if text.is_empty() => Vec::new(),
         None => text.chars().map(|c| piece(c.encode_utf8(&mut [0; 4]))).collect(),
         Some("") => vec![piece(text)],
-        Some(separator) => text.split(separator).map(piece).collect(),
+        Some(separator) => super::search::split(collation, text, separator).map(piece).collect(),
     }
 }
 

@@ -252,6 +252,8 @@ const FIELDS: Table = &[
     scalar!("timestamptz_part", |call; unit: &str, t: TimestampTz| {
         as_double(extract_timestamptz(unit, t.0, &call.ctx.settings.time_zone))
     }),
+    scalar!("extract_interval_18", |unit: &str, i: &Interval| extract_interval_18(unit, i)),
+    scalar!("interval_part_18", |unit: &str, i: &Interval| as_double(extract_interval_18(unit, i))),
     scalar!("interval_part", |unit: &str, i: &Interval| as_double(extract_interval(unit, i))),
 ];
 

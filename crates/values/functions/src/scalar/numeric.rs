@@ -30,6 +30,7 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
     scalar!("sql1741", |call; a: &Numeric| Numeric::from(10_i32).log(a, call.ctx)),
     scalar!("sql1481", |call; a: &Numeric| Numeric::from(10_i32).log(a, call.ctx)),
     scalar!("numeric_power", |call; a: &Numeric, b: &Numeric| a.power(b, call.ctx)),
+    scalar!("numeric_power_18", |call; a: &Numeric, b: &Numeric| a.significant_power(b, call.ctx)),
     scalar!("numeric_gcd", |call; a: &Numeric, b: &Numeric| a.gcd(b, call.ctx)),
     scalar!("numeric_lcm", |call; a: &Numeric, b: &Numeric| a.lcm(b, call.ctx)),
     scalar!("numeric_scale", |a: &Numeric| a.scale()),

@@ -7,6 +7,7 @@ use types::EvalContext;
 use types::cancel::Progress;
 use types::letter_case::lower_under;
 
+use super::search::{self, Piece};
 use crate::native::{Call, Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
@@ -35,7 +36,33 @@ pub(super) const FUNCTIONS: &[Table] = &[&[
 ]];
 
 fn text_like(call: &Call<'_>, text: &str, pattern: &str) -> SqlResult<bool> {
-    like(call.ctx, text.as_bytes(), pattern.as_bytes(), true)
+    match call.collation() {
+        collation if collation.is_deterministic() => like(call.ctx, text.as_bytes(), pattern.as_bytes(), true),
+        collation => Ok(search::like(collation, text, &pieces(pattern)?)),
+    }
+}
+
+fn pieces(pattern: &str) -> SqlResult<Vec<Piece>> {
+    let (mut pieces, mut characters) = (Vec::new(), pattern.chars());
+    while let Some(character) = characters.next() {
+        match character {
+            '%' => pieces.push(Piece::AnyText),
+            '_' => pieces.push(Piece::AnyCharacter),
+            _ => {
+                let literal =
+                    if character == '\\' { characters.next().ok_or_else(ends_with_escape)? } else { character };
+                match pieces.last_mut() {
+                    Some(Piece::Literal(text)) => text.push(literal),
+                    _ => pieces.push(Piece::Literal(literal.into())),
+                }
+            }
+        }
+    }
+    Ok(pieces)
+}
+
+fn ends_with_escape() -> SqlError {
+    SqlError::new(sqlstate::INVALID_ESCAPE_SEQUENCE, "LIKE pattern must not end with escape character")
 }
 
 fn ilike(call: &Call<'_>, text: &str, pattern: &str) -> SqlResult<bool> {
@@ -75,15 +102,7 @@ fn like(ctx: &EvalContext<'_>, text: &[u8], pattern: &[u8], utf8: bool) -> SqlRe
             }
             Some(literal) => {
                 let (literal, taken) = match literal {
-                    b'\\' => match pattern.get(place + 1) {
-                        Some(next) => (next, 2),
-                        None => {
-                            return Err(SqlError::new(
-                                sqlstate::INVALID_ESCAPE_SEQUENCE,
-                                "LIKE pattern must not end with escape character",
-                            ));
-                        }
-                    },
+                    b'\\' => (pattern.get(place + 1).ok_or_else(ends_with_escape)?, 2),
                     _ => (literal, 1),
                 };
                 let same = text.get(at) == Some(literal);

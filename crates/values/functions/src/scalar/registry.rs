@@ -64,8 +64,8 @@ static NATIVE: LazyLock<Vec<Option<Native>>> = LazyLock::new(|| {
         let earlier = by_source.insert(*source, *run);
         assert!(earlier.is_none(), "the function {source} is registered twice");
     }
-    let entries = super::all();
-    let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
+    let entries = super::all().iter().chain(types::procs::variants());
+    let most = entries.clone().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![None; most as usize + 1];
     for entry in entries {
         if let Some(run) = by_source.get(entry.source).copied().or_else(|| super::input_output::implementation(entry)) {

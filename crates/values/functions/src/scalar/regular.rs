@@ -102,7 +102,7 @@ impl<'a> Search<'a> {
     }
 
     fn is_match(&self, call: &Call<'_>) -> SqlResult<bool> {
-        let regex = Regex::new(self.pattern, self.options)?;
+        let regex = Regex::new(self.pattern, self.options.under(call.collation()))?;
         Matcher::new(&regex, self.text, call.ctx)?.is_match()
     }
 
@@ -113,7 +113,7 @@ impl<'a> Search<'a> {
         start: usize,
         mut visit: impl FnMut(Span, &Captures) -> SqlResult<ControlFlow<()>>,
     ) -> SqlResult<()> {
-        let regex = Regex::new(self.pattern, self.options)?;
+        let regex = Regex::new(self.pattern, self.options.under(call.collation()))?;
         if start > 1 && start - 1 > char_count(self.text) {
             return Ok(());
         }

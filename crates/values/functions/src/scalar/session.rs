@@ -67,7 +67,7 @@ fn column_size(value: &Datum, ty: SqlType) -> i32 {
 /// Resolves a name as the input function of the type does, but returns NULL if the object does not exist.
 fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> SqlResult<Datum> {
     let [Datum::Text(name)] = args else { return Ok(Datum::Null) };
-    if name.bytes().all(|b| b.is_ascii_digit()) {
+    if name.bytes().all(|b| b.is_ascii_digit()) && (name.is_empty() || !call.ctx.settings.is_version_18) {
         return Ok(Datum::Null);
     }
     let missing = |error: &SqlError| {
@@ -78,6 +78,7 @@ fn to_reg(call: &super::Call<'_>, args: &[&Datum], ty: SqlType) -> SqlResult<Dat
                 | sqlstate::UNDEFINED_FUNCTION
                 | sqlstate::INVALID_SCHEMA_NAME
                 | sqlstate::AMBIGUOUS_FUNCTION
+                | sqlstate::NUMERIC_VALUE_OUT_OF_RANGE
         )
     };
     match Datum::parse(name, ty, call.ctx) {

@@ -1,12 +1,13 @@
 //! String functions: length, substrings, case and padding. Positions count characters, from 1.
 
 use sqlstate::{SqlError, SqlResult};
-use types::Datum;
 use types::io::{char_count, char_end, char_of_byte};
 use types::letter_case::{lower_char, lower_under, upper_char, upper_under};
 use types::size::reserve_length;
 use types::table::StaticMap;
+use types::{Collation, Datum};
 
+use super::search;
 use crate::native::{Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[LENGTHS, PARTS, CASE, PADDING, SEARCH];
@@ -30,7 +31,7 @@ const PARTS: Table = &[
         let skipped = if n >= 0 { char_count(text).saturating_sub(n as usize) } else { n.unsigned_abs() as usize };
         &text[char_end(text, skipped)..]
     }),
-    scalar!("split_part", |text: &str, delimiter: &str, field: i32| split_part(text, delimiter, field)),
+    scalar!("split_part", |call; text: &str, delimiter: &str, field: i32| split_part(call.collation(), text, delimiter, field)),
     scalar!("textoverlay", |text: &str, new: &str, start: i32, len: i32| overlay(text, new, start, len)),
     scalar!("textoverlay_no_len", |text: &str, new: &str, start: i32| overlay(
         text,
@@ -48,7 +49,10 @@ const PARTS: Table = &[
 const CASE: Table = &[
     scalar!("lower", |call; text: &str| lower_under(call.collation(), text)),
     scalar!("upper", |call; text: &str| upper_under(call.collation(), text)),
-    scalar!("initcap", |call; text: &str| initcap(text, call.collation().is_ascii())),
+    scalar!("initcap", |call; text: &str| match call.collation() {
+        collation if collation.has_full_case_mapping() => title_case(collation, text),
+        collation => initcap(text, collation.is_ascii()),
+    }),
     // The same under the collation "C".
     scalar!("lower_ascii", |text: &str| text.to_ascii_lowercase()),
     scalar!("upper_ascii", |text: &str| text.to_ascii_uppercase()),
@@ -70,15 +74,18 @@ const PADDING: Table = &[
 ];
 
 const SEARCH: Table = &[
-    scalar!("textpos", |text: &str, part: &str| text.find(part).map_or(0, |at| char_count(&text[..at]) as i32 + 1)),
+    scalar!("textpos", |call; text: &str, part: &str| {
+        search::find(call.collation(), text, part).map_or(0, |found| char_count(&text[..found.start]) as i32 + 1)
+    }),
     scalar!("text_starts_with", |text: &str, prefix: &str| text.starts_with(prefix)),
-    scalar!("replace_text", |text: &str, from: &str, to: &str| {
+    scalar!("replace_text", |call; text: &str, from: &str, to: &str| {
         if from.is_empty() {
             return Ok(Datum::text(text));
         }
-        let grown = text.matches(from).count().saturating_mul(to.len());
+        let pieces = || search::split(call.collation(), text, from);
+        let grown = (pieces().count() - 1).saturating_mul(to.len());
         reserve_length(text.len().saturating_add(grown))?;
-        text.replace(from, to)
+        pieces().flat_map(|piece| [to, piece]).skip(1).collect::<String>()
     }),
     scalar!("translate", |text: &str, from: &str, to: &str| translate(text, from, to)),
     scalar!("ascii", |text: &str| text.chars().next().map_or(0, |c| c as i32)),
@@ -105,7 +112,7 @@ fn substring(text: &str, start: i32, len: Option<i32>) -> SqlResult<&str> {
     Ok(&rest[..char_end(rest, wanted)])
 }
 
-fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> SqlResult<&'a str> {
+fn split_part<'a>(collation: Collation, text: &'a str, delimiter: &str, field: i32) -> SqlResult<&'a str> {
     if field == 0 {
         return Err(SqlError::invalid_parameter("field position must not be zero"));
     }
@@ -114,8 +121,9 @@ fn split_part<'a>(text: &'a str, delimiter: &str, field: i32) -> SqlResult<&'a s
         return Ok(if at == 0 { text } else { "" });
     }
     // Delimiters that overlap are found from the left, also for a field counted from the right.
-    let at = if field > 0 { Some(at) } else { text.matches(delimiter).count().checked_sub(at) };
-    Ok(at.and_then(|at| text.split(delimiter).nth(at)).unwrap_or(""))
+    let fields = || search::split(collation, text, delimiter);
+    let at = if field > 0 { Some(at) } else { fields().count().checked_sub(at + 1) };
+    Ok(at.and_then(|at| fields().nth(at)).unwrap_or(""))
 }
 
 fn overlay(text: &str, new: &str, start: i32, len: i32) -> SqlResult<String> {
@@ -244,4 +252,36 @@ fn initcap(text: &str, ascii_only: bool) -> String {
         }
     };
     text.chars().map(map).collect()
+}
+
+/// `initcap` with Unicode's full title case. ICU's words also include underscores, and apostrophes and periods between letters.
+fn title_case(collation: Collation, text: &str) -> String {
+    let is_in_word = |at: usize, c: char| match c {
+        '_' => collation.is_icu(),
+        '\'' | '’' | '.' if collation.is_icu() => {
+            text[..at].ends_with(char::is_alphabetic) && text[at + c.len_utf8()..].starts_with(char::is_alphabetic)
+        }
+        _ => c.is_alphanumeric(),
+    };
+    let (mut out, mut characters) = (String::with_capacity(text.len()), text.char_indices().peekable());
+    while let Some((start, first)) = characters.next() {
+        if !first.is_alphanumeric() {
+            out.push(first);
+            continue;
+        }
+        while characters.next_if(|(at, c)| is_in_word(*at, *c)).is_some() {}
+        let end = characters.peek().map_or(text.len(), |(at, _)| *at);
+        // These digraphs have a title case of their own.
+        let capital = match first {
+            'Ǆ'..='ǆ' => "ǅ".to_owned(),
+            'Ǉ'..='ǉ' => "ǈ".to_owned(),
+            'Ǌ'..='ǌ' => "ǋ".to_owned(),
+            'Ǳ'..='ǳ' => "ǲ".to_owned(),
+            _ => upper_under(collation, first.encode_utf8(&mut [0; 4])),
+        };
+        let (head, tail) = capital.split_at(char_end(&capital, 1));
+        out.push_str(head);
+        out.push_str(&lower_under(collation, &[tail, &text[start + first.len_utf8()..end]].concat()));
+    }
+    out
 }

@@ -1,6 +1,6 @@
 //! What follows from an expression without evaluating it: its type, its volatility, the functions that it calls.
 
-use types::{CastMethod, FunctionId, SqlType, Volatility, casts, procs};
+use types::{CastMethod, Datum, FunctionId, Jsonb, SqlType, Volatility, casts, procs};
 
 use super::{Expr, PostponedChecks};
 
@@ -100,6 +100,20 @@ impl Expr {
             | Expr::AnyAll { operator: function, .. } => Some(*function),
             _ => None,
         }
+    }
+
+    /// Whether a cast between these types takes the number or the boolean out of a `jsonb`.
+    pub fn casts_json_scalar(from: SqlType, to: SqlType) -> bool {
+        use SqlType as T;
+        from.base() == T::JSONB
+            && matches!(to.base(), T::BOOL | T::INT2 | T::INT4 | T::INT8 | T::FLOAT4 | T::FLOAT8 | T::NUMERIC)
+    }
+
+    /// The `document` of `NULLIF(document, 'null'::jsonb)`, which such a cast implies at version 18.
+    pub fn below_json_null_test(&self) -> Option<&Expr> {
+        let Expr::NullIf { left, right, .. } = self else { return None };
+        matches!(&**right, Expr::Const { value: Datum::Jsonb(null), .. } if matches!(**null, Jsonb::Null))
+            .then_some(&**left)
     }
 
     /// The volatility of this node without its operands.

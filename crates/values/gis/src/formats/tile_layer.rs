@@ -130,7 +130,7 @@ impl LayerBuilder {
             })?);
         }
         for (at, (name, ty)) in columns.iter().enumerate() {
-            if at != self.geometry_column && Some(at) != self.id_column && *ty != SqlType::JSONB {
+            if at != self.geometry_column && Some(at) != self.id_column && ty.base() != SqlType::JSONB {
                 self.key(name);
             }
         }

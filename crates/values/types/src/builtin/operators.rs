@@ -87,6 +87,7 @@ pub fn by_oid(oid: Oid) -> Option<&'static OperatorEntry> {
 
 /// The operator that `function` implements.
 pub fn by_function(function: FunctionId) -> Option<&'static OperatorEntry> {
+    let function = super::procs::original_of(function).unwrap_or(function);
     OPERATORS.by_function.get(&function.0).map(|at| &OPERATORS.entries[*at])
 }
 

@@ -120,13 +120,37 @@ impl FunctionEntry {
 }
 
 struct Functions {
-    /// By name, then OID.
+    /// By name, then OID. The variants follow.
     entries: Vec<FunctionEntry>,
     /// Position by OID; OIDs below 12000 are dense enough for a plain list. `u16::MAX` is none.
     by_id: Vec<u16>,
 }
 
 const ADDED: &str = include_str!("../../data/added_functions.tsv");
+
+/// The functions whose results have changed since PostgreSQL 15, each with the source of its *variant* for version 18. Only the
+/// binder chooses a variant, so a stored expression keeps its meaning in every session. Positions give the ids, so the list only grows
+/// at its end.
+const VARIANTS: [(u32, &str); 17] = [
+    (1172, "interval_part_18"),
+    (1738, "numeric_power_18"),
+    (1739, "numeric_power_18"),
+    (2169, "numeric_power_18"),
+    (6204, "extract_interval_18"),
+    (3743, "ts_headline_18"),
+    (3744, "ts_headline_18"),
+    (3754, "ts_headline_18"),
+    (3755, "ts_headline_18"),
+    (4201, "ts_headline_json_18"),
+    (4202, "ts_headline_json_18"),
+    (4203, "ts_headline_json_18"),
+    (4204, "ts_headline_json_18"),
+    (4205, "ts_headline_json_18"),
+    (4206, "ts_headline_json_18"),
+    (4207, "ts_headline_json_18"),
+    (4208, "ts_headline_json_18"),
+];
+const FIRST_VARIANT: u32 = 9970;
 
 static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
     let mut entries = read_with_extensions(
@@ -142,6 +166,10 @@ static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
         entry.arg_names = row.text().split(' ').collect();
     }
     entries.sort_by_key(|entry| (entry.name, entry.id));
+    for ((original, source), id) in VARIANTS.into_iter().zip((FIRST_VARIANT..).map(FunctionId)) {
+        let original = entries.iter().find(|entry| entry.id.0 == original).expect("PostgreSQL 15 has the function");
+        entries.push(FunctionEntry { id, source, ..original.clone() });
+    }
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![u16::MAX; most as usize + 1];
     for (at, entry) in entries.iter().enumerate() {
@@ -200,12 +228,27 @@ fn arg_mode(letter: &str) -> ArgMode {
 
 /// Every function, by name and then OID.
 pub fn all() -> &'static [FunctionEntry] {
-    &FUNCTIONS.entries
+    &FUNCTIONS.entries[..FUNCTIONS.entries.len() - VARIANTS.len()]
+}
+
+/// The variants, which no name resolves to and no catalog lists.
+pub fn variants() -> &'static [FunctionEntry] {
+    &FUNCTIONS.entries[all().len()..]
+}
+
+/// The variant of a function for version 18, if it has one.
+pub fn variant_of(original: FunctionId) -> Option<FunctionId> {
+    VARIANTS.iter().zip(FIRST_VARIANT..).find(|(row, _)| row.0 == original.0).map(|(_, id)| FunctionId(id))
+}
+
+/// The inverse of [`variant_of`].
+pub fn original_of(variant: FunctionId) -> Option<FunctionId> {
+    VARIANTS.get(variant.0.checked_sub(FIRST_VARIANT)? as usize).map(|row| FunctionId(row.0))
 }
 
 /// All overloads of a name, of every kind.
 pub fn by_name(name: &str) -> &'static [FunctionEntry] {
-    let entries = &FUNCTIONS.entries;
+    let entries = all();
     let start = entries.partition_point(|entry| entry.name < name);
     let len = entries[start..].partition_point(|entry| entry.name == name);
     &entries[start..start + len]

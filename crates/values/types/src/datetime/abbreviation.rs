@@ -44,6 +44,12 @@ impl Abbreviation {
         self.changing_zone().unwrap_or_else(|| TimeZone::fixed(self.offset))
     }
 
+    /// At version 18, the meaning that the session's zone gives the abbreviation takes precedence, as `IST` does in India.
+    pub fn in_session_zone(self, settings: &crate::Settings) -> Option<TimeZone> {
+        let is_universal = matches!(self.name, "UTC" | "GMT" | "Z");
+        if settings.is_version_18 && !is_universal { settings.time_zone.own_abbreviation(self.name) } else { None }
+    }
+
     fn changing_zone(self) -> Option<TimeZone> {
         if self.zone.is_empty() { None } else { TimeZone::of_abbreviation(self.zone, self.name) }
     }

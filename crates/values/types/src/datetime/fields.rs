@@ -220,6 +220,19 @@ pub fn extract_time(written: &str, time: i64, zone: Option<i32>) -> SqlResult<Op
     }
 }
 
+/// Whether [`extract_interval_18`] can differ from [`extract_interval`] for this unit.
+pub fn is_quarter(written: &str) -> bool {
+    matches!(Source::Interval.unit(written), Ok(Unit::Quarter))
+}
+
+/// From PostgreSQL 18 on, a negative interval has the negated quarter of its magnitude.
+pub fn extract_interval_18(written: &str, interval: &Interval) -> SqlResult<Option<Numeric>> {
+    if interval.is_finite() && interval.months < 0 && is_quarter(written) {
+        return int(i64::from(interval.months % 12 / 3 - 1));
+    }
+    extract_interval(written, interval)
+}
+
 pub fn extract_interval(written: &str, interval: &Interval) -> SqlResult<Option<Numeric>> {
     let unit = Source::Interval.unit(written)?;
     if !interval.is_finite() {

@@ -27,7 +27,11 @@ pub(crate) fn parse_interval(text: &str, typmod: i32, ctx: &EvalContext<'_>) -> 
     }
     let range = interval_parts(typmod).0;
     let negative_leads = ctx.settings.interval_style == IntervalStyle::SqlStandard;
-    let sum = fields_of(text).and_then(|fields| read(&fields, range, negative_leads)).or_else(|fault| match fault {
+    let read_fields = |fields: Vec<Field>| match ctx.settings.is_version_18 && has_stray_word(&fields) {
+        true => Err(Fault::Format),
+        false => read(&fields, range, negative_leads),
+    };
+    let sum = fields_of(text).and_then(read_fields).or_else(|fault| match fault {
         Fault::Format => read_iso(text),
         other => Err(other),
     });
@@ -118,6 +122,16 @@ impl Sum {
 /// Years, months and days must each fit 32 bits.
 fn narrow(value: i64) -> Result<i64, Fault> {
     i32::try_from(value).map(i64::from).map_err(|_| Fault::Range)
+}
+
+/// Whether a unit lacks its number, or `ago` is not the last word. Version 15 ignores both.
+fn has_stray_word(fields: &[Field]) -> bool {
+    let is_word = |field: &Field| matches!(field.kind, FieldKind::Word | FieldKind::Signed);
+    let is_ago = |field: &Field| interval_unit(&field.text) == Some(Unit::Ago);
+    let fields = fields.split_last().filter(|(last, _)| is_ago(last)).map_or(fields, |(_, others)| others);
+    fields.first().is_some_and(is_word)
+        || fields.iter().any(is_ago)
+        || fields.windows(2).any(|pair| pair.iter().all(is_word))
 }
 
 /// Reads the fields from last to first, so that each unit is known before its value.

@@ -499,8 +499,9 @@ impl<'a> Reader<'a> {
 
     fn word_field(&mut self, text: &str, next: Option<&Field>) -> Result<(), Trouble> {
         if let Some(abbreviation) = Abbreviation::find(text) {
-            self.offset = abbreviation.fixed_offset();
-            self.zone = self.offset.is_none().then(|| abbreviation.zone());
+            let own = abbreviation.in_session_zone(self.ctx.settings);
+            self.offset = abbreviation.fixed_offset().filter(|_| own.is_none());
+            self.zone = self.offset.is_none().then(|| own.unwrap_or_else(|| abbreviation.zone()));
             self.is_abbreviated = true;
             return Ok(self.mark(part::ZONE)?);
         }

@@ -37,6 +37,16 @@ pub fn zone_names() -> Vec<String> {
     DATABASE.available().map(|name| name.as_str().to_owned()).collect()
 }
 
+/// The moments from which a zone has used an abbreviation, with its offset each time.
+fn uses_of(zone: &jiff::tz::TimeZone, abbreviation: &str) -> Vec<(jiff::Timestamp, i32)> {
+    /// Exceeds the number of transitions that any zone has before its rules become periodic.
+    const TRANSITIONS_MAX: usize = 400;
+    (zone.following(jiff::Timestamp::MIN).take(TRANSITIONS_MAX))
+        .filter(|transition| transition.abbreviation().eq_ignore_ascii_case(abbreviation))
+        .map(|transition| (transition.timestamp(), transition.offset().seconds()))
+        .collect()
+}
+
 /// A zone's offset and abbreviation at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offset {
@@ -80,16 +90,20 @@ impl TimeZone {
     /// What `abbreviation` means in the zone `name`: the offset with which it was used last, or else first. If the
     /// database does not have the abbreviation, it stands for the zone itself.
     pub(super) fn of_abbreviation(name: &str, abbreviation: &str) -> Option<TimeZone> {
-        /// Exceeds the number of transitions that any zone has before its rules become periodic.
-        const TRANSITIONS_MAX: usize = 400;
         let zone = DATABASE.get(name).ok()?;
-        let transitions = zone.following(jiff::Timestamp::MIN).take(TRANSITIONS_MAX);
-        let uses: Vec<_> = transitions
-            .filter(|transition| transition.abbreviation() == abbreviation)
-            .map(|transition| (transition.timestamp(), transition.offset().seconds()))
-            .collect();
+        let uses = uses_of(&zone, abbreviation);
         let rules = if uses.is_empty() { Rules::Jiff(zone) } else { Rules::Abbreviation(zone, uses) };
         Some(TimeZone { name: abbreviation.to_owned(), rules })
+    }
+
+    /// What `abbreviation` means in this zone, if the zone has ever used it.
+    pub(super) fn own_abbreviation(&self, abbreviation: &str) -> Option<TimeZone> {
+        let Rules::Jiff(zone) = &self.rules else { return None };
+        let uses = uses_of(zone, abbreviation);
+        (!uses.is_empty()).then(|| TimeZone {
+            name: abbreviation.to_ascii_uppercase(),
+            rules: Rules::Abbreviation(zone.clone(), uses),
+        })
     }
 
     /// True if the zone's offset has never changed.

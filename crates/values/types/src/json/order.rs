@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use super::Jsonb;
+use crate::Collation;
 
 impl Jsonb {
     /// Null < string < number < boolean < array < object.
@@ -23,27 +24,29 @@ impl Jsonb {
 }
 
 /// Shorter containers first, then element by element.
-fn within(a: &Jsonb, b: &Jsonb) -> Ordering {
+fn within(a: &Jsonb, b: &Jsonb, collation: Collation) -> Ordering {
     interrupt::checkpoint();
     match (a, b) {
-        (Jsonb::String(a), Jsonb::String(b)) => a.cmp(b),
+        (Jsonb::String(a), Jsonb::String(b)) => collation.compare(a, b),
         (Jsonb::Number(a), Jsonb::Number(b)) => a.cmp(b),
         (Jsonb::Bool(a), Jsonb::Bool(b)) => a.cmp(b),
         (Jsonb::Array(a), Jsonb::Array(b)) => {
-            let elements = || a.iter().zip(b).map(|(a, b)| within(a, b)).find(|order| order.is_ne());
+            let elements = || a.iter().zip(b).map(|(a, b)| within(a, b, collation)).find(|order| order.is_ne());
             a.len().cmp(&b.len()).then_with(|| elements().unwrap_or(Ordering::Equal))
         }
         (Jsonb::Object(a), Jsonb::Object(b)) => {
-            let pair = |((ka, va), (kb, vb)): (&(_, Jsonb), &(_, Jsonb))| Ord::cmp(ka, kb).then_with(|| within(va, vb));
-            let pairs = || a.iter().zip(b).map(pair).find(|order: &Ordering| order.is_ne());
+            let mut orders = (a.iter().zip(b))
+                .map(|((ka, va), (kb, vb))| collation.compare(ka, kb).then_with(|| within(va, vb, collation)));
+            let mut pairs = || orders.find(|order| order.is_ne());
             a.len().cmp(&b.len()).then_with(|| pairs().unwrap_or(Ordering::Equal))
         }
         _ => a.rank().cmp(&b.rank()),
     }
 }
 
-impl Ord for Jsonb {
-    fn cmp(&self, other: &Jsonb) -> Ordering {
+impl Jsonb {
+    /// The order with strings and keys under `collation`.
+    pub fn compare(&self, other: &Jsonb, collation: Collation) -> Ordering {
         match (self, other) {
             // A scalar document counts as an array of one element that sorts before a real one, so only the empty array
             // is less than a scalar.
@@ -61,8 +64,14 @@ impl Ord for Jsonb {
                     Ordering::Less
                 }
             }
-            _ => within(self, other),
+            _ => within(self, other, collation),
         }
+    }
+}
+
+impl Ord for Jsonb {
+    fn cmp(&self, other: &Jsonb) -> Ordering {
+        self.compare(other, Collation::DEFAULT)
     }
 }
 

@@ -117,7 +117,17 @@ impl Numeric {
         Numeric::from_digits(ln_number.div(&ln_base, scale, true, ctx)?)
     }
 
+    /// As in PostgreSQL 15, a power with an integer exponent has 16 decimals, or those of the base.
     pub fn power(&self, exponent: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
+        self.raised(exponent, &|_, base, _| result_scale(0, base), ctx)
+    }
+
+    /// As from PostgreSQL 16 on, every power has at least 16 significant digits.
+    pub fn significant_power(&self, exponent: &Numeric, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
+        self.raised(exponent, &|weight, base, exponent| result_scale(weight, base.max(exponent)), ctx)
+    }
+
+    fn raised(&self, exponent: &Numeric, scale_of: PowerScale<'_>, ctx: &EvalContext<'_>) -> SqlResult<Numeric> {
         match (self.to_digits(), exponent.to_digits()) {
             (Some(base), Some(exponent)) => {
                 if base.is_zero() && exponent.negative {
@@ -126,7 +136,7 @@ impl Numeric {
                         "zero raised to a negative power is undefined",
                     ));
                 }
-                Numeric::from_digits(power(&base, &exponent, ctx)?)
+                Numeric::from_digits(power(&base, &exponent, scale_of, ctx)?)
             }
             _ => self.power_special(exponent),
         }
@@ -280,10 +290,15 @@ fn ln_decimal_weight(value: &Digits) -> i32 {
     (head.ln() + f64::from(weight) * LN_10).abs().log10() as i32
 }
 
-fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
+/// The scale of a power with an integer exponent, from its decimal weight and the scales of the base and the exponent.
+type PowerScale<'a> = &'a dyn Fn(i32, i32, i32) -> i32;
+
+fn power(base: &Digits, exponent: &Digits, scale_of: PowerScale<'_>, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
     let whole = exponent.is_integer().then(|| exponent.clone().with_scale(0).to_scaled()).flatten();
     if let Some(n) = whole.and_then(|(n, _)| i32::try_from(n).ok()) {
-        return power_of_integer(base, n, ctx);
+        let decimals = if base.is_zero() { 0.0 } else { log10_estimate(base) * f64::from(n) };
+        let weight = decimals.clamp(-RESULT_SCALE_MAX, RESULT_SCALE_MAX) as i32;
+        return power_of_integer(base, n, decimals, scale_of(weight, base.scale, exponent.scale), ctx);
     }
     if base.is_zero() {
         return Ok(Digits::zero(SIGNIFICANT_DIGITS_MIN));
@@ -311,9 +326,23 @@ fn power(base: &Digits, exponent: &Digits, ctx: &EvalContext<'_>) -> SqlResult<D
     Ok(if negative { result.negated() } else { result })
 }
 
-/// Exponentiation by squaring. The result has a scale of 16, or that of the base if it is larger.
-fn power_of_integer(base: &Digits, exponent: i32, ctx: &EvalContext<'_>) -> SqlResult<Digits> {
-    let scale = SIGNIFICANT_DIGITS_MIN.max(base.scale).clamp(0, DISPLAY_SCALE_MAX);
+/// The logarithm of the magnitude, from the first four digits.
+fn log10_estimate(value: &Digits) -> f64 {
+    let head = value.digits.iter().take(4).enumerate();
+    let (head, weight) = head.fold((0.0, value.weight * 4), |(head, weight), (at, digit)| {
+        (head * 10_000.0 + f64::from(*digit), if at > 0 { weight - 4 } else { weight })
+    });
+    f64::log10(head) + f64::from(weight)
+}
+
+/// Exponentiation by squaring. `decimals` estimates the logarithm of the result.
+fn power_of_integer(
+    base: &Digits,
+    exponent: i32,
+    decimals: f64,
+    scale: i32,
+    ctx: &EvalContext<'_>,
+) -> SqlResult<Digits> {
     match exponent {
         0 => return Ok(rounded(one(), scale)),
         1 => return Ok(rounded(base.clone(), scale)),
@@ -325,11 +354,6 @@ fn power_of_integer(base: &Digits, exponent: i32, ctx: &EvalContext<'_>) -> SqlR
     if base.is_zero() {
         return if exponent < 0 { Err(division_by_zero()) } else { Ok(Digits::zero(scale)) };
     }
-    let head = base.digits.iter().take(4).enumerate();
-    let (head, weight) = head.fold((0.0, base.weight * 4), |(value, weight), (at, digit)| {
-        (value * 10_000.0 + f64::from(*digit), if at > 0 { weight - 4 } else { weight })
-    });
-    let decimals = (head.log10() + f64::from(weight)) * f64::from(exponent);
     if decimals > f64::from(3 * WEIGHT_MAX * 4) {
         return Err(overflow());
     }

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, HirKind};
 
+use super::Options;
 use crate::letter_case::{lower_char, upper_char};
 
 pub(super) type CharSet = ClassUnicode;
@@ -13,9 +14,9 @@ const SPACE: &str = r"[\s--[\x85\xa0\u2007\u202f]]";
 const PRINT: &str = r"[\p{Assigned}--[\p{Cc}\u2028\u2029]]";
 
 /// The set that `[:name:]` stands for.
-pub(super) fn named(name: &str, case_insensitive: bool) -> Option<CharSet> {
+pub(super) fn named(name: &str, options: Options) -> Option<CharSet> {
     let definition = match name {
-        "upper" | "lower" if case_insensitive => return named("alpha", false),
+        "upper" | "lower" if options.case_insensitive => return named("alpha", options),
         "alnum" => ALNUM,
         "alpha" => &format!("[{ALNUM}--0-9]"),
         "ascii" => r"[\x00-\x7f]",
@@ -32,20 +33,24 @@ pub(super) fn named(name: &str, case_insensitive: bool) -> Option<CharSet> {
         "xdigit" => "[0-9A-Fa-f]",
         _ => return None,
     };
-    match regex_syntax::parse(definition).ok()?.into_kind() {
-        HirKind::Class(Class::Unicode(set)) => Some(set),
-        _ => None,
+    let HirKind::Class(Class::Unicode(mut set)) = regex_syntax::parse(definition).ok()?.into_kind() else {
+        return None;
+    };
+    if options.is_ascii && name != "cntrl" {
+        set.intersect(&range(0, 0x7f, Options::default()));
     }
+    Some(set)
 }
 
 /// The characters with the codes `first..=last`. An escape can name a code that no character has.
-pub(super) fn range(first: u32, last: u32, case_insensitive: bool) -> CharSet {
+pub(super) fn range(first: u32, last: u32, options: Options) -> CharSet {
     let mut chars = (first..=last.min(u32::from(char::MAX))).filter_map(char::from_u32);
     let Some(start) = chars.next() else { return CharSet::empty() };
     let end = chars.next_back().unwrap_or(start);
     let mut ranges = vec![ClassUnicodeRange::new(start, end)];
-    if case_insensitive {
-        let other_cases = (start..=end.min(LAST_CASED)).flat_map(|c| [lower_char(c), upper_char(c)]);
+    if options.case_insensitive {
+        let last_cased = if options.is_ascii { 'z' } else { LAST_CASED };
+        let other_cases = (start..=end.min(last_cased)).flat_map(|c| [lower_char(c), upper_char(c)]);
         ranges.extend(other_cases.filter(|c| !(start..=end).contains(c)).map(|c| ClassUnicodeRange::new(c, c)));
     }
     CharSet::new(ranges)
@@ -53,7 +58,7 @@ pub(super) fn range(first: u32, last: u32, case_insensitive: bool) -> CharSet {
 
 /// The characters that are not in `set`. The library's `negate` keeps the two beside the surrogates if the set has both.
 pub(super) fn others(set: &CharSet) -> CharSet {
-    let mut others = range(0, char::MAX.into(), false);
+    let mut others = range(0, char::MAX.into(), Options::default());
     others.difference(set);
     others
 }
@@ -67,12 +72,13 @@ pub(super) fn contains(set: &CharSet, c: char) -> bool {
 }
 
 pub fn is_alphanumeric(c: char) -> bool {
-    static SET: LazyLock<CharSet> = LazyLock::new(|| named("alnum", false).expect("the class is defined above"));
+    static SET: LazyLock<CharSet> =
+        LazyLock::new(|| named("alnum", Options::default()).expect("the class is defined above"));
     if c.is_ascii() { c.is_ascii_alphanumeric() } else { contains(&SET, c) }
 }
 
-pub(super) fn is_word(c: char) -> bool {
-    c == '_' || is_alphanumeric(c)
+pub(super) fn is_word(c: char, is_ascii: bool) -> bool {
+    c == '_' || (c.is_ascii() || !is_ascii) && is_alphanumeric(c)
 }
 
 /// The code of `[.name.]`: a single character, or the POSIX name of one.

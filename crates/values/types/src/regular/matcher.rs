@@ -162,7 +162,9 @@ impl<'a> Matcher<'a> {
         let (unit_length, length) = (unit.chars().count(), text.chars().count());
         let count = length / unit_length;
         let fits = count >= bounds.min as usize && bounds.max.is_none_or(|max| count <= max as usize);
-        let same = |(a, b): (char, char)| a == b || self.regex.case_insensitive && lower_char(a) == lower_char(b);
+        let options = self.regex.options;
+        let lower = |c: char| if options.is_ascii { c.to_ascii_lowercase() } else { lower_char(c) };
+        let same = |(a, b): (char, char)| a == b || options.case_insensitive && lower(a) == lower(b);
         Ok(fits && count * unit_length == length && text.chars().zip(unit.chars().cycle()).all(same))
     }
 

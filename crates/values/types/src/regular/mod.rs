@@ -48,7 +48,7 @@ pub struct Regex {
     /// The body of each lookaround, inner ones first, and whether it looks ahead.
     lookarounds: Vec<(Fragment, bool)>,
     groups: usize,
-    case_insensitive: bool,
+    options: Options,
     /// Finds the start of a match much faster than `automaton`.
     searcher: Option<regex_automata::meta::Regex>,
 }
@@ -76,7 +76,7 @@ impl Regex {
             automaton: builder.finish(),
             root,
             groups: tree.groups.len(),
-            case_insensitive: options.case_insensitive,
+            options,
             searcher: automaton::searcher(&tree.root),
         })
     }

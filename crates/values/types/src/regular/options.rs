@@ -25,11 +25,17 @@ pub struct Options {
     pub(super) newline_anchors: bool,
     /// White space and comments in the pattern are ignored.
     pub(super) expanded: bool,
+    /// Only ASCII characters belong to classes and have a case, as under the collation "C".
+    pub(super) is_ascii: bool,
 }
 
 impl Options {
     pub fn ignoring_case(case_insensitive: bool) -> Options {
         Options { case_insensitive, ..Options::default() }
+    }
+
+    pub fn under(self, collation: crate::Collation) -> Options {
+        Options { is_ascii: collation.is_ascii(), ..self }
     }
 
     /// Applies a letter of a function's flags; false if it is not an option.

@@ -202,12 +202,12 @@ impl Parser<'_> {
     }
 
     fn literal(&self, code: u32) -> Node {
-        Node::Set(Arc::new(classes::range(code, code, self.options.case_insensitive)))
+        Node::Set(Arc::new(classes::range(code, code, self.options)))
     }
 
     fn complement(&self, mut set: CharSet) -> Node {
         if self.options.newline_stops {
-            set.union(&classes::range('\n'.into(), '\n'.into(), false));
+            set.union(&classes::range('\n'.into(), '\n'.into(), Options::default()));
         }
         Node::Set(Arc::new(classes::others(&set)))
     }

@@ -53,6 +53,7 @@ pub(super) enum Direction {
 pub(super) struct Scanner<'a> {
     automaton: &'a Automaton,
     text: &'a str,
+    is_ascii: bool,
     /// For each lookaround, the positions at which its body matches.
     lookarounds: Vec<Positions>,
     /// For each state, the last round in which it was reached.
@@ -73,6 +74,7 @@ impl<'a> Scanner<'a> {
         let mut scanner = Scanner {
             automaton: &regex.automaton,
             text,
+            is_ascii: regex.options.is_ascii,
             lookarounds: Vec::new(),
             reached: Vec::new(),
             round: 0,
@@ -176,7 +178,8 @@ impl<'a> Scanner<'a> {
 
     fn holds(&self, constraint: Constraint, at: usize) -> bool {
         let (before, after) = self.text.split_at(at);
-        let words = || (before.ends_with(classes::is_word), after.starts_with(classes::is_word));
+        let is_word = |c| classes::is_word(c, self.is_ascii);
+        let words = || (before.ends_with(is_word), after.starts_with(is_word));
         match constraint {
             Constraint::TextStart => before.is_empty(),
             Constraint::TextEnd => after.is_empty(),

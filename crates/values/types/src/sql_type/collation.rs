@@ -3,6 +3,7 @@
 //! The default collation of a database with a linguistic order has an id of its own, which encodes the rules. The binder
 //! [resolves](SqlType::resolved) [`Collation::DEFAULT`] to it (docs/internals/decisions/0146).
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
@@ -12,7 +13,10 @@ use icu_collator::CollatorBorrowed;
 
 use super::SqlType;
 use super::collation_ascii::{AsciiOrder, LEVEL_SEPARATOR};
-use super::collation_rules::{CollationRules, FIRST_DATABASE_ID, FIRST_OID, Provider};
+use super::collation_libc::{fourth_level, with_significant_spaces};
+use super::collation_rules::{
+    CollationRules, FIRST_DATABASE_ID, FIRST_OID, FIRST_V1_DATABASE_ID, OrderVersion, Provider,
+};
 use crate::Oid;
 use crate::table::StaticMap;
 
@@ -41,14 +45,23 @@ struct Predefined {
     name: String,
     locale: &'static str,
     is_icu: bool,
+    version: OrderVersion,
 }
 
 /// ICU's locales as PostgreSQL lists them, then the operating system's locale that its container image has,
-/// then the collation of the SQL standard. Their positions give their OIDs.
+/// then the collation of the SQL standard, then that locale again in its second version. Their positions give their OIDs.
 static PREDEFINED: LazyLock<Vec<Predefined>> = LazyLock::new(|| {
-    let icu = |locale| Predefined { name: format!("{locale}-x-icu"), locale, is_icu: true };
-    let libc = |name: &str| Predefined { name: name.to_owned(), locale: "en_US.utf8", is_icu: false };
-    let others = [libc("en_US.utf8"), libc("en_US"), Predefined { name: "unicode".to_owned(), ..icu("und") }];
+    let icu = |locale| Predefined { name: format!("{locale}-x-icu"), locale, is_icu: true, version: OrderVersion::V1 };
+    let libc = |version| {
+        ["en_US.utf8", "en_US"].map(|name| Predefined {
+            name: name.to_owned(),
+            locale: "en_US.utf8",
+            is_icu: false,
+            version,
+        })
+    };
+    let unicode = Predefined { name: "unicode".to_owned(), ..icu("und") };
+    let others = libc(OrderVersion::V1).into_iter().chain([unicode]).chain(libc(OrderVersion::V2));
     include_str!("../../data/collations.tsv").lines().map(icu).chain(others).collect()
 });
 
@@ -57,6 +70,7 @@ struct Collator {
     rules: CollationRules,
     icu: CollatorBorrowed<'static>,
     is_turkic: bool,
+    has_significant_spaces: bool,
     /// Only for plain rules.
     ascii: Option<AsciiOrder>,
 }
@@ -65,11 +79,28 @@ impl Collator {
     fn new(rules: CollationRules) -> Collator {
         let icu = rules.collator();
         let ascii = rules.are_plain().then(|| AsciiOrder::new(&icu));
-        Collator { rules, icu, is_turkic: matches!(rules.tailoring(), "tr" | "az"), ascii }
+        let has_significant_spaces = rules.follow_c_library() && matches!(rules.tailoring(), "es" | "pl");
+        Collator { rules, icu, is_turkic: matches!(rules.tailoring(), "tr" | "az"), has_significant_spaces, ascii }
     }
 
     fn compare(&self, a: &str, b: &str) -> Ordering {
-        self.ascii.as_ref().and_then(|ascii| ascii.compare(a, b)).unwrap_or_else(|| self.icu.compare(a, b))
+        let by_icu = || self.icu.compare(&self.for_icu(a), &self.for_icu(b));
+        let order = self.ascii.as_ref().and_then(|ascii| ascii.compare(a, b)).unwrap_or_else(by_icu);
+        if order.is_eq() && self.rules.follow_c_library() { fourth_level(a).cmp(&fourth_level(b)) } else { order }
+    }
+
+    fn for_icu<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        if self.has_significant_spaces { with_significant_spaces(text) } else { text.into() }
+    }
+
+    /// [`Collator::key`] with all levels.
+    fn whole_key(&self, text: &str) -> Vec<u8> {
+        let mut key = self.key(text);
+        if self.rules.follow_c_library() {
+            key.push(LEVEL_SEPARATOR);
+            key.extend(fourth_level(text));
+        }
+        key
     }
 
     /// ICU's sort key.
@@ -77,7 +108,7 @@ impl Collator {
         let mut key = Vec::with_capacity(3 * text.len() + 8);
         if self.ascii.as_ref().and_then(|ascii| ascii.put_key(text, &mut key)).is_none() {
             key.clear();
-            let Ok(()) = self.icu.write_sort_key_to(text, &mut key);
+            let Ok(()) = self.icu.write_sort_key_to(&self.for_icu(text), &mut key);
         }
         key
     }
@@ -90,6 +121,8 @@ thread_local! {
 impl Collation {
     /// Identifies the sort keys of this build: the versions of the collation data (CLDR) and of the code that reads them.
     pub const VERSION: &str = "49.0.2.4";
+    /// The same for the collations that [`OrderVersion::V2`] has changed.
+    const VERSION_2: &str = "49.0.2.4.2";
 
     /// The collation of a database that orders by bytes, and that of any database until it is resolved. Types that are not
     /// collatable carry this value too.
@@ -98,11 +131,32 @@ impl Collation {
     pub const POSIX: Collation = Collation(951);
     pub const C_UTF8: Collation = Collation(811);
     pub const UNICODE_FAST: Collation = Collation(6411);
+    /// The collation of a value that combines two others. Such a value cannot be compared.
+    pub const CONFLICT: Collation = Collation(1);
+    /// The default collation, for an operand whose case and character classes follow the `LC_CTYPE` "C".
+    pub const ASCII_DEFAULT: Collation = Collation(2);
     const UCS_BASIC: Collation = Collation(12_340);
 
     /// The default collation of a database whose locale has these rules. They must be deterministic.
-    pub fn of_database(rules: CollationRules) -> Collation {
-        Collation(FIRST_DATABASE_ID + rules.code())
+    pub fn of_database(rules: CollationRules, version: OrderVersion) -> Collation {
+        let first = match version {
+            OrderVersion::V1 => FIRST_V1_DATABASE_ID,
+            OrderVersion::V2 => FIRST_DATABASE_ID,
+        };
+        Collation(first + rules.code())
+    }
+
+    /// Whether it is the collation of a database, and applies to the strings in `jsonb` too.
+    #[inline]
+    pub fn orders_jsonb(self) -> bool {
+        matches!(self.0, FIRST_DATABASE_ID..FIRST_V1_DATABASE_ID)
+    }
+
+    /// The collation that has the name of this one in a database of that version.
+    pub fn in_version(self, version: OrderVersion) -> Collation {
+        let Some(own) = self.predefined().filter(|own| !own.is_icu) else { return self };
+        let position = PREDEFINED.iter().position(|other| other.name == own.name && other.version == version);
+        position.map_or(self, |position| Collation(FIRST_PREDEFINED + position as u32))
     }
 
     /// Takes an OID or an [id](Collation::id). OID 0, which the catalogs use for "not collatable", gives the default collation.
@@ -126,7 +180,7 @@ impl Collation {
     /// Whether it is the collation named `default`, whose operands defer to those with any other.
     #[inline]
     pub fn is_default(self) -> bool {
-        self == Collation::DEFAULT || self.is_linguistic_default()
+        matches!(self, Collation::DEFAULT | Collation::ASCII_DEFAULT) || self.is_linguistic_default()
     }
 
     /// Whether it is a result of [`Collation::of_database`].
@@ -147,9 +201,18 @@ impl Collation {
         if self.is_default() && other != Collation::DEFAULT { other } else { self }
     }
 
-    /// The built-in collations.
+    /// The collation that results from two implicit ones.
+    pub fn combined(self, other: Collation) -> Collation {
+        match self.is_default() || other.is_default() || self == other {
+            true => self.or(other),
+            false => Collation::CONFLICT,
+        }
+    }
+
+    /// The built-in collations, one for each name. See [`Collation::in_version`].
     pub fn all() -> impl Iterator<Item = Collation> {
-        let linguistic = (FIRST_PREDEFINED..).take(PREDEFINED.len()).map(Collation);
+        let first_versions = PREDEFINED.iter().take_while(|it| it.version == OrderVersion::V1);
+        let linguistic = (FIRST_PREDEFINED..).zip(first_versions).map(|(oid, _)| Collation(oid));
         BYTEWISE.iter().map(|(.., collation)| *collation).chain(linguistic)
     }
 
@@ -176,7 +239,7 @@ impl Collation {
 
     /// Whether only ASCII letters have an upper and a lower case.
     pub fn is_ascii(self) -> bool {
-        matches!(self, Collation::C | Collation::POSIX | Collation::UCS_BASIC)
+        matches!(self, Collation::C | Collation::POSIX | Collation::UCS_BASIC | Collation::ASCII_DEFAULT)
     }
 
     /// Whether a change of case can change the number of letters, as from `ß` to `SS`.
@@ -212,7 +275,17 @@ impl Collation {
 
     /// The version of the sort keys, if they can change between releases.
     pub fn version(self) -> Option<&'static str> {
-        self.is_linguistic().then_some(Collation::VERSION)
+        let is_second = self.orders_jsonb() || self.rules().is_some_and(CollationRules::follow_c_library);
+        self.is_linguistic().then_some(if is_second { Collation::VERSION_2 } else { Collation::VERSION })
+    }
+
+    /// `None` unless it is linguistic.
+    fn rules(self) -> Option<CollationRules> {
+        let Some(predefined) = self.predefined() else { return CollationRules::of_oid(self.0) };
+        match predefined.is_icu {
+            true => CollationRules::icu(predefined.locale, true).ok(),
+            false => CollationRules::libc(predefined.locale, predefined.version).ok().flatten(),
+        }
     }
 
     /// Whether the letter i has a dotted capital, as in Turkish.
@@ -240,9 +313,9 @@ impl Collation {
 
     /// Bytes that compare as the string does under a linguistic collation.
     pub(crate) fn sort_key(self, text: &str) -> Vec<u8> {
-        let mut key = self.with_collator(|collator| collator.key(text));
+        let mut key = self.with_collator(|collator| collator.whole_key(text));
         if self.is_deterministic() {
-            // ICU's keys have no zero bytes, so the text only breaks ties.
+            // These keys have no zero bytes, so the text only breaks ties.
             key.push(0);
             key.extend_from_slice(text.as_bytes());
         }
@@ -299,10 +372,8 @@ impl Collation {
 
     fn with_collator<T>(self, run: impl FnOnce(&Collator) -> T) -> T {
         let create = || {
-            let locale = self.locale().unwrap_or_default();
-            let rules = CollationRules::of_oid(self.0)
-                .unwrap_or_else(|| CollationRules::icu(locale, true).expect("the predefined locales are valid"));
-            Collator::new(rules)
+            let root = || CollationRules::icu("und", true).expect("the root locale is valid");
+            Collator::new(self.rules().unwrap_or_else(root))
         };
         COLLATORS.with_borrow_mut(|collators| run(collators.entry(self).or_insert_with(create)))
     }
@@ -318,13 +389,18 @@ impl SqlType {
         self.entry().is_some_and(|entry| entry.collation != Oid(0))
     }
 
+    /// Whether the order of its values depends on `default`, the collation of a database.
+    pub fn follows(self, default: Collation) -> bool {
+        self.is_collatable() || default.orders_jsonb() && matches!(self.base(), SqlType::JSONB | SqlType::JSONB_ARRAY)
+    }
+
     /// The type with `default`, the collation of a database, wherever it or a column of it has [`Collation::DEFAULT`].
     pub fn resolved(self, default: Collation) -> SqlType {
         if default == Collation::DEFAULT {
             return self;
         }
         self.map_collations(&|ty| {
-            if ty.collation == Collation::DEFAULT && ty.is_collatable() { default } else { ty.collation }
+            if ty.collation == Collation::DEFAULT && ty.follows(default) { default } else { ty.collation }
         })
     }
 
@@ -354,7 +430,7 @@ mod tests {
     use super::*;
 
     fn of_database(locale: &str) -> Collation {
-        Collation::of_database(CollationRules::icu(locale, true).unwrap())
+        Collation::of_database(CollationRules::icu(locale, true).unwrap(), OrderVersion::V1)
     }
 
     #[test]

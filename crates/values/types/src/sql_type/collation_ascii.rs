@@ -22,16 +22,16 @@ const TERTIARY_RUN_MAX: u8 = 0x61;
 struct Weights {
     /// The bytes of the primary weight, followed by zeros.
     primary: u32,
+    /// Zero for a character that is ignored.
     primary_bytes: u8,
     tertiary: u8,
 }
 
-/// The weights of the ASCII characters other than the control characters that ICU ignores. The methods return `None` if they need
-/// those of any other character.
+/// The weights of the ASCII characters. The methods return `None` if they need those of any other character.
 pub(super) struct AsciiOrder([Option<Weights>; 128]);
 
 impl AsciiOrder {
-    /// `icu` must have the root rules without options.
+    /// `icu` must have [plain](super::CollationRules::are_plain) rules.
     pub fn new(icu: &CollatorBorrowed<'_>) -> AsciiOrder {
         let key_of = |text: &str| {
             let mut key = Vec::new();
@@ -41,6 +41,9 @@ impl AsciiOrder {
         AsciiOrder(std::array::from_fn(|code| {
             let text = char::from(code as u8).to_string();
             let key = key_of(&text);
+            if key == [LEVEL_SEPARATOR; 2] {
+                return Some(Weights { primary: 0, primary_bytes: 0, tertiary: 0 });
+            }
             let [primary @ .., LEVEL_SEPARATOR, COMMON, LEVEL_SEPARATOR, tertiary] = &key[..] else { return None };
             let mut bytes = [0; 4];
             bytes.get_mut(..primary.len())?.copy_from_slice(primary);
@@ -56,27 +59,34 @@ impl AsciiOrder {
         *self.0.get(usize::from(code))?
     }
 
+    /// The weights of the characters that are not ignored.
+    #[inline]
+    fn weights(&self, text: &str) -> impl Iterator<Item = Option<Weights>> {
+        text.bytes().map(|code| self.of(code)).filter(|weights| weights.is_none_or(|it| it.primary_bytes > 0))
+    }
+
     pub fn compare(&self, a: &str, b: &str) -> Option<Ordering> {
-        let mut by_case = Ordering::Equal;
-        for (x, y) in a.bytes().zip(b.bytes()) {
-            let (x, y) = (self.of(x)?, self.of(y)?);
+        let (mut a, mut b, mut by_case) = (self.weights(a), self.weights(b), Ordering::Equal);
+        loop {
+            let (x, y) = match (a.next(), b.next()) {
+                (Some(x), Some(y)) => (x?, y?),
+                // The longer text is the greater one if it goes on with a primary weight.
+                (Some(next), None) => return next.map(|_| Ordering::Greater),
+                (None, Some(next)) => return next.map(|_| Ordering::Less),
+                (None, None) => return Some(by_case),
+            };
             if x.primary != y.primary {
                 return Some(x.primary.cmp(&y.primary));
             }
             by_case = by_case.then(x.tertiary.cmp(&y.tertiary));
-        }
-        // The longer text is the greater one if it goes on with a primary weight.
-        match a.as_bytes().get(b.len()).or(b.as_bytes().get(a.len())) {
-            Some(next) => self.of(*next).map(|_| a.len().cmp(&b.len())),
-            None => Some(by_case),
         }
     }
 
     /// The first eight bytes of the sort key, if its primary weights have that many.
     pub fn abbreviation(&self, text: &str) -> Option<u64> {
         let (mut word, mut filled) = (0, 0);
-        for code in text.bytes() {
-            let weights = self.of(code)?;
+        for weights in self.weights(text) {
+            let weights = weights?;
             word |= (u64::from(weights.primary) << 32) >> (8 * filled);
             filled += weights.primary_bytes;
             if filled >= 8 {
@@ -88,16 +98,18 @@ impl AsciiOrder {
 
     /// Appends the sort key. If it returns `None`, it may have appended a part.
     pub fn put_key(&self, text: &str, key: &mut Vec<u8>) -> Option<()> {
-        for code in text.bytes() {
-            let weights = self.of(code)?;
+        let mut count = 0;
+        for weights in self.weights(text) {
+            let weights = weights?;
             key.extend(weights.primary.to_be_bytes().into_iter().take(usize::from(weights.primary_bytes)));
+            count += 1;
         }
         key.push(LEVEL_SEPARATOR);
-        put_common_run(key, text.len(), SECONDARY_RUN_MAX, false);
+        put_common_run(key, count, SECONDARY_RUN_MAX, false);
         key.push(LEVEL_SEPARATOR);
         let mut run = 0;
-        for code in text.bytes() {
-            match self.of(code)?.tertiary {
+        for weights in self.weights(text) {
+            match weights?.tertiary {
                 COMMON => run += 1,
                 capital => {
                     put_common_run(key, std::mem::take(&mut run), TERTIARY_RUN_MAX, true);
@@ -122,11 +134,16 @@ fn put_common_run(key: &mut Vec<u8>, length: usize, run_max: u8, precedes_greate
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::CollationRules;
+    use crate::{CollationRules, OrderVersion};
 
     #[test]
     fn the_table_agrees_with_icu() {
-        let icu = CollationRules::icu("en-US", true).unwrap().collator();
+        check_table(CollationRules::icu("en-US", true).unwrap());
+        check_table(CollationRules::libc("en_US", OrderVersion::V2).unwrap().unwrap());
+    }
+
+    fn check_table(rules: CollationRules) {
+        let icu = rules.collator();
         let table = AsciiOrder::new(&icu);
         assert!((b' '..=b'~').all(|code| table.of(code).is_some()));
         let characters = || (1..128_u8).map(char::from).chain(['é', '\u{308}', '\u{338}', '·', 'я']);

@@ -13,8 +13,21 @@ use sqlstate::{SqlError, SqlResult};
 /// Above the OIDs that the catalog allocates.
 pub(super) const FIRST_OID: u32 = 400_000_000;
 
-/// The ids from here to [`FIRST_OID`] are those of the default collations of databases, one for each set of rules.
-pub(super) const FIRST_DATABASE_ID: u32 = FIRST_OID - CODES;
+/// The ids from here to [`FIRST_OID`] are those of the default collations of databases, one for each set of rules and each
+/// [`OrderVersion`].
+pub(super) const FIRST_DATABASE_ID: u32 = FIRST_V1_DATABASE_ID - CODES;
+pub(super) const FIRST_V1_DATABASE_ID: u32 = FIRST_OID - CODES;
+
+/// How a database interprets its locales. It never changes, because stored keys have the order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OrderVersion {
+    /// A locale of the operating system has ICU's order, and the strings in `jsonb` have that of their code points. Case
+    /// follows Unicode even if `LC_CTYPE` is "C".
+    #[default]
+    V1,
+    /// All three are as in PostgreSQL.
+    V2,
+}
 
 /// The locales whose order differs from the root's, some with a collation type after the slash. Positions are part of
 /// stored OIDs, so the list only grows at its end.
@@ -55,13 +68,15 @@ const KEYWORDS: [Keyword; 6] = [
 ];
 
 const DEFAULT_OPTIONS: [usize; 6] = [2, 0, 1, 0, 0, 0];
+/// With `ka-shifted-kv-symbol`.
+const C_LIBRARY_OPTIONS: [usize; 6] = [2, 1, 2, 0, 0, 0];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Provider {
     Icu,
     /// Strings that sort alike are equal even if their bytes differ.
     NondeterministicIcu,
-    /// A locale of the operating system. ICU's rules stand in for it.
+    /// A locale of the operating system. ICU's rules stand in for it, with the additions of `collation_libc`.
     Libc,
 }
 
@@ -107,7 +122,7 @@ impl CollationRules {
     }
 
     /// Reads a locale such as `de_DE.utf8`. `None` for a locale that orders strings by their bytes.
-    pub fn libc(locale: &str) -> SqlResult<Option<CollationRules>> {
+    pub fn libc(locale: &str, version: OrderVersion) -> SqlResult<Option<CollationRules>> {
         let name = locale.split(['.', '@']).next().unwrap_or_default();
         if matches!(name, "C" | "POSIX") {
             return Ok(None);
@@ -117,7 +132,12 @@ impl CollationRules {
             SqlError::invalid_parameter(message)
         };
         let parsed = parse_tag(name).filter(|parsed| parsed.id.region.is_some()).ok_or_else(unknown)?;
-        Ok(Some(CollationRules::of_language(Provider::Libc, &parsed, "")))
+        let mut rules = CollationRules::of_language(Provider::Libc, &parsed, "");
+        // The C library has tables of their own for these languages, which do not ignore punctuation.
+        if version == OrderVersion::V2 && !matches!(rules.tailoring(), "ja" | "km" | "ko") {
+            rules.options[1..3].copy_from_slice(&C_LIBRARY_OPTIONS[1..3]);
+        }
+        Ok(Some(rules))
     }
 
     fn of_language(provider: Provider, locale: &Locale, kind: &str) -> CollationRules {
@@ -163,7 +183,7 @@ impl CollationRules {
     }
 
     /// The inverse of [`CollationRules::oids`]. It also accepts the id of a database's collation.
-    pub(super) fn of_oid(oid: u32) -> Option<CollationRules> {
+    pub fn of_oid(oid: u32) -> Option<CollationRules> {
         let mut code = (oid.checked_sub(FIRST_DATABASE_ID)? % CODES) as usize;
         let mut digit = |radix: usize| {
             let digit = code % radix;
@@ -187,9 +207,14 @@ impl CollationRules {
         self.tailoring == 0 && numeric == 0
     }
 
-    /// Whether they are the root order without options, as for English, German and French.
+    /// Whether they are the root order of ICU or of the C library, as for English, German and French.
     pub(super) fn are_plain(self) -> bool {
-        self.tailoring == 0 && self.options == DEFAULT_OPTIONS
+        self.tailoring == 0 && matches!(self.options, DEFAULT_OPTIONS | C_LIBRARY_OPTIONS)
+    }
+
+    /// Whether they have the additions of `collation_libc`.
+    pub(super) fn follow_c_library(self) -> bool {
+        self.provider == Provider::Libc && self.options[1..3] == C_LIBRARY_OPTIONS[1..3]
     }
 
     pub(super) fn collator(self) -> CollatorBorrowed<'static> {

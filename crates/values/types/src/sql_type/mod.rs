@@ -7,6 +7,7 @@
 mod category;
 mod collation;
 mod collation_ascii;
+mod collation_libc;
 mod collation_rules;
 mod format;
 pub(crate) mod modifier;
@@ -18,7 +19,7 @@ mod user;
 
 pub use category::TypeCategory;
 pub use collation::Collation;
-pub use collation_rules::CollationRules;
+pub use collation_rules::{CollationRules, OrderVersion};
 pub use format::{format_type, format_type_under, parse_name};
 pub use modifier::{numeric_precision_and_scale, typmod_in, typmod_of_words, typmod_out};
 pub use range::{RANGE_TYPES, RangeEntry};

@@ -186,6 +186,9 @@ pub fn bind_key(
         Some(name) => Some(editor.binder().bind_collation(ty, Some(name))?.unwrap_or(default.id())),
         None => collation,
     };
+    if collation.is_none() && ty.collation == Collation::CONFLICT {
+        return Err(functions::indeterminate_collation("index expression"));
+    }
     let operator_class = method::operator_class(editor, method, key, ty)?;
     // The pattern operators compare bytes. The key still shows as one with the default collation.
     if operator_class.and_then(catalog::OperatorClass::by_oid).is_some_and(|it| it.name.ends_with("_pattern_ops"))

@@ -229,11 +229,14 @@ pub(super) fn drop_not_null(
     Ok(())
 }
 
-/// True if `table` is a partition whose parent has a not-null constraint on the column.
+/// True if `table` is a partition whose parent has a not-null constraint on the column. At version 18, any parent counts.
 pub(super) fn parent_forbids_null(editor: &Editor<'_>, table: &TableDescriptor, column: &str) -> bool {
-    table.partition_of.map(|parent| editor.table(parent)).is_some_and(|parent| {
-        parent.column_named(column).is_some_and(|it| it.not_null || not_null::on_column(&parent, it.id).is_some())
-    })
+    let is_binding = table.partition_of.is_some() || editor.path.version >= catalog::ServerVersion::V18;
+    is_binding
+        && table.parents().map(|parent| editor.table(parent)).any(|parent| {
+            let is_passed_on = |id| not_null::on_column(&parent, id).is_some_and(|check| !check.no_inherit);
+            parent.column_named(column).is_some_and(|it| it.not_null || is_passed_on(it.id))
+        })
 }
 
 async fn alter_identity_sequence(editor: &mut Editor<'_>, sequence: Oid, options: &[SequenceOption]) -> SqlResult<()> {

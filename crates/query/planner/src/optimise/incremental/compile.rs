@@ -323,7 +323,7 @@ impl Compiler<'_, '_> {
             }
         }
         // The JSON aggregates print their arguments.
-        if plan.node.aggregates().any(|call| matches!(call.ty, SqlType::JSON | SqlType::JSONB))
+        if plan.node.aggregates().any(|call| matches!(call.ty.base(), SqlType::JSON | SqlType::JSONB))
             && !self.follows_types(exprs.iter().map(|expr| expr.ty()).collect())
         {
             return Err(refuse("a JSON aggregate of the names of objects"));

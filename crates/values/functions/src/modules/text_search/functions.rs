@@ -92,18 +92,20 @@ pub(super) const CONVERSIONS: Table = &[
     ("plainto_tsquery_byid", words_to_query::<false>),
     ("phraseto_tsquery", words_to_query::<true>),
     ("phraseto_tsquery_byid", words_to_query::<true>),
-    ("ts_headline", text_headline),
-    ("ts_headline_opt", text_headline),
-    ("ts_headline_byid", text_headline),
-    ("ts_headline_byid_opt", text_headline),
-    ("ts_headline_json", json_headline),
-    ("ts_headline_json_opt", json_headline),
-    ("ts_headline_json_byid", json_headline),
-    ("ts_headline_json_byid_opt", json_headline),
-    ("ts_headline_jsonb", json_headline),
-    ("ts_headline_jsonb_opt", json_headline),
-    ("ts_headline_jsonb_byid", json_headline),
-    ("ts_headline_jsonb_byid_opt", json_headline),
+    ("ts_headline", text_headline::<false>),
+    ("ts_headline_opt", text_headline::<false>),
+    ("ts_headline_byid", text_headline::<false>),
+    ("ts_headline_byid_opt", text_headline::<false>),
+    ("ts_headline_18", text_headline::<true>),
+    ("ts_headline_json_18", json_headline::<true>),
+    ("ts_headline_json", json_headline::<false>),
+    ("ts_headline_json_opt", json_headline::<false>),
+    ("ts_headline_json_byid", json_headline::<false>),
+    ("ts_headline_json_byid_opt", json_headline::<false>),
+    ("ts_headline_jsonb", json_headline::<false>),
+    ("ts_headline_jsonb_opt", json_headline::<false>),
+    ("ts_headline_jsonb_byid", json_headline::<false>),
+    ("ts_headline_jsonb_byid_opt", json_headline::<false>),
     scalar!("get_current_ts_config", |call; | OidArg(config::current(call.ctx)?.0)),
     scalar!("ts_lexize", |call; dictionary: OidArg, word: &str| {
         Dictionary::by_oid(Oid(dictionary.0), call.ctx)?.lexize(word).map_or(Datum::Null, Outcome::into_array)
@@ -199,17 +201,19 @@ fn words_to_query<const AS_PHRASE: bool>(call: &Call<'_>, args: &[&Datum]) -> Sq
     Ok(Datum::custom(TsQuery(config.query(&Term::plain(FromDatum::from_datum(args[0])?), AS_PHRASE)?)))
 }
 
-fn text_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
+fn text_headline<const IS_VERSION_18: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
-    let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    let mut options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    options.has_minimal_covers = IS_VERSION_18;
     headline(&config, FromDatum::from_datum(args[0])?, FromDatum::from_datum(args[1])?, &options, call.ctx)
         .map(Datum::text)
 }
 
 /// Replaces each string of a json or jsonb document by its headline.
-fn json_headline(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
+fn json_headline<const IS_VERSION_18: bool>(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Datum> {
     let (config, args) = configured(call, args)?;
-    let options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    let mut options = Options::parse(args.get(2).map_or(Ok(""), |options| FromDatum::from_datum(options))?, call.ctx)?;
+    options.has_minimal_covers = IS_VERSION_18;
     let (query, source) = (FromDatum::from_datum(args[1])?, args[0].text_form(SqlType::JSON, call.ctx)?);
     let text = map_strings(&types::json::parse(&source)?, &|text| headline(&config, text, query, &options, call.ctx))?;
     Datum::parse(&text, call.result, call.ctx)

@@ -21,6 +21,8 @@ pub(super) struct Options {
     short_word: usize,
     max_fragments: usize,
     highlight_all: bool,
+    /// A cover must not contain another, as from PostgreSQL 16 on.
+    pub has_minimal_covers: bool,
 }
 
 impl Options {
@@ -36,6 +38,7 @@ impl Options {
             short_word: 3,
             max_fragments: 0,
             highlight_all: false,
+            has_minimal_covers: false,
         };
         let is_separator = |c: char| c == ',' || c.is_whitespace();
         let mut rest = text.trim_start_matches(is_separator);
@@ -182,7 +185,7 @@ impl Document<'_> {
         let length_max =
             self.options.max_words.saturating_mul(10).max(100).saturating_mul(self.options.max_fragments.max(1));
         let hits: Vec<usize> = (0..self.words.len()).filter(|index| self.is_hit(*index)).collect();
-        let mut covers = Vec::new();
+        let mut covers: Vec<Range<usize>> = Vec::new();
         for (first, start) in hits.iter().enumerate() {
             for last in (first..hits.len()).take_while(|last| hits[*last] - start < length_max) {
                 progress.advance(16 * (last - first + 1))?;
@@ -193,6 +196,7 @@ impl Document<'_> {
                     Occurrences::At(own.map(|word| word.position).collect())
                 });
                 if is_cover {
+                    covers.pop_if(|outer| self.options.has_minimal_covers && outer.end > hits[last]);
                     covers.push(*start..hits[last] + 1);
                     break;
                 }

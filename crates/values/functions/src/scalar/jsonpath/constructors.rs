@@ -28,7 +28,7 @@ pub(super) fn evaluate(call: &Call<'_>, form: Form, operands: &[&Datum]) -> SqlR
             if form.unique_keys && !has_unique_keys(&parse(&text)?) {
                 return Err(duplicate_key(None));
             }
-            if matches!(call.result, SqlType::JSON | SqlType::JSONB) {
+            if matches!(call.result.base(), SqlType::JSON | SqlType::JSONB) {
                 return Datum::parse(&text, call.result, call.ctx);
             }
             Datum::parse(&text, SqlType::JSON, call.ctx)?;
@@ -57,7 +57,7 @@ fn output(call: &Call<'_>, text: &str) -> SqlResult<Datum> {
 }
 
 fn container(call: &Call<'_>, form: Form, operands: &[&Datum]) -> SqlResult<Datum> {
-    let (is_object, is_binary) = (form.construct == Construct::Object, call.result == SqlType::JSONB);
+    let (is_object, is_binary) = (form.construct == Construct::Object, call.result.base() == SqlType::JSONB);
     let width = 1 + usize::from(is_object);
     let (mut members, mut keys) = (Vec::new(), BTreeSet::new());
     for (number, member) in operands.chunks_exact(width).enumerate() {

@@ -138,7 +138,7 @@ impl Query<'_> {
             OwnedItem::Json(Jsonb::Array(_) | Jsonb::Object(_)) => {
                 Err(self.must_return(sqlstate::SQL_JSON_SCALAR_REQUIRED, "single scalar item"))
             }
-            item if matches!(ty, SqlType::JSON | SqlType::JSONB) => self.document(item.into_json(ctx)?),
+            item if matches!(ty.base(), SqlType::JSON | SqlType::JSONB) => self.document(item.into_json(ctx)?),
             OwnedItem::Json(Jsonb::String(text)) => Datum::parse(&text, ty, ctx),
             OwnedItem::Json(Jsonb::Bool(value)) => Datum::parse(if value { "t" } else { "f" }, ty, ctx),
             OwnedItem::Json(Jsonb::Number(number)) => Datum::parse(&number.to_string(), ty, ctx),
@@ -150,7 +150,7 @@ impl Query<'_> {
         let (ty, ctx) = (self.ty(), self.call.ctx);
         match item {
             Jsonb::String(text) if self.form.omits_quotes => Datum::parse(&text, ty, ctx),
-            item if ty == SqlType::JSONB => item.into_datum(),
+            item if ty.base() == SqlType::JSONB => item.into_datum(),
             item @ (Jsonb::Array(_) | Jsonb::Object(_)) if ty.is_row() || ty.element().is_some() => {
                 json_record::value(&types::json::parse(&item.to_string())?, &Datum::Null, ty, ctx)
             }

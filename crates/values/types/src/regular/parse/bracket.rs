@@ -54,20 +54,20 @@ impl<'a> Parser<'a> {
                 _ => return Err(BAD_RANGE),
             };
         }
-        Ok(classes::range(first, last, self.options.case_insensitive))
+        Ok(classes::range(first, last, self.options))
     }
 
     fn bracket_item(&mut self) -> Result<Item, Reason> {
-        let case_insensitive = self.options.case_insensitive;
+        let options = self.options;
         let element = |name| classes::collating_element(name).ok_or("invalid collating element");
         Ok(match self.take().ok_or(BAD_BRACKETS)? {
             '[' if self.accept(":") => {
-                Item::Set(classes::named(self.until(":]")?, case_insensitive).ok_or("invalid character class")?)
+                Item::Set(classes::named(self.until(":]")?, options).ok_or("invalid character class")?)
             }
             '[' if self.accept(".") => Item::Code(element(self.until(".]")?)?),
             '[' if self.accept("=") => {
                 let code = element(self.until("=]")?)?;
-                Item::Set(classes::range(code, code, case_insensitive))
+                Item::Set(classes::range(code, code, options))
             }
             '\\' if self.is_advanced() => match self.escape()? {
                 Escape::Code(code) => Item::Code(code),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::{Constraint, Node, Parser};
+use crate::regular::Options;
 use crate::regular::classes::{self, CharSet};
 use crate::regular::reason::Reason;
 
@@ -46,9 +47,9 @@ impl Parser<'_> {
         }
         let c = self.take().ok_or(BAD_ESCAPE)?;
         Ok(match c {
-            'd' | 'D' => class("digit", c == 'D')?,
-            's' | 'S' => class("space", c == 'S')?,
-            'w' | 'W' => class("word", c == 'W')?,
+            'd' | 'D' => class("digit", c == 'D', self.options)?,
+            's' | 'S' => class("space", c == 'S', self.options)?,
+            'w' | 'W' => class("word", c == 'W', self.options)?,
             'A' => Escape::Constraint(Constraint::TextStart),
             'Z' => Escape::Constraint(Constraint::TextEnd),
             'm' => Escape::Constraint(Constraint::WordStart),
@@ -96,7 +97,7 @@ impl Parser<'_> {
     }
 }
 
-fn class(name: &str, negated: bool) -> Result<Escape, Reason> {
-    let set = classes::named(name, false).ok_or(BAD_ESCAPE)?;
+fn class(name: &str, negated: bool, options: Options) -> Result<Escape, Reason> {
+    let set = classes::named(name, options).ok_or(BAD_ESCAPE)?;
     Ok(Escape::Class(if negated { classes::others(&set) } else { set }))
 }
