@@ -5,13 +5,15 @@ USER root
 # On the Unix socket, the user postgres logs in as that role without a password.
 RUN usermod --login postgres cairn \
     && install -d -o postgres -g cairn /var/lib/postgresql /var/lib/postgresql/data /var/run/postgresql /docker-entrypoint-initdb.d
-# The data is below both places at which PostgreSQL's images expect a volume. Other containers reach only the SQL port.
+# The data is in PGDATA/cairn, by default below both places at which PostgreSQL's images expect a volume. Other containers reach only the
+# SQL port.
 ENV CAIRN_LIKE_POSTGRES=true \
-    CAIRN_DATA=/var/lib/postgresql/data/cairn \
-    CAIRN_SQL_ADDR=0.0.0.0:5432 \
+    CAIRN_DATA="" \
+    CAIRN_SQL_ADDR=0.0.0.0 \
     CAIRN_RPC_ADDR=127.0.0.1:15433 \
     CAIRN_HTTP_ADDR=127.0.0.1:15434 \
     CAIRN_SOCKET_DIR=/var/run/postgresql \
+    PGDATA=/var/lib/postgresql/data \
     PGPORT=5432
 EXPOSE 5432
 VOLUME /var/lib/postgresql

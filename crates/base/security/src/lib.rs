@@ -4,6 +4,7 @@
 //!   must authenticate, and reloads its files.
 //! * [`CertsDir`] is the layout of `--certs-dir`, and [`Authority`] issues the certificates in it.
 //! * [`join`] lets a new node obtain its certificate with a single-use token.
+//! * [`NodePassword`] authenticates nodes that have no certificates.
 //! * [`ClientTls`] configures TLS for the command-line clients.
 //!
 //! TLS reads the system clock and the system's randomness, so nothing here runs in the simulator. The rules are in
@@ -19,6 +20,7 @@ mod identity;
 pub mod join;
 mod jwt;
 mod node;
+mod password;
 mod refusals;
 mod revocation;
 mod stream;
@@ -32,6 +34,7 @@ pub use directory::CertsDir;
 pub use error::{Error, Result};
 pub use host_rules::{Login, Method};
 pub use node::{Security, SecurityConfig, TlsSession};
+pub use password::NodePassword;
 pub use stream::{Peekable, Stream};
 pub use throttle::{Throttle, decoy_salt};
 

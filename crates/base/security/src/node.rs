@@ -19,6 +19,7 @@ use crate::host_rules::HostRules;
 use crate::identity::Identity;
 use crate::join::{self, ALPN_JOIN};
 use crate::jwt::KeySet;
+use crate::password::{HELLO, NodePassword};
 use crate::refusals::Refusals;
 use crate::revocation::{OpenChains, is_revoked};
 use crate::stream::revoked;
@@ -37,6 +38,8 @@ pub struct SecurityConfig {
     pub certs: Option<CertsDir>,
     /// With `certs`: also admits unencrypted connections and roles without a password, while a cluster moves to TLS.
     pub insecure: bool,
+    /// Without `certs` and `insecure`: other nodes must have this password, and the HTTP port requires a login.
+    pub password: Option<NodePassword>,
     /// A file in the format of `pg_hba.conf`.
     pub host_rules: Option<PathBuf>,
     /// Admits every role without proof. Only for a socket that no other user of the operating system can reach.
@@ -156,6 +159,11 @@ impl Security {
     /// True if every connection needs TLS, and every user a password or a certificate.
     pub fn is_secure(&self) -> bool {
         self.config.is_secure()
+    }
+
+    /// True if other nodes and the clients of the HTTP port must authenticate.
+    pub fn requires_credentials(&self) -> bool {
+        self.is_secure() || self.config.password.is_some() && !self.config.insecure
     }
 
     pub fn has_tls(&self) -> bool {
@@ -340,14 +348,21 @@ impl Security {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let mut socket = Peekable::new(socket);
-        let Some(identity) = self.identity() else { return Some(Stream::Plain(socket)) };
-        if socket.starts_tls().await.ok()? {
+        if let Some(identity) = self.identity()
+            && socket.starts_tls().await.ok()?
+        {
             let accepted = self.accept_peer_tls(&identity, socket, from).await;
             return accepted.inspect_err(|error| self.handshake_failed("rpc", from, error)).ok()?;
         }
         if self.is_secure() {
             self.refusals.record("rpc", from, "the peer did not use TLS");
             return None;
+        }
+        if let Some(password) = &self.config.password
+            && (socket.starts_with(HELLO).await.ok()? || self.requires_credentials())
+        {
+            let accepted = password.accept(&mut socket, from, &self.throttle).await;
+            accepted.inspect_err(|error| self.refusals.record("rpc", from, &error.to_string())).ok()?;
         }
         Some(Stream::Plain(socket))
     }
@@ -389,8 +404,8 @@ impl Security {
         S: AsyncRead + AsyncWrite + Unpin,
         F: Future<Output = io::Result<S>>,
     {
+        let Some(identity) = self.identity() else { return self.connect_without_tls(address, &dial).await };
         let socket = dial().await?;
-        let Some(identity) = self.identity() else { return Ok(Stream::plain(socket)) };
         let error = match identity.outgoing.connect_to_node(socket).await.and_then(|stream| self.unless_revoked(stream))
         {
             Ok(stream) => return Ok(stream),
@@ -398,14 +413,36 @@ impl Security {
         };
         let reason = match certificate_error(&error) {
             Some(reason) => reason,
-            None if !self.is_secure() => return Ok(Stream::plain(dial().await?)),
+            None if !self.is_secure() => return self.connect_without_tls(address, &dial).await,
             None if error.kind() == io::ErrorKind::InvalidData => "the peer does not use TLS".to_owned(),
             None => return Err(error),
         };
+        Err(self.unauthenticated(address, reason))
+    }
+
+    /// An insecure node with a password dials a second time, without the password, if the peer does not accept it.
+    async fn connect_without_tls<S, F>(&self, address: &str, dial: &impl Fn() -> F) -> io::Result<Stream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+        F: Future<Output = io::Result<S>>,
+    {
+        let mut socket = dial().await?;
+        if let Some(password) = &self.config.password
+            && let Err(error) = password.dial(&mut socket).await
+        {
+            if self.requires_credentials() {
+                return Err(self.unauthenticated(address, format!("the check of POSTGRES_PASSWORD failed: {error}")));
+            }
+            socket = dial().await?;
+        }
+        Ok(Stream::plain(socket))
+    }
+
+    fn unauthenticated(&self, address: &str, reason: String) -> io::Error {
         if self.refusals.is_new("outgoing", None, &format!("{address}: {reason}")) {
             tracing::warn!(address, reason, "cannot authenticate another node");
         }
-        Err(io::Error::other(reason))
+        io::Error::other(reason)
     }
 }
 

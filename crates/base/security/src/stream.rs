@@ -35,10 +35,14 @@ impl<S: AsyncRead + Unpin> Peekable<S> {
 
     /// Waits for the next byte, and returns true if it begins a TLS handshake.
     pub async fn starts_tls(&mut self) -> io::Result<bool> {
+        self.starts_with(TLS_HANDSHAKE).await
+    }
+
+    pub(crate) async fn starts_with(&mut self, byte: u8) -> io::Result<bool> {
         if self.peeked.is_none() {
             self.peeked = Some(self.socket.read_u8().await?);
         }
-        Ok(self.peeked == Some(TLS_HANDSHAKE))
+        Ok(self.peeked == Some(byte))
     }
 }
 

@@ -69,6 +69,18 @@ async fn peers_connect(client: &Security, server: &Security) -> bool {
     connected.is_ok() && accepted.is_some()
 }
 
+#[tokio::test]
+async fn nodes_without_certificates_need_the_same_password() {
+    let node = |password: &str, insecure| {
+        let password = Some(crate::NodePassword::new(password.as_bytes()));
+        Security::start(&Env::os(), SecurityConfig { password, insecure, ..SecurityConfig::default() }).unwrap()
+    };
+    assert!(peers_connect(&node("sesame", false), &node("sesame", false)).await);
+    assert!(peers_connect(&node("sesame", true), &node("sesame", false)).await);
+    assert!(peers_connect(&node("sesame", false), &node("sesame", true)).await);
+    assert!(!peers_connect(&node("guess", false), &node("sesame", false)).await);
+}
+
 async fn enrol(token: &Token, issuer: &Security, site: &Site) -> std::result::Result<(), String> {
     let ((near, far), hosts) = (pipe(), ["db2".to_owned()]);
     let (enrolled, accepted) = tokio::join!(token.enrol(near, &hosts, &site.dir), issuer.accept_peer(far, None));

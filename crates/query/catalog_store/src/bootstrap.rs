@@ -5,14 +5,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catalog::locale::Locale;
+use catalog::locale::{Locale, newest_order_version};
 use catalog::{
     Acl, AclClass, AclItem, DatabaseDescriptor, Descriptor, DescriptorKind, NameClass, PUBLIC_ROLE, Privileges,
     RoleDescriptor, builtin, public_schema, superuser,
 };
 use keyspace::catalog_version_key;
 use txn::{IdKind, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
-use types::{CollationRules, Oid};
+use types::{CollationRules, Oid, OrderVersion, TimeZone};
 
 use crate::rows::{descriptor_key, name_key, name_value, setting_key, setting_value, setup_key};
 
@@ -42,6 +42,8 @@ pub struct LikePostgres {
     pub collate: String,
     /// Their `LC_CTYPE`.
     pub ctype: String,
+    /// The default of `TimeZone`, from [`LikePostgres::time_zone`].
+    pub time_zone: Option<String>,
 }
 
 impl LikePostgres {
@@ -50,8 +52,13 @@ impl LikePostgres {
         match Locale::parse(name)? {
             Locale::C => Some("C"),
             Locale::CUtf8 => (!name.is_empty()).then_some(name),
-            Locale::Regional => CollationRules::libc(name, types::OrderVersion::V2).is_ok().then_some(name),
+            Locale::Regional => CollationRules::libc(name, OrderVersion::V2).is_ok().then_some(name),
         }
+    }
+
+    /// The canonical name of a time zone, or `None` if there is no such zone.
+    pub fn time_zone(name: &str) -> Option<String> {
+        TimeZone::find(name).map(|zone| zone.name().to_owned())
     }
 }
 
@@ -99,11 +106,12 @@ impl std::fmt::Debug for LikePostgres {
     }
 }
 
-/// Writes the initial rows unless they exist. Nodes may call it concurrently and repeatedly.
-pub async fn bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> TxnResult<Setup> {
+/// Writes the initial rows unless they exist. Nodes may call it concurrently and repeatedly. `version` is the cluster version
+/// that a new cluster will have.
+pub async fn bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, version: u32) -> TxnResult<Setup> {
     let mut tries = 0;
     loop {
-        match try_bootstrap(client, postgres).await {
+        match try_bootstrap(client, postgres, version).await {
             Err(TxnError::Serialization { .. } | TxnError::KeyExists { .. } | TxnError::StatementRestart { .. })
                 if tries < TRIES_MAX =>
             {
@@ -114,7 +122,7 @@ pub async fn bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> T
     }
 }
 
-async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> TxnResult<Setup> {
+async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, version: u32) -> TxnResult<Setup> {
     let options = TxnOptions::default();
     let txn = client.begin(options).await?;
     // The role is read too, because a user may have dropped the first database.
@@ -127,11 +135,12 @@ async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>) -> T
     }
     let count = (DATABASES.len() * 2) as u32;
     let next = client.oracle().allocate_ids(IdKind::Oid, count).await?;
-    for descriptor in first_descriptors(next, postgres) {
+    for descriptor in first_descriptors(next, postgres, version) {
         write(&txn, &descriptor)?;
     }
-    if postgres.is_some() {
-        for (name, text) in POSTGRES_SETTINGS {
+    if let Some(postgres) = postgres {
+        let time_zone = postgres.time_zone.as_deref().map(|zone| ("TimeZone", zone));
+        for (name, text) in POSTGRES_SETTINGS.into_iter().chain(time_zone) {
             txn.put_new(setting_key(name), setting_value(text))?;
         }
         txn.put_new(setup_key(), Setup::Due.encode())?;
@@ -149,7 +158,7 @@ fn write(txn: &Transaction, descriptor: &Descriptor) -> TxnResult<()> {
 }
 
 /// The OIDs from `next` on are free. At most seven are used.
-fn first_descriptors(next: u64, postgres: Option<&LikePostgres>) -> Vec<Descriptor> {
+fn first_descriptors(next: u64, postgres: Option<&LikePostgres>, version: u32) -> Vec<Descriptor> {
     let mut free = (next..).map(|oid| Oid(oid as u32));
     let mut fresh = || free.next().expect("the sequence does not end");
     let role = |oid: Oid, name: &str, password: Option<String>| {
@@ -169,6 +178,7 @@ fn first_descriptors(next: u64, postgres: Option<&LikePostgres>) -> Vec<Descript
         let oid = known.unwrap_or_else(&mut fresh);
         let owner = if name == "postgres" || Some(name) == of_user { user } else { builtin::ROOT };
         let mut database = DatabaseDescriptor::new(oid, name, owner);
+        database.order_version = newest_order_version(version);
         if let Some(postgres) = postgres {
             (database.collate, database.ctype) = (Some(postgres.collate.clone()), Some(postgres.ctype.clone()));
         }

@@ -8,15 +8,16 @@ mod memory_limit;
 mod reload;
 mod scripts;
 mod settings;
+mod volume;
 
 use std::io::Write;
 use std::time::Duration;
 
 use env::{Env, Os};
-use node::{Addresses, Formation, Listeners, Node, NodeConfig};
+use node::{Addresses, Disk, Formation, Listeners, Node, NodeConfig, Setup};
 use sd_notify::NotifyState;
 use security::join::Token;
-use security::{CertsDir, Security};
+use security::{CertsDir, NodePassword, Security};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::enrol::Enrolment;
@@ -28,6 +29,14 @@ use settings::{Exposure, File, Settings};
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let file = File::of(&arguments)?;
     let mut settings = Settings::resolve(arguments.clone(), file.clone(), &|name| std::env::var_os(name))?;
+    if let Disk::Folder(data) = &settings.disk {
+        if let Some(pgdata) = settings.init.image.as_ref().and_then(|image| image.pgdata.as_deref()) {
+            volume::check_nothing_is_hidden(data, pgdata)?;
+        }
+        if !settings.security.insecure && volume::is_password_required(data) {
+            settings.security.password.get_or_insert_with(NodePassword::random);
+        }
+    }
     let audit_log = logs::init(settings.audit_log.as_deref())?;
     tracing::info!(build = settings.config.build.as_str(), "starting");
     settings.listeners.max_connections = file_limit::raise_for(settings.listeners.max_connections);
@@ -58,6 +67,10 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         if let (Some(token), Some(dir)) = (join_token, &security.certs) {
             obtain_certificate(token, dir, &config, listeners.addresses()).await?;
         }
+        let to_mark = match &disk {
+            Disk::Folder(data) if security.password.is_some() => Some(data.clone()),
+            _ => None,
+        };
         let security = Security::start(&environment, security)?;
         tokio::spawn(reload.on_hangup(hangups, environment.clone(), security.clone()));
         let process = listeners.start_with(security, disk, config, environment).await?;
@@ -65,6 +78,9 @@ async fn serve(settings: Settings, reload: Reload) -> Result<(), Failure> {
         tokio::select! {
             () = until_ready(process.node()) => {}
             error = process.node().failed() => end_without_disk(error),
+        }
+        if let Some(data) = to_mark.filter(|_| process.node().setup() != Setup::Plain) {
+            volume::mark_password_required(&data)?;
         }
         init.run(&process).await?;
         Ok::<_, Failure>(process)

@@ -6,7 +6,7 @@ use crate::process::operator::Operator;
 /// `start NODE FLAGS…` starts a node, `ready NODE` waits for it and sets `url`, and `run NODE FLAGS…` is for a start that fails.
 const FUNCTIONS: &str = r#"
     trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
-    unset PGHOST PGPORT PGUSER PGDATABASE
+    unset PGHOST PGPORT PGUSER PGDATABASE PGDATA PGTZ TZ
     export CAIRN_CACHE=16M
     mkdir -p scripts
     pause() { ((SECONDS < 120)) || exit 1; sleep 0.1; }
@@ -46,6 +46,49 @@ fn a_new_cluster_has_the_defaults_and_no_open_superuser() {
     let defaults = "read committed|18|t|app|templates";
     let expected = format!("no password supplied\nno password supplied\n{defaults}\nt\n0\n{defaults}\n0\n");
     assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), expected);
+}
+
+#[test]
+fn tz_and_pgdata_apply_and_the_data_of_postgres_is_refused() {
+    let operator = Operator::new();
+    let start = format!("cairn start --sql-addr ${{sql[0]}} --rpc-addr ${{rpc[0]}} --http-addr 127.0.0.1:0 {FLAGS}");
+    let script = format!(
+        r#"touch out0; TZ=:Asia/Tokyo PGDATA=volume {start} > out0 2> log0 &
+        ready 0
+        psql -XAt "$url" -c 'SHOW TimeZone'
+        ls volume"#
+    );
+    assert_eq!(operator.shell(&with_nodes(&script)).unwrap(), "Asia/Tokyo\ncairn\n");
+    let script = format!("mkdir old; echo 17 > old/PG_VERSION; PGDATA=old timeout 60 {start}");
+    operator.fails_with(&with_nodes(&script), "old has PostgreSQL's data");
+}
+
+#[test]
+fn the_password_guards_the_other_ports_even_after_a_start_without_it() {
+    let script = format!(
+        r#"POSTGRES_PASSWORD=sesame start 0 {FLAGS}
+        ready 0
+        check() {{
+            http=$(PGPASSWORD=sesame psql -XAt -U postgres -h ${{sql[0]%:*}} -p ${{sql[0]#*:}} -c 'SELECT http_address FROM cairn.nodes')
+            exec 3<>/dev/tcp/${{http/://}}; printf 'GET /status.json HTTP/1.0\r\n\r\n' >&3; read -r _ code _ <&3; echo $code
+            PGPASSWORD=sesame cairn status -U postgres --http-addr $http | grep -ci 'node' | sed 's/^[1-9].*/status/'
+            run 1 --join ${{rpc[0]}} --join-timeout 1 2> /dev/null || echo $?
+        }}
+        check
+        POSTGRES_PASSWORD=guess run 1 {FLAGS} --join ${{rpc[0]}} --join-timeout 1 2> /dev/null || echo $?
+        stop; start 0; ready 0
+        check"#
+    );
+    assert_eq!(Operator::new().shell(&with_nodes(&script)).unwrap(), "401\nstatus\n1\n1\n401\nstatus\n1\n");
+}
+
+#[test]
+fn roles_follow_version_18_whichever_version_a_session_asks_for() {
+    let script = format!(
+        r#"start 0 {FLAGS}; ready 0
+        PGOPTIONS='-c server_version=15' psql -Xq "$url" -c 'CREATE ROLE boss CREATEROLE; SET ROLE boss; GRANT pg_read_all_data TO boss'"#
+    );
+    Operator::new().fails_with(&with_nodes(&script), "must have admin option");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The login that a secure node requires for its status and its metrics.
+//! The login that a node with certificates or a password requires for its status and its metrics.
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
@@ -38,7 +38,7 @@ async fn authorize(
     headers: &HeaderMap,
     is_metrics: bool,
 ) -> Result<Option<User>, Denial> {
-    if !console.security.is_secure() {
+    if !console.security.requires_credentials() {
         return Ok(None);
     }
     require_tls(console, &client)?;
@@ -59,7 +59,7 @@ async fn authorize(
 /// True if the client may see the state of the cluster without naming a role. The holder of a node's certificate can
 /// read everything through the RPC port anyway.
 pub(crate) fn needs_no_login(console: &Console, client: &Client) -> bool {
-    !console.security.is_secure() || client.certificate_name() == Some(NODE_NAME)
+    !console.security.requires_credentials() || client.certificate_name() == Some(NODE_NAME)
 }
 
 pub(crate) fn require_tls(console: &Console, client: &Client) -> Result<(), Denial> {

@@ -38,9 +38,8 @@ async fn guard(
 
 /// Tells the login page which role to try without a password.
 async fn hello(State(console): State<Console>, ConnectInfo(client): ConnectInfo<Client>) -> Response {
-    let is_secure = console.security.is_secure();
     let certificate = client.certificate_name().filter(|name| *name != security::NODE_NAME);
-    let user = certificate.or((!is_secure).then_some("root"));
+    let user = certificate.or((!console.security.requires_credentials()).then_some("root"));
     respond(&json!({ "user": user, "is_open": needs_no_login(&console, &client) }))
 }
 

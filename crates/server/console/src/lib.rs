@@ -10,6 +10,8 @@
 //! | `/`, `/assets/…` | the web console: the files of `assets/`, which hold no data | TLS |
 //! | `/api/…` | the console's data and its SQL editor ([`Call`]) | TLS and a login |
 //!
+//! A node with `POSTGRES_PASSWORD` requires the same logins without TLS.
+//!
 //! Only the SQL editor needs a quorum, because these pages matter most when the cluster is down. The others wait for
 //! other nodes only briefly. At most [`CONNECTIONS`] are open, and a new one closes the oldest, so that idle connections
 //! cannot lock out clients.

@@ -183,14 +183,20 @@ async fn fetch(
 async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(Stream<TcpStream>, bool)> {
     let (socket, mode) = (TcpStream::connect(address).await?, config.tls.mode);
     if mode == SslMode::Disable {
-        return Ok((Stream::plain(socket), false));
+        return unencrypted(socket);
     }
     let is_trusted = may_learn_password(config, socket.peer_addr()?.ip());
     match tls.connect(conninfo::split_host(address).0, socket).await {
         Ok(stream) => Ok((stream, is_trusted)),
         Err(error) if mode == SslMode::Require || certificate_error(&error).is_some() => Err(error),
-        Err(_) => Ok((Stream::plain(TcpStream::connect(address).await?), false)),
+        Err(_) => unencrypted(TcpStream::connect(address).await?),
     }
+}
+
+/// Without TLS a password must not leave this machine.
+fn unencrypted(socket: TcpStream) -> io::Result<(Stream<TcpStream>, bool)> {
+    let is_local = socket.peer_addr()?.ip().is_loopback();
+    Ok((Stream::plain(socket), is_local))
 }
 
 /// Unlike SCRAM, HTTPS reveals the password to the server. So the server must be verified or on this machine, unless the user

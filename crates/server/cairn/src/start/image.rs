@@ -1,6 +1,7 @@
 //! The environment variables of PostgreSQL's official container image, which `--like-postgres` honours.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use node::{LikePostgres, NAME_BYTES_MAX};
 use postgres_protocol::password::scram_sha_256;
@@ -16,6 +17,7 @@ const INITDB_OPTIONS: [&str; 6] =
 const INITDB_OPTIONS_WITH_VALUES: [&str; 7] =
     ["-E", "--encoding", "--auth", "--auth-host", "--locale", "--lc-collate", "--lc-ctype"];
 const DEFAULT_LOCALE: &str = "en_US.utf8";
+const DEFAULT_PORT: &str = "5432";
 
 pub struct Image {
     pub user: String,
@@ -23,14 +25,18 @@ pub struct Image {
     pub password: Option<String>,
     collate: String,
     ctype: String,
+    time_zone: Option<String>,
+    /// `PGPORT`
+    port: Option<String>,
+    pub pgdata: Option<PathBuf>,
     /// `POSTGRES_HOST_AUTH_METHOD` is `trust`.
     pub is_trusting: bool,
-    /// About the variables that have an effect in the image but not here. They may be meant for other programs.
+    /// About the variables whose effect differs from that in the image.
     pub warnings: Vec<&'static str>,
 }
 
 impl Image {
-    pub fn read(environment: Environment<'_>, sql_address: &str) -> Result<Image, Failure> {
+    pub fn read(environment: Environment<'_>) -> Result<Image, Failure> {
         let user = name(environment, "POSTGRES_USER")?.unwrap_or_else(|| "postgres".to_owned());
         if user.starts_with("pg_") || matches!(user.as_str(), "public" | "none") {
             return Err(Failure::new(format!("POSTGRES_USER is {user}, which is a reserved role name")));
@@ -52,28 +58,37 @@ impl Image {
         if value(environment, "POSTGRES_INITDB_WALDIR")?.is_some() {
             return Err(Failure::new("POSTGRES_INITDB_WALDIR is not supported, because the log is kept in --data"));
         }
-        let differs = |name: &str, same: &[&str]| {
-            environment(name)
-                .is_some_and(|value| !value.is_empty() && same.iter().all(|it| value.to_str() != Some(*it)))
-        };
+        let time_zone = value(environment, "TZ")?.map(|zone| time_zone_of(&zone)).transpose()?;
+        let port = value(environment, "PGPORT")?;
+        let pgdata = environment("PGDATA").filter(|path| !path.is_empty()).map(PathBuf::from);
         let warnings = [
-            (differs("PGDATA", &[]), "PGDATA has no effect: --data names the data directory"),
-            (
-                differs("PGPORT", &[conninfo::split_host(sql_address).1]),
-                "PGPORT has no effect: --sql-addr names the port",
-            ),
-            (differs("TZ", &["UTC", "Etc/UTC"]), "TZ has no effect: use ALTER SYSTEM SET TimeZone"),
             (method.as_deref() == Some("md5"), "a role with an MD5 hash logs in only through a rule of --hba-file"),
             (is_trusting && password.is_some(), "POSTGRES_PASSWORD has no effect: POSTGRES_HOST_AUTH_METHOD is trust"),
         ];
         let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
-        Ok(Image { user, database, password, collate, ctype, is_trusting, warnings })
+        Ok(Image { user, database, password, collate, ctype, time_zone, port, pgdata, is_trusting, warnings })
+    }
+
+    /// The address of the SQL port. If the one that is `given` has no port, `PGPORT` supplies it.
+    pub fn sql_address(&self, given: Option<String>) -> Result<String, Failure> {
+        let host = given.unwrap_or_else(|| "127.0.0.1".to_owned());
+        if host.contains(':') && !host.ends_with(']') {
+            return Ok(host);
+        }
+        let port = self.port.as_deref().unwrap_or(DEFAULT_PORT);
+        let port: u16 = port.parse().map_err(|_| Failure::new(format!("PGPORT is {port}, which is not a port")))?;
+        Ok(format!("{host}:{port}"))
+    }
+
+    /// The password, unless every login is trusted.
+    pub fn required_password(&self) -> Option<&str> {
+        self.password.as_deref().filter(|_| !self.is_trusting)
     }
 
     /// If the user has a password, `root` gets a random one. A copy of the user's would stay valid after that is changed.
     pub fn new_cluster(&self) -> LikePostgres {
         // A node asks for the password of every role that has one.
-        let password = self.password.as_deref().filter(|_| !self.is_trusting);
+        let password = self.required_password();
         let verifier = |password: &str| match password.starts_with("SCRAM-SHA-256$") {
             true => password.to_owned(),
             false => scram_sha_256(password.as_bytes()),
@@ -85,8 +100,18 @@ impl Image {
             root_verifier: password.map(|_| scram_sha_256(&rand::random::<[u8; 32]>())),
             collate: self.collate.clone(),
             ctype: self.ctype.clone(),
+            time_zone: self.time_zone.clone(),
         }
     }
+}
+
+/// The C library also accepts a leading colon, and the path of a zone's file or of a link to it.
+fn time_zone_of(variable: &str) -> Result<String, Failure> {
+    let name = variable.strip_prefix(':').unwrap_or(variable);
+    let path = name.starts_with('/').then(|| std::fs::canonicalize(name).ok()).flatten();
+    let of_path = path.as_ref().and_then(|path| Some(path.to_str()?.split_once("/zoneinfo/")?.1));
+    LikePostgres::time_zone(of_path.unwrap_or(name))
+        .ok_or_else(|| Failure::new(format!("TZ is {variable}, which is not a time zone such as Europe/Paris")))
 }
 
 /// The `LC_COLLATE` and the `LC_CTYPE` that the options of `initdb` choose.
@@ -158,7 +183,7 @@ mod tests {
 
     fn read(variables: &[(&str, &str)]) -> Result<Image, String> {
         let environment = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| OsString::from(it.1));
-        Image::read(&environment, "127.0.0.1:7").map_err(|Failure(why)| why)
+        Image::read(&environment).map_err(|Failure(why)| why)
     }
 
     #[test]
@@ -203,6 +228,7 @@ mod tests {
             ("POSTGRES_INITDB_WALDIR", "wal"),
             ("POSTGRES_HOST_AUTH_METHOD", "ident"),
             ("POSTGRES_USER", "pg_app"),
+            ("TZ", "Europe/Atlantis"),
             ("POSTGRES_PASSWORD_FILE", "sesame"),
         ] {
             let error = read(&[variable]).err().unwrap();
@@ -210,8 +236,8 @@ mod tests {
         }
         let both = read(&[("POSTGRES_DB", "a"), ("POSTGRES_DB_FILE", "b")]);
         assert!(both.err().unwrap().contains("exclude each other"));
-        let image = read(&[("POSTGRES_INITDB_ARGS", "--data-checksums -E 'UTF-8'"), ("PGDATA", "d"), ("PGPORT", "7")]);
-        assert_eq!(image.unwrap().warnings, ["PGDATA has no effect: --data names the data directory"]);
+        let image = read(&[("POSTGRES_INITDB_ARGS", "--data-checksums -E 'UTF-8'")]);
+        assert!(image.unwrap().warnings.is_empty());
     }
 
     #[test]

@@ -53,8 +53,9 @@ impl Reload {
 fn reload(arguments: &Arguments, at_start: &File, running: &Knobs) -> Result<(), Failure> {
     let file = File::of(arguments)?;
     let (before, after) = (serde_json::to_value(at_start)?, serde_json::to_value(&file)?);
-    // No knob depends on the variables of `--like-postgres`, whose files may be gone by now.
-    let wanted = Settings::resolve(arguments.clone(), file, &|_| None)?.knobs;
+    // No knob depends on the variables of `--like-postgres`, whose files may be gone by now. PGDATA may stand for --data.
+    let environment = |name: &str| std::env::var_os(name).filter(|_| name == "PGDATA");
+    let wanted = Settings::resolve(arguments.clone(), file, &environment)?.knobs;
     for (setting, knob) in RELOADABLE {
         let value = knob(&wanted).get();
         if knob(running).own() != value {

@@ -1,6 +1,7 @@
 //! The settings of a node. Each comes from its flag, else from `CAIRN_<NAME>`, else from the file of `--config`, else its
 //! default.
 
+use std::ffi::OsString;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,11 +14,12 @@ use node::{
     SQL_MEMORY_MIN,
 };
 use security::join::Token;
-use security::{CertsDir, SecurityConfig};
+use security::{CertsDir, NodePassword, SecurityConfig};
 use serde::{Deserialize, Serialize};
 
 use super::image::{Environment, Image};
 use super::init::Init;
+use super::volume;
 use crate::store_key::KeySource;
 use crate::verb::Failure;
 
@@ -33,7 +35,7 @@ use crate::verb::Failure;
 pub struct Arguments {
     /// Directory of this node's data; created if it does not exist
     #[arg(long, env = "CAIRN_DATA", value_name = "DIR")]
-    data: Option<PathBuf>,
+    data: Option<OsString>,
     /// Keep all data in memory instead of in --data, and lose it when the process ends. For tests
     #[arg(long, env = "CAIRN_IN_MEMORY")]
     in_memory: bool,
@@ -264,13 +266,11 @@ impl File {
 /// With less, ordinary statements would fail.
 const MEMORY_MIN: usize = 128 << 20;
 
-const POSTGRES_ADDRESS: &str = "127.0.0.1:5432";
-
 /// The ports that other machines may reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exposure {
     Loopback,
-    /// Passwords protect only this port. The port for other nodes needs certificates.
+    /// The other ports need certificates to be safe on a network.
     SqlPort,
     AllPorts,
 }
@@ -293,9 +293,16 @@ impl Settings {
     /// `environment` has the variables of `--like-postgres`.
     pub fn resolve(arguments: Arguments, file: File, environment: Environment<'_>) -> Result<Settings, Failure> {
         let memory = memory_plan(&arguments, &file)?;
-        let disk = match (arguments.data.or(file.data), is_on(arguments.in_memory, "CAIRN_IN_MEMORY", file.in_memory)) {
+        let is_like_postgres = is_on(arguments.like_postgres, "CAIRN_LIKE_POSTGRES", file.like_postgres);
+        let image = is_like_postgres.then(|| Image::read(environment)).transpose()?;
+        // A container image can only empty the variable of the image that it extends.
+        let data = arguments.data.filter(|data| !data.is_empty()).map(PathBuf::from).or(file.data);
+        let disk = match (data, is_on(arguments.in_memory, "CAIRN_IN_MEMORY", file.in_memory)) {
             (Some(data), false) => Disk::Folder(data),
             (None, true) => Disk::Memory,
+            (None, false) if let Some(pgdata) = image.as_ref().and_then(|image| image.pgdata.as_ref()) => {
+                Disk::Folder(pgdata.join(volume::FOLDER))
+            }
             (Some(_), true) => return Err(Failure::new("--data and --in-memory exclude each other")),
             (None, false) => {
                 let advice = "name a folder for this node's data, as in `cairn start --data DIR`";
@@ -304,15 +311,17 @@ impl Settings {
         };
         let join = if arguments.join.is_empty() { file.join } else { arguments.join };
         let scripts = if arguments.init_sql.is_empty() { file.init_sql } else { arguments.init_sql };
-        let is_like_postgres = is_on(arguments.like_postgres, "CAIRN_LIKE_POSTGRES", file.like_postgres);
         let is_scratch = matches!(disk, Disk::Memory) && join.is_empty();
         for address in &join {
             check_address(address, "--join")?;
         }
         let defaults = ListenersConfig::default();
-        let default_sql = if is_like_postgres { POSTGRES_ADDRESS.to_owned() } else { defaults.sql };
+        let sql = arguments.sql_addr.or(file.sql_addr);
         let listeners = ListenersConfig {
-            sql: arguments.sql_addr.or(file.sql_addr).unwrap_or(default_sql),
+            sql: match &image {
+                Some(image) => image.sql_address(sql)?,
+                None => sql.unwrap_or(defaults.sql),
+            },
             rpc: arguments.rpc_addr.or(file.rpc_addr).unwrap_or(defaults.rpc),
             http: arguments.http_addr.or(file.http_addr).unwrap_or(defaults.http),
             advertise_sql: advertised(arguments.advertise_sql, file.advertise_sql),
@@ -334,7 +343,7 @@ impl Settings {
         let init = Init {
             user: arguments.init_user.or(file.init_user),
             scripts,
-            image: is_like_postgres.then(|| Image::read(environment, &listeners.sql)).transpose()?,
+            image,
             folder: arguments.init_dir.or(file.init_dir),
         };
         if is_like_postgres && init.user.is_some() {
@@ -406,6 +415,7 @@ impl Settings {
             certs: arguments.certs_dir.or(file.certs_dir).map(CertsDir::new),
             insecure: is_on(arguments.insecure, "CAIRN_INSECURE", file.insecure),
             host_rules: arguments.hba_file.or(file.hba_file),
+            password: init.image.as_ref().and_then(Image::required_password).map(|it| NodePassword::new(it.as_bytes())),
             trusts_all: false,
         };
         let exposure = match &init.image {
@@ -530,7 +540,6 @@ fn check_address(address: &str, flag: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsString;
     use std::path::Path;
 
     use clap::Parser;
@@ -559,6 +568,15 @@ mod tests {
         let plain = resolve("", "", &[("POSTGRES_PASSWORD", "sesame")]).unwrap();
         assert_eq!((plain.listeners.sql.as_str(), plain.exposure), ("127.0.0.1:15432", Exposure::Loopback));
         assert!(plain.config.like_postgres.is_none());
+    }
+
+    #[test]
+    fn pgport_is_the_port_of_an_address_without_one() {
+        let address =
+            |flags: &str| resolve(&format!("--like-postgres {flags}"), "", &[("PGPORT", "7")]).unwrap().listeners.sql;
+        let addresses = ["", "--sql-addr 0.0.0.0", "--sql-addr [::]", "--sql-addr [::]:8"].map(address);
+        assert_eq!(addresses, ["127.0.0.1:7", "0.0.0.0:7", "[::]:7", "[::]:8"]);
+        assert!(resolve("--like-postgres", "", &[("PGPORT", "none")]).err().unwrap().contains("PGPORT"));
     }
 
     #[test]

@@ -15,15 +15,17 @@ use super::Node;
 
 pub(super) struct Founding {
     like_postgres: Option<LikePostgres>,
+    /// The highest cluster version that this node supports.
+    version_max: u32,
     stage: Mutex<Setup>,
     pub holds_joins: Arc<AtomicBool>,
 }
 
 impl Founding {
     /// `like_postgres` is given only for a founder that knows no other node.
-    pub fn new(like_postgres: Option<LikePostgres>) -> Founding {
+    pub fn new(like_postgres: Option<LikePostgres>, version_max: u32) -> Founding {
         let holds_joins = Arc::new(AtomicBool::new(like_postgres.is_some()));
-        Founding { like_postgres, stage: Mutex::new(Setup::Plain), holds_joins }
+        Founding { like_postgres, version_max, stage: Mutex::new(Setup::Plain), holds_joins }
     }
 
     fn enter(&self, stage: Setup) {
@@ -47,7 +49,10 @@ impl Node {
 
     /// Writes the first rows of the cluster unless they exist, and learns the stage of its setup.
     pub(super) async fn bootstrap(&self) -> Result<(), String> {
-        let stage = catalog_store::bootstrap(&self.0.txn, self.0.founding.like_postgres.as_ref()).await;
+        // The founder has not learnt the cluster version yet. It will be the highest that the founder allows.
+        let limit = u32::try_from(self.0.env.knobs().cluster_version_max.get()).unwrap_or(u32::MAX);
+        let version = limit.min(self.0.founding.version_max);
+        let stage = catalog_store::bootstrap(&self.0.txn, self.0.founding.like_postgres.as_ref(), version).await;
         self.0.founding.enter(stage.map_err(|error| error.to_string())?);
         if self.setup() == Setup::Due {
             // A background task may have read the settings before the defaults were stored.

@@ -394,7 +394,7 @@ impl Parts {
             collection_steps: Arc::default(),
             traffic,
             arrival: Mutex::new(Arrival::new(place.founder || !place.nodes.is_empty())),
-            founding: Founding::new(config.like_postgres.clone().filter(|_| is_sole_founder)),
+            founding: Founding::new(config.like_postgres.clone().filter(|_| is_sole_founder), config.versions.max),
             place,
             info,
             transport: transport.clone(),

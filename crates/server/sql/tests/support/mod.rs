@@ -92,7 +92,7 @@ impl fake::Evaluator for Programs {
 }
 
 pub async fn server_of(env: Env, txn: TxnClient) -> Arc<Server> {
-    catalog_store::bootstrap(&txn, None).await.expect("the first rows are written");
+    catalog_store::bootstrap(&txn, None, txn.cluster_version()).await.expect("the first rows are written");
     let memory = Budget::new(1 << 30);
     Server::new(ServerConfig { env, node: NodeId(1), txn, version: "0.1.0".into(), memory })
 }
