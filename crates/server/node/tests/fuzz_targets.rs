@@ -65,3 +65,18 @@ fn type_input() {
 fn rpc_frames() {
     fuzz("rpc_frames", rpc::fuzzing::frames);
 }
+
+#[test]
+fn wkb() {
+    fuzz("wkb", sql::fuzzing::wkb);
+}
+
+#[test]
+fn wkt() {
+    fuzz("wkt", sql::fuzzing::wkt);
+}
+
+#[test]
+fn geojson() {
+    fuzz("geojson", sql::fuzzing::geojson);
+}

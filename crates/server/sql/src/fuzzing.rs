@@ -1,11 +1,13 @@
 //! Entry points for fuzzing the parsers of SQL, PL/pgSQL and values (docs/internals/testing.md). None may panic.
 
+use sqlstate::SqlResult;
 use syntax::plpgsql::{self, Header, ResultKind};
+use types::modules::postgis::{Geometry, geojson, wkb, wkt};
 use types::{Datum, EvalContext, SqlType};
 
 pub fn sql(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
-    let _ = (syntax::parse(&text), syntax::fingerprint(&text), syntax::redact(&text));
+    let _ = (syntax::parse(&text), syntax::fingerprint(&text), syntax::redact(&text), syntax::normalize(&text));
     let _ = (syntax::parse_expression(&text), syntax::parse_type(&text));
 }
 
@@ -27,4 +29,26 @@ pub fn type_input(input: &[u8]) {
             let _ = value.to_binary(ty, &ctx, &mut Vec::new());
         }
     }
+}
+
+pub fn wkb(input: &[u8]) {
+    check_geometry(wkb::read_checked(input));
+}
+
+pub fn wkt(input: &[u8]) {
+    check_geometry(wkt::read(&String::from_utf8_lossy(input)));
+}
+
+pub fn geojson(input: &[u8]) {
+    check_geometry(geojson::read(&String::from_utf8_lossy(input), 0));
+}
+
+/// A value that a reader has accepted can be stored, and loaded again.
+fn check_geometry(read: SqlResult<Geometry>) {
+    let Ok(geometry) = read else { return };
+    let (points, mut stored) = (geometry.shape().coords().count(), Vec::new());
+    Datum::custom(geometry)
+        .to_binary(SqlType::GEOMETRY, &EvalContext::detached(), &mut stored)
+        .expect("it can be written");
+    assert!(wkb::read(&stored).expect("it can be read").shape().coords().count() <= points);
 }
