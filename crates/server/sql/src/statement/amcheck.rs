@@ -11,7 +11,7 @@ use session_functions::{Call, Entry, Waiting, bind_arguments, records, void, wai
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, FunctionId, Oid};
 
-use super::StatementContext;
+use super::{StatementContext, privileges};
 
 /// `verify_heapam` stops after this many damaged rows.
 const FAULTS_MAX: usize = 1000;
@@ -54,9 +54,9 @@ async fn check_index(call: Call<'_, StatementContext>, oid: Oid, method: IndexMe
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot check index \"{name}\""))
             .with_detail("Index is not valid."));
     }
-    let ctx = reader(cx, table)?;
+    let (ctx, shown) = (reader(cx, table)?, as_shown_to_caller(cx, &catalog, table));
     let _as_owner = cx.maintain_as(table.owner);
-    verify::check_index(&ctx, table, index.id).await.map(void)
+    verify::check_index(&ctx, table, index.id).await.map(void).map_err(shown)
 }
 
 /// There are no blocks and no visibility map, so the options for skipping some are checked, and all rows are read.
@@ -78,11 +78,12 @@ async fn verify_rows(call: Call<'_, StatementContext>) -> SqlResult<Datum> {
     if !table.stores_rows() {
         return Err(wrong_kind(&table.name).with_detail("It stores no rows."));
     }
-    let ctx = reader(cx, table)?;
+    let (ctx, shown) = (reader(cx, table)?, as_shown_to_caller(cx, &catalog, table));
     let _as_owner = cx.maintain_as(table.owner);
-    let faults = verify::damaged_rows(&ctx, table, if stops { 1 } else { FAULTS_MAX }).await?;
+    let faults = verify::damaged_rows(&ctx, table, if stops { 1 } else { FAULTS_MAX }).await.map_err(&shown)?;
     let row = |fault: SqlError| {
-        let text = format!("{}: {}", fault.0.message, fault.0.detail.as_deref().unwrap_or_default());
+        let fault = shown(fault).0;
+        let text = fault.detail.map_or(fault.message.clone(), |detail| format!("{}: {detail}", fault.message));
         vec![Datum::Null, Datum::Null, Datum::Null, Datum::text(text)]
     };
     Ok(records(faults.into_iter().map(row)))
@@ -106,6 +107,29 @@ fn authorize(call: &Call<'_, StatementContext>, catalog: &Catalog, relation: Oid
     let principal = call.session.principal(catalog);
     principal.require(&Securable::Routine(Oid(call.function.id.0)), Privileges::EXECUTE)?;
     if catalog.is_in_other_database(principal.database, relation) { Err(no_relation(relation)) } else { Ok(()) }
+}
+
+/// Removes the values from an error unless the current role could read all of the table. Call it before the role changes.
+fn as_shown_to_caller(
+    cx: &StatementContext,
+    catalog: &Catalog,
+    table: &Table,
+) -> impl Fn(SqlError) -> SqlError + use<> {
+    let columns: Vec<_> = table.visible_columns().map(|column| column.id).collect();
+    let (may_see, name) = (privileges::may_see(&cx.principal(catalog), table, &columns), table.name.clone());
+    move |mut error| {
+        let is_report = [sqlstate::DATA_CORRUPTED, sqlstate::INDEX_CORRUPTED].contains(&error.state());
+        if !may_see && !error.kind().is_interruption() {
+            let failure = &mut *error.0;
+            (failure.detail, failure.context) = (None, None);
+            // The expression of an index has failed, and may quote its argument.
+            if !is_report {
+                (failure.message, failure.hint) = (format!("could not check a row of table \"{name}\""), None);
+                (failure.internal_query, failure.internal_position) = (None, None);
+            }
+        }
+        error
+    }
 }
 
 /// A context at the caller's snapshot. That of the calling plan caches only the tables that the plan names.
