@@ -1,11 +1,12 @@
 //! The form in which statement statistics keep a statement: without comments, and with `$n` in place of each constant.
 //!
-//! Only the lexer runs, so any text has such a form. What follows a lexical error is left out.
+//! Any text has such a form, also one that is no valid statement. What follows a lexical error is left out.
 
 use std::fmt::Write;
 
 use crate::keyword::{Category, Kw};
 use crate::lexer::{Lexer, Token, TokenKind};
+use crate::words;
 
 /// The types whose modifiers, as in `varchar(10)`, are not constants.
 const MODIFIED_TYPES: [&str; 18] = [
@@ -84,13 +85,14 @@ struct Piece {
 }
 
 fn pieces(source: &str) -> Vec<Piece> {
-    let mut lexer = Lexer::new(source);
-    let tokens = std::iter::from_fn(|| lexer.next_token().ok().filter(|token| token.kind != TokenKind::End));
-    let mut tokens = tokens.peekable();
+    let tokens = words::readable_tokens(source);
+    let values = words::positions(source, &tokens);
+    let mut tokens = tokens.into_iter().peekable();
     let mut scanner = Scanner { source, pieces: Vec::new(), depth: 0, by_list: None, in_modifier: false };
     while let Some(token) = tokens.next() {
         scanner.push(token, tokens.peek().map(|next| next.kind));
     }
+    scanner.pieces.iter_mut().for_each(|piece| piece.is_constant |= values.contains(&piece.token.start));
     while scanner.pieces.pop_if(|piece| piece.token.kind == TokenKind::Semicolon).is_some() {}
     scanner.pieces
 }
@@ -195,6 +197,11 @@ mod tests {
             ),
             ("create role ann password 'hun'\n'ter2'", "create role ann password $1"),
             ("select a from t where b = 'cut off", "select a from t where b ="),
+            ("SET app.token = sesame; set a.b to \"sesame\", on", "SET app.token = $1; set a.b to $2, $3"),
+            ("alter role ann set app.token = sesame", "alter role ann set app.token = $1"),
+            ("alter role ann password \"sesame\"", "alter role ann password $1"),
+            ("backup to 'x' with (passphrase = sesame, a = 'cut", "backup to $1 with (passphrase = $2, a ="),
+            ("create view v as select a = b from t", "create view v as select a = b from t"),
             ("", ""),
         ] {
             assert_eq!(normalize(source), normalized);

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::lexer;
+use crate::{lexer, words};
 
 const REDACTED: &str = "'[redacted]'";
 
@@ -15,7 +15,7 @@ pub fn abridge(text: &str) -> String {
     format!("{}...", &start[..start.find(['\'', '$']).unwrap_or(start.len())])
 }
 
-/// The text with every string literal replaced, if it [is sensitive](is_sensitive).
+/// The text with every string literal and every value of an option replaced, if it [is sensitive](is_sensitive).
 ///
 /// The test is deliberately coarse, because a password can be nested in a `DO` block or be an argument of `format`.
 pub fn redact(text: &str) -> Cow<'_, str> {
@@ -23,10 +23,11 @@ pub fn redact(text: &str) -> Cow<'_, str> {
         return text.into();
     }
     let Ok(tokens) = lexer::tokens(text) else {
-        return format!("{}{REDACTED}", &text[..text.find(['\'', '$']).unwrap_or(0)]).into();
+        return format!("{}{REDACTED}", &text[..text.find(['\'', '$', '"']).unwrap_or(0)]).into();
     };
     let (mut redacted, mut copied) = (String::new(), 0);
-    for token in tokens.iter().filter(|token| token.is_string()) {
+    let values = words::positions(text, &tokens[..tokens.len() - 1]);
+    for token in tokens.iter().filter(|token| token.is_string() || values.contains(&token.start)) {
         redacted.push_str(&text[copied..token.start as usize]);
         redacted.push_str(REDACTED);
         copied = token.end as usize;
@@ -67,6 +68,10 @@ mod tests {
             assert!(!redact(text).contains("ter2"), "{}", redact(text));
             assert!(!abridge(text).contains("ter2"), "{}", abridge(text));
         }
+        for text in ["backup to 'x' with (passphrase = \"hunter2\")", "restore from 'x' with (passphrase = hunter2)"] {
+            assert!(redact(text).ends_with("(passphrase = '[redacted]')"), "{}", redact(text));
+        }
+        assert_eq!(redact("alter user ann password hunter2"), "alter user ann password '[redacted]'");
     }
 
     #[test]

@@ -47,6 +47,8 @@ pub struct Parser<'a> {
     unnamed_subqueries: u32,
     /// [`ParsedStatement::parameter`] of the current statement.
     pub(crate) parameter: Option<(u32, At)>,
+    /// The positions of the values of settings and options that are no strings. They may be spelled like names.
+    pub(crate) setting_values: Vec<At>,
 }
 
 impl<'a> Parser<'a> {
@@ -62,6 +64,7 @@ impl<'a> Parser<'a> {
             height: 0,
             unnamed_subqueries: 0,
             parameter: None,
+            setting_values: Vec::new(),
         }
     }
 

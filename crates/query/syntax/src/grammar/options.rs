@@ -34,6 +34,7 @@ impl Parser<'_> {
         if self.token().is_string() {
             return self.string().map(SettingValue::Text);
         }
+        self.setting_values.push(self.at());
         if self.is_operator("-") || self.is_operator("+") {
             let sign = if self.advance().text(self.source) == "-" { "-" } else { "" };
             return self.number_text().map(|digits| number_value(format!("{sign}{digits}")));

@@ -31,7 +31,9 @@ pub const OF_CLUSTER: &[Query] = &[
     Query { name: "statement_plans", sql: "SELECT * FROM cairn.statement_plans", redacted: &[] },
     Query {
         name: "sessions",
-        sql: "SELECT node_id, session_id, user_name, database_name, application_name, state, statement, queryid, \
+        // The last statement of any other session may have failed because it has a value in place of a name.
+        sql: "SELECT node_id, session_id, user_name, database_name, application_name, state, \
+              CASE WHEN state IN ('active', 'idle in transaction') THEN statement END AS statement, queryid, \
               statement_started, transaction_started, transaction_id, blocked_by, waiting_for FROM cairn.sessions",
         redacted: &[("statement", statement), ("waiting_for", key_name)],
     },

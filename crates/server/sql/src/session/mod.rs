@@ -18,6 +18,7 @@ mod redact;
 pub mod replication;
 mod run;
 mod simple;
+mod unknown_names;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -11,6 +11,7 @@ use monitor::{SLOW_MICROS, StatementKind, Totals, plans, truncated};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{JobStatement, Utility};
 
+use super::unknown_names;
 use crate::statement::{Planned, Prepared, Request, ResultShape, StatementContext};
 
 /// Of a statement in the log.
@@ -65,6 +66,11 @@ pub fn statement_end(
         Ok(_) => Outcome::Continued,
         Err(_) => Outcome::Failed,
     };
+    // The id stays that of the whole text, so that the failure counts with the statement's other executions.
+    let is_unbound =
+        failed_plan.is_none() && result.as_ref().is_err_and(|error| !unknown_names::follows_binding(error));
+    let hidden = is_unbound.then(|| unknown_names::hidden(&cx.catalog(), cx.state().database.oid, text));
+    let text = hidden.as_deref().unwrap_or(text);
     let key = StatementKey { user: tracking.role, database: cx.state().database.oid, query_id };
     let rows = result.as_ref().map_or(0, |produced| produced.rows);
     let run =
@@ -213,13 +219,18 @@ pub fn error_sent(server: &Server, state: &SessionState, error: &SqlError, text:
     let show = |name: &str| state.settings(|settings| settings.show(name)).unwrap_or_default();
     if !matches!(&*show("log_min_error_statement"), "log" | "fatal" | "panic") {
         let is_malformed = error.state() == sqlstate::SYNTAX_ERROR && query_id.is_none();
-        let without_constants = if is_malformed { syntax::leading_keywords } else { syntax::normalize };
+        let text = truncated(text, 4 * LOGGED_BYTES_MAX);
+        let statement = match server.catalogs.newest().filter(|_| !is_malformed) {
+            Some(_) if unknown_names::follows_binding(error) => syntax::normalize(text),
+            Some(catalog) => syntax::normalize(&unknown_names::hidden(&catalog, state.database.oid, text)),
+            None => syntax::leading_keywords(text),
+        };
         tracing::info!(
             target: "client_error",
             sqlstate = error.state(),
             condition = sqlstate::condition_name(error.state()),
             object = Some(&*counted.object).filter(|object| !object.is_empty()),
-            statement = truncated(&without_constants(truncated(text, 4 * LOGGED_BYTES_MAX)), LOGGED_BYTES_MAX),
+            statement = truncated(&statement, LOGGED_BYTES_MAX),
             queryid = query_id,
             omitted,
             user = &*state.user.name,
