@@ -120,6 +120,46 @@ fn a_row_of_the_past_must_pass_the_policies_of_then_and_now() {
 }
 
 #[test]
+fn the_past_needs_the_memberships_of_then_and_now() {
+    let team = "CREATE ROLE team; REVOKE ALL ON t FROM ann; GRANT SELECT ON t TO team";
+    let policy = "CREATE ROLE team; ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t TO team USING (true)";
+    for (before, after, expected) in [
+        (team, "GRANT team TO ann", "42501"),
+        (team, "GRANT pg_read_all_data TO ann", "42501"),
+        (&format!("{team}; GRANT team TO ann"), "GRANT pg_monitor TO ann", "1 2"),
+        (policy, "GRANT team TO ann", "42501"),
+        (policy, "ALTER ROLE ann BYPASSRLS", "42501"),
+    ] {
+        assert_eq!(outcome_in_the_past(before, after, "SELECT id FROM t"), expected, "{before}; {after}");
+    }
+}
+
+#[test]
+fn an_open_transaction_gains_no_access_to_a_dropped_column() {
+    const BEFORE: &str =
+        "CREATE ROLE team; CREATE TABLE staff AS SELECT 1 AS id, 1000 AS pay; GRANT SELECT ON staff TO team;
+        CREATE VIEW list AS SELECT NULL::text AS line; GRANT SELECT ON list TO ann;
+        CREATE FUNCTION line() RETURNS text SECURITY DEFINER LANGUAGE sql AS 'SELECT NULL'";
+    let function =
+        "CREATE OR REPLACE FUNCTION line() RETURNS text SECURITY DEFINER LANGUAGE sql AS 'SELECT s::text FROM staff s'";
+    for (change, query, expected) in [
+        ("GRANT team TO ann", "TABLE staff", "42501"),
+        ("CREATE OR REPLACE VIEW list AS SELECT s::text AS line FROM staff s", "TABLE list", "42501"),
+        (function, "SELECT line()", "40001"),
+    ] {
+        block_on(async {
+            let (server, _cluster) = cluster(Vec::new()).await;
+            let mut root = connect(&server).await;
+            must(&mut root, &format!("{SETUP}; {BEFORE}")).await;
+            let mut ann = connect_as(&server, "ann").await;
+            must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t").await;
+            must(&mut root, &format!("ALTER TABLE staff DROP pay; {change}")).await;
+            assert_eq!(outcome(&mut ann, query).await, expected, "{change}");
+        });
+    }
+}
+
+#[test]
 fn the_past_needs_usage_on_the_schema_of_then_and_now() {
     let (close, open) = ("ALTER TABLE t SET SCHEMA closed", "GRANT USAGE ON SCHEMA closed TO ann");
     assert_eq!(outcome_in_the_past(close, open, "SELECT id FROM closed.t"), "42501");

@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-use catalog::{Catalog, CatalogReads, Securable, ServerVersion, TableUses};
+use catalog::{Catalog, CatalogReads, Requirement, Securable, ServerVersion, TableUses};
 use env::FastPath;
 use executor::{Formats, RowWrite, SettingUse};
 use functions::Expr;
@@ -55,6 +55,8 @@ pub struct Planned {
     pub denial: Option<SqlError>,
     /// The routines on which that role needs EXECUTE to run it.
     pub routines: Vec<Oid>,
+    /// The privileges that it needs on relations. A read of the past has further conditions.
+    pub relations: Vec<Requirement>,
     /// Filled by the first execution.
     pub formats: Arc<Formats>,
     pub write_plans: Arc<executor::write::WritePlans>,
@@ -112,6 +114,8 @@ impl Planned {
         denial: Option<SqlError>,
         need_of_builtin: fn(FunctionId) -> Option<Need>,
     ) -> Planned {
+        let is_on_relation = |required: &&Requirement| matches!(required.object, Securable::Relation(_));
+        let relations = bound.privileges.iter().filter(is_on_relation).cloned().collect();
         let routines = bound.privileges.iter().filter_map(|required| match (&required.object, required.role) {
             (Securable::Routine(oid), None) => Some(*oid),
             _ => None,
@@ -146,6 +150,7 @@ impl Planned {
             cursor_keys,
             current_of,
             denial,
+            relations,
             routines,
             formats,
             write_plans: Arc::default(),

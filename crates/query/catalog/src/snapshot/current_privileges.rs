@@ -36,9 +36,16 @@ impl Catalog {
         let tables = outdated.iter().filter_map(|oid| self.table(*oid)).chain(dropped);
         let schemas: Vec<Oid> = tables.map(|table| table.schema).collect();
         outdated.extend(schemas);
+        catalog.later.lost_data.extend(outdated.iter().copied());
         for (id, entry) in now.differences_from(self).filter(|(id, _)| is_committed(id)) {
             match self.objects.descriptors.get(id) {
-                _ if id.0 == DescriptorKind::Role => catalog.put(entry.committed, entry.descriptor.clone()),
+                _ if let Descriptor::Role(role) = &entry.descriptor => {
+                    catalog.later.earlier_roles.get_or_insert_with(|| Arc::new(self.clone()));
+                    // A copy invalidates the plans that were authorised for the present alone.
+                    let needs_both = is_historic || !outdated.is_empty();
+                    let role = if needs_both { Arc::new(RoleDescriptor::clone(role)) } else { role.clone() };
+                    catalog.put(entry.committed, Descriptor::Role(role));
+                }
                 Some(old) => {
                     let mut descriptor = with_privileges(&old.descriptor, &entry.descriptor);
                     if is_historic || outdated.contains(&id.1) {
@@ -55,6 +62,14 @@ impl Catalog {
                     }
                     if is_redefined(&old.descriptor, &entry.descriptor) {
                         catalog.later.redefined.insert(id.1);
+                        // The new text was not written for the data that has been removed.
+                        match &descriptor {
+                            Descriptor::Relation(view) if outdated.contains(&id.1) => descriptor = without_grants(view),
+                            Descriptor::Routine(routine) if routine.security_definer && !outdated.is_empty() => {
+                                catalog.later.reassigned.insert(id.1);
+                            }
+                            _ => {}
+                        }
                     }
                     catalog.put(old.committed, descriptor);
                 }

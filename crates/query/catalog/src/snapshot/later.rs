@@ -1,9 +1,12 @@
 //! What a catalog has taken from versions that are later than its own.
 
+use std::sync::Arc;
+
 use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use types::Oid;
 
+use super::Catalog;
 use crate::descriptor::{Descriptor, Table};
 
 /// It is empty in a committed catalog, and `Catalog::rebase` empties it.
@@ -21,6 +24,10 @@ pub(super) struct Later {
     pub is_historic: bool,
     /// The snapshot's own version of each table whose policies apply in addition to the later ones.
     pub earlier_policies: OrdMap<Oid, Table>,
+    /// The catalog with the snapshot's own roles, if one has changed since.
+    pub earlier_roles: Option<Arc<Catalog>>,
+    /// The relations and schemas that show data which the version of the privileges no longer has.
+    pub lost_data: OrdSet<Oid>,
     /// The objects that are in another schema in the version of the privileges, each with that schema.
     pub moved: OrdMap<Oid, Descriptor>,
     /// The routines and views that have received a later body with their privileges.

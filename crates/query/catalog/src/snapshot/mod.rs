@@ -26,6 +26,7 @@ mod newer_constraints;
 mod newer_definitions;
 mod not_null;
 mod objects;
+mod past_access;
 mod principal;
 mod protection;
 mod publications;

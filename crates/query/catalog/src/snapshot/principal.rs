@@ -39,6 +39,11 @@ impl Catalog {
 }
 
 impl<'a> Principal<'a> {
+    /// The role with these attributes and memberships, and the objects of another catalog.
+    pub(super) fn applied_to(self, catalog: &'a Catalog) -> Principal<'a> {
+        Principal { catalog, ..self }
+    }
+
     // ---- attributes and memberships ----
 
     pub fn is_superuser(&self) -> bool {

@@ -44,6 +44,14 @@ impl Requirement {
     }
 
     fn check(&self, principal: &Principal<'_>) -> SqlResult<()> {
+        self.check_privileges(principal)?;
+        match self.object {
+            Securable::Relation(oid) => principal.require_as_it_was(oid, |earlier| self.check_privileges(earlier)),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_privileges(&self, principal: &Principal<'_>) -> SqlResult<()> {
         let table = match self.object {
             Securable::Relation(oid) => principal.catalog.table(oid),
             _ => None,

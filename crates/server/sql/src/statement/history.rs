@@ -25,7 +25,7 @@ use types::datetime::from_unix_ms;
 use types::{Datum, EvalContext, NoEnvironment, SqlType};
 
 use super::snapshot::{self, StatementSnapshot};
-use super::{Prefetched, Prepared, StatementContext, shortcut, speculation, transaction};
+use super::{Planned, Prefetched, Prepared, StatementContext, shortcut, speculation, transaction};
 
 /// [`snapshot::begin_statement`] for a statement that may have the clause.
 pub async fn begin_prepared(cx: &StatementContext, prepared: &Prepared) -> SqlResult<StatementSnapshot> {
@@ -60,6 +60,16 @@ pub async fn planning_timestamp(
     let timestamp = unused.get();
     cx.session.transaction().prefetched = prefetches.then_some(Prefetched { timestamp: Some(unused), table_lock_ends });
     Ok(timestamp)
+}
+
+/// Fails with 42501 if the statement reads the past, where it could see rows that are hidden now. A read of bounded staleness cannot
+/// choose its time, and may have stale privileges.
+pub fn authorize(cx: &StatementContext, planned: &Planned, snapshot: &StatementSnapshot) -> SqlResult<()> {
+    let txn = &snapshot.open.txn;
+    if !txn.is_historic() || cx.session.transaction().stale.is_some_and(|it| it.timestamp.at == txn.timestamp().at) {
+        return Ok(());
+    }
+    snapshot.catalog.authorize_past(&cx.search_path(&snapshot.catalog), &planned.relations)
 }
 
 /// Makes the block, if there is one, read at this timestamp.

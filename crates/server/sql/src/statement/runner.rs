@@ -90,6 +90,7 @@ pub async fn admit(
             return Err(session_functions::read_only_error(planned.verb()));
         }
         planned.check_privileges()?;
+        history::authorize(cx, planned, snapshot)?;
         if cx.is_nested() {
             cx.check_table_reads(planned)?;
             cx.check_conversion(planned)?;
