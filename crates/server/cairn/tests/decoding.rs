@@ -312,6 +312,33 @@ fn an_unread_slot_waits_at_a_change_that_any_publication_sends() {
 }
 
 #[test]
+fn a_slot_has_the_option_failover_and_a_message_the_argument_flush() {
+    let source = Source::new("CREATE TABLE t (n int)");
+    let command = |text: &str| format!("PGOPTIONS='-c server_version=18' psql -XAt replication=database -c \"{text}\"");
+    let with_failover =
+        command("SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots WHERE failover");
+    source.0.prints(&command("CREATE_REPLICATION_SLOT a LOGICAL pgoutput (FAILOVER, SNAPSHOT 'nothing')"), "a|");
+    source.0.prints(&command("CREATE_REPLICATION_SLOT b LOGICAL pgoutput (FAILOVER false)"), "b|");
+    source.run("SELECT pg_create_logical_replication_slot('c', 'pgoutput', failover => true)");
+    source.run("SELECT pg_create_logical_replication_slot('d', 'pgoutput', false, false, true)");
+    assert_eq!(source.0.shell(&with_failover).unwrap(), "a c d\n");
+    source.0.shell(&command("ALTER_REPLICATION_SLOT a (FAILOVER false, TWO_PHASE false)")).unwrap();
+    source.0.shell(&command("ALTER_REPLICATION_SLOT b (FAILOVER true)")).unwrap();
+    assert_eq!(source.0.shell(&with_failover).unwrap(), "b c d\n");
+    for (text, error) in [
+        ("CREATE_REPLICATION_SLOT e TEMPORARY LOGICAL pgoutput (FAILOVER)", "cannot enable failover for a temporary"),
+        ("ALTER_REPLICATION_SLOT e (FAILOVER)", "does not exist"),
+        ("ALTER_REPLICATION_SLOT a (FAILOVER, FAILOVER)", "redundant"),
+        ("ALTER_REPLICATION_SLOT a (TWO_PHASE)", "two-phase decoding"),
+        ("ALTER_REPLICATION_SLOT a", "syntax error"),
+    ] {
+        source.0.fails_with(&command(text), error);
+    }
+    source.check("SELECT pg_logical_emit_message(false, 'p', 'one', true)", "M one");
+    source.check("SELECT pg_logical_emit_message(true, 'p', 'two', flush => false)", "M two");
+}
+
+#[test]
 fn wal2json_prints_what_the_original_does() {
     let script = include_str!("decoding/wal2json.sql");
     let printed = Operator::new().shell(&format!("psql -XAtq -v ON_ERROR_STOP=1 <<'END'\n{script}END")).unwrap();

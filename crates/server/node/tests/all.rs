@@ -57,6 +57,7 @@ mod sharding_advice;
 mod shared_requests;
 mod shuffles;
 mod slices;
+mod slots;
 mod span_sets;
 mod split_at;
 mod sql_client;

@@ -34,7 +34,7 @@ pub(crate) async fn rows(cx: &ViewContext<'_>, selection: &Selection<'_>) -> Sql
             two_phase: false,
             conflicting: false,
             invalidation_reason: slot.is_lost.then_some("wal_removed"),
-            failover: false,
+            failover: slot.has_failover,
             synced: false,
         }
     };

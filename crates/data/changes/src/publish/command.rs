@@ -3,13 +3,14 @@
 use sqlstate::{SqlError, SqlResult};
 
 use super::plugin::{PluginOptions, flag};
-use super::slots::NewSlot;
+use super::slots::{NewSlot, SlotFlags};
 use crate::Lsn;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     IdentifySystem,
     CreateSlot { slot: NewSlot, snapshot: SnapshotAction },
+    AlterSlot { name: String, flags: SlotFlags },
     DropSlot { name: String, wait: bool },
     Start { slot: String, start: Lsn, options: PluginOptions },
 }
@@ -31,11 +32,14 @@ impl Command {
         let command = match parser.word()?.to_ascii_uppercase().as_str() {
             "IDENTIFY_SYSTEM" => Ok(Command::IdentifySystem),
             "CREATE_REPLICATION_SLOT" => parser.create_slot(),
+            "ALTER_REPLICATION_SLOT" => parser.alter_slot(),
             "DROP_REPLICATION_SLOT" => {
                 parser.name().map(|name| Command::DropSlot { name, wait: parser.keyword("WAIT") })
             }
             "START_REPLICATION" => parser.start(),
-            "BASE_BACKUP" | "TIMELINE_HISTORY" | "READ_REPLICATION_SLOT" => Err(Command::physical()),
+            "BASE_BACKUP" | "TIMELINE_HISTORY" | "READ_REPLICATION_SLOT" | "UPLOAD_MANIFEST" => {
+                Err(Command::physical())
+            }
             _ => return None,
         };
         parser.symbol(';');
@@ -51,6 +55,7 @@ impl Command {
         match self {
             Command::IdentifySystem => "IDENTIFY_SYSTEM",
             Command::CreateSlot { .. } => "CREATE_REPLICATION_SLOT",
+            Command::AlterSlot { .. } => "ALTER_REPLICATION_SLOT",
             Command::DropSlot { .. } => "DROP_REPLICATION_SLOT",
             Command::Start { .. } => "START_REPLICATION",
         }
@@ -59,6 +64,24 @@ impl Command {
 
 fn syntax_error() -> SqlError {
     SqlError::new(sqlstate::SYNTAX_ERROR, "syntax error")
+}
+
+fn redundant_options() -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options")
+}
+
+/// Applies an option that both CREATE_REPLICATION_SLOT and ALTER_REPLICATION_SLOT take. Returns false for another one.
+fn set_flag(flags: &mut SlotFlags, name: &str, value: Option<&str>) -> SqlResult<bool> {
+    let field = match name {
+        "two_phase" => &mut flags.two_phase,
+        "failover" => &mut flags.failover,
+        _ => return Ok(false),
+    };
+    let not_boolean = || SqlError::new(sqlstate::SYNTAX_ERROR, format!("{name} requires a Boolean value"));
+    match field.replace(flag(value).ok_or_else(not_boolean)?) {
+        Some(_) => Err(redundant_options()),
+        None => Ok(true),
+    }
 }
 
 struct Parser<'a> {
@@ -71,28 +94,37 @@ impl<'a> Parser<'a> {
         if !self.keyword("LOGICAL") {
             return Err(if self.keyword("PHYSICAL") { Command::physical() } else { syntax_error() });
         }
-        let mut slot = NewSlot { name, plugin: self.name()?, is_temporary, is_two_phase: false };
+        let mut slot = NewSlot { name, plugin: self.name()?, is_temporary, flags: SlotFlags::default() };
         let (mut options, mut snapshot) = (self.options()?, None);
         options.extend(std::iter::from_fn(|| self.word()).map(|word| (word.to_ascii_lowercase(), None)));
         for (name, value) in options {
+            if set_flag(&mut slot.flags, &name, value.as_deref())? {
+                continue;
+            }
             let action = match (name.as_str(), value.as_deref()) {
                 ("export_snapshot", None) | ("snapshot", Some("export")) => SnapshotAction::Export,
                 ("use_snapshot", None) | ("snapshot", Some("use")) => SnapshotAction::Use,
                 ("noexport_snapshot", None) | ("snapshot", Some("nothing")) => SnapshotAction::Nothing,
-                ("two_phase", value) => {
-                    slot.is_two_phase = flag(value).ok_or_else(syntax_error)?;
-                    continue;
-                }
                 _ => {
                     let message = format!("unrecognized name or value of CREATE_REPLICATION_SLOT option \"{name}\"");
                     return Err(SqlError::invalid_parameter(message));
                 }
             };
             if snapshot.replace(action).is_some() {
-                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
+                return Err(redundant_options());
             }
         }
         Ok(Command::CreateSlot { slot, snapshot: snapshot.unwrap_or(SnapshotAction::Export) })
+    }
+
+    fn alter_slot(&mut self) -> SqlResult<Command> {
+        let (name, options, mut flags) = (self.name()?, self.options()?, SlotFlags::default());
+        for (option, value) in &options {
+            if !set_flag(&mut flags, option, value.as_deref())? {
+                return Err(SqlError::invalid_parameter(format!("unrecognized option: {option}")));
+            }
+        }
+        if options.is_empty() { Err(syntax_error()) } else { Ok(Command::AlterSlot { name, flags }) }
     }
 
     fn start(&mut self) -> SqlResult<Command> {

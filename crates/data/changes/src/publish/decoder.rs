@@ -47,7 +47,7 @@ impl Decoder {
         let catalog = service.catalogs.at(now, None).await?;
         let plugin = plugin_registry::open(&slot.plugin, Oid(slot.database), &options.plugin, options.style)?;
         plugin.check(&catalog)?;
-        let from = hold.add_reader(&options.plugin).await?.max(position.last_included());
+        let from = hold.add_reader(position, &options.plugin).await?.max(position.last_included());
         let stream = ChangeStream::new(service, &slot.protection(), plugin.selection(), from);
         Ok(Decoder { hold, stream, encoder: Encoder::new(plugin), round: None, position })
     }

@@ -78,8 +78,8 @@ impl SlotHold {
         self.overshoots.lock().note(message.lsn, message.data.len(), at);
     }
 
-    /// Records the options with which the slot is read, and returns the timestamp after which its history is kept.
-    pub(super) async fn add_reader(&self, options: &PluginOptions) -> SqlResult<Timestamp> {
+    /// Records the options with which the slot is read from `start` on, and returns the timestamp after which its history is kept.
+    pub(super) async fn add_reader(&self, start: Lsn, options: &PluginOptions) -> SqlResult<Timestamp> {
         let Lease { service, slot: held, .. } = &*self.lease;
         // A temporary slot may have moved since its lease was taken.
         if !held.is_temporary && held.known_options().contains(options) {
@@ -87,6 +87,7 @@ impl SlotHold {
         }
         let change = |stored: &mut Option<Slot>, _| {
             let slot = stored.as_mut().filter(|slot| slot.id == held.id).ok_or_else(|| not_held(held))?;
+            slot.check_nothing_skipped(start, options)?;
             slot.add_reader(options);
             Ok(slot.read_from())
         };

@@ -29,4 +29,4 @@ pub use self::hold::SlotHold;
 pub use self::maintenance::maintain;
 pub use self::plugin::PluginOptions;
 pub use self::slot::{Holder, Slot};
-pub use self::slots::{NewSlot, SlotSession, TemporarySlots, list};
+pub use self::slots::{NewSlot, SlotFlags, SlotSession, TemporarySlots, list};

@@ -2,8 +2,8 @@
 //!
 //! Many consumers confirm only real changes, so their slots would otherwise be lost while their tables are quiet.
 //!
-//! The slot is judged by the publications and options with which it has been read so far. Its `confirmed_flush_lsn` and
-//! `restart_lsn` stay where the consumer has left them.
+//! The slot is judged by the publications and options with which it has been read so far, so it refuses to send that
+//! history under others. Its `confirmed_flush_lsn` and `restart_lsn` stay where the consumer has left them.
 
 use std::sync::Arc;
 use std::time::Duration;

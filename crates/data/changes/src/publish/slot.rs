@@ -1,5 +1,6 @@
 //! The stored record of a replication slot. Field numbers are the format: add new ones, and never change one.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use catalog::Catalog;
@@ -24,6 +25,20 @@ const WARNING_AGE: Duration = Duration::from_secs(3600);
 
 /// A slot that has been read with more sets of options than this may need any change.
 const READERS_MAX: usize = 16;
+
+/// The options of output plugins, besides those named `include-…`, that select no changes.
+const FORMAT_OPTIONS: &[&str] = &[
+    "binary",
+    "format-version",
+    "numeric-data-types-as-string",
+    "origin",
+    "pretty-print",
+    "proto_version",
+    "skip-empty-xacts",
+    "streaming",
+    "two_phase",
+    "write-in-chunks",
+];
 
 pub(super) const PROTECTION_PREFIX: &str = "slot ";
 
@@ -56,6 +71,9 @@ pub struct Slot {
     pub(super) backlog_at: Option<u64>,
     #[prost(message, repeated, tag = "11")]
     pub(super) readers: Vec<Reader>,
+    /// The option FAILOVER. It is only shown, because every slot survives a failover. Cluster version 10 adds it.
+    #[prost(bool, tag = "12")]
+    pub has_failover: bool,
 }
 
 /// A set of plugin options with which the slot has been read.
@@ -130,6 +148,24 @@ impl Slot {
         self.readers.iter().filter(|_| self.readers.len() <= READERS_MAX).map(options).collect()
     }
 
+    /// Fails if a consumer that begins at `start` asks for other changes than those by which the slot has passed over history.
+    pub(super) fn check_nothing_skipped(&self, start: Lsn, options: &PluginOptions) -> SqlResult<()> {
+        let (known, position) = (self.known_options(), Lsn(self.position));
+        let is_known = known.iter().any(|earlier| selecting_options(earlier) == selecting_options(options));
+        if is_known || known.is_empty() || self.read_from() <= start.last_included() {
+            return Ok(());
+        }
+        let message = format!("cannot read replication slot \"{}\" from {start} with other options", self.name);
+        Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_detail(format!(
+                "The slot has released the history up to {position}, which had no changes for its earlier options."
+            ))
+            .with_hint(format!(
+                "To continue without that history, run SELECT pg_replication_slot_advance('{}', '{position}').",
+                self.name
+            )))
+    }
+
     /// `pg_replication_slots.safe_wal_size`: how far the cluster's LSN may advance before the slot is lost.
     pub fn safe_distance(&self, now: Timestamp, retention: Duration) -> Option<i64> {
         let distance = retention.saturating_sub(self.lag(now)).as_millis() << Timestamp::COUNTER_BITS;
@@ -185,6 +221,14 @@ impl Slot {
             )
             .with_hint("Drop the slot, and copy the tables again.")
     }
+}
+
+/// Leaves out the options that decide only how changes are written.
+fn selecting_options(options: &PluginOptions) -> BTreeSet<&(String, Option<String>)> {
+    options
+        .iter()
+        .filter(|(name, _)| !name.starts_with("include-") && !FORMAT_OPTIONS.contains(&name.as_str()))
+        .collect()
 }
 
 pub(super) fn warning_age(retention: Duration) -> Duration {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::Timestamp;
+use keyspace::cluster_version::V10;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::{Semaphore, oneshot};
 use txn::TxnOptions;
@@ -51,7 +52,14 @@ pub struct NewSlot {
     pub name: String,
     pub plugin: String,
     pub is_temporary: bool,
-    pub is_two_phase: bool,
+    pub flags: SlotFlags,
+}
+
+/// The options of a slot that can be altered. Each is `None` unless it is given.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SlotFlags {
+    pub two_phase: Option<bool>,
+    pub failover: Option<bool>,
 }
 
 /// A new slot, and its lease if it is temporary.
@@ -71,9 +79,7 @@ impl SlotSession {
     pub async fn create(&self, new: &NewSlot, snapshot: Timestamp) -> SqlResult<Lsn> {
         check_name(&new.name)?;
         plugin_registry::check_exists(&new.plugin)?;
-        if new.is_two_phase {
-            return Err(SqlError::not_supported("two-phase decoding"));
-        }
+        self.check_flags(new.flags, new.is_temporary)?;
         let (session, owned) = (self.clone(), new.clone());
         let store: BoxFuture<'static, SqlResult<Created>> =
             Box::pin(async move { session.store_new(&owned, snapshot).await });
@@ -96,6 +102,7 @@ impl SlotSession {
                 database: self.database.0,
                 plugin: new.plugin.clone(),
                 is_temporary: new.is_temporary,
+                has_failover: new.flags.failover.unwrap_or(false),
                 id: now.0,
                 position: Lsn::after(snapshot).0,
                 holder: new.is_temporary.then(|| self.holder(now)),
@@ -112,6 +119,35 @@ impl SlotSession {
         }
         Err(SqlError::new(sqlstate::STATEMENT_COMPLETION_UNKNOWN, error.0.message)
             .with_detail(format!("Replication slot \"{}\" may have been created.", new.name)))
+    }
+
+    /// Fails if another session is using the slot.
+    pub async fn alter(&self, name: &str, flags: SlotFlags) -> SqlResult<()> {
+        let own = self.temporary.0.lock().get(name).map(|hold| hold.slot().id);
+        let change = |stored: &mut Option<Slot>, now| {
+            let slot = stored.as_mut().ok_or_else(|| missing(name))?;
+            if Some(slot.id) != own {
+                check_free(slot, now)?;
+            }
+            self.check_flags(flags, slot.is_temporary)?;
+            slot.has_failover = flags.failover.unwrap_or(slot.has_failover);
+            Ok(())
+        };
+        self.when_free(RELEASE_POLLS, || Box::pin(slot::update(&self.service, name, change))).await
+    }
+
+    fn check_flags(&self, flags: SlotFlags, is_temporary: bool) -> SqlResult<()> {
+        match (flags.two_phase, flags.failover) {
+            (Some(true), _) => Err(SqlError::not_supported("two-phase decoding")),
+            (_, Some(true)) if is_temporary => Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "cannot enable failover for a temporary replication slot",
+            )),
+            (_, Some(true)) if self.service.txn.cluster_version() < V10 => {
+                Err(SqlError::needs_cluster_version("option \"failover\"", V10))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// With `wait`, it waits for an active slot instead of failing.

@@ -122,6 +122,7 @@ async fn run(
             ("dbname", SqlType::TEXT, Datum::text(&*cx.state().database.name)),
         ],
         Command::CreateSlot { slot, snapshot } => create_slot(cx, replication, &slots, &slot, snapshot).await?,
+        Command::AlterSlot { name, flags } => cx.guard(slots.alter(&name, flags)).await.map(|()| Vec::new())?,
         Command::DropSlot { name, wait } => cx.guard(slots.drop_slot(&name, wait)).await.map(|()| Vec::new())?,
         Command::Start { slot, start, options } => {
             transaction::forbid_block(cx, tag)?;

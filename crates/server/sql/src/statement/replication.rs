@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
 
 use catalog::ServerVersion;
-use changes::publish::{Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotSession, TemporarySlots};
+use changes::publish::{
+    Decoder, DecoderOptions, Message, NewSlot, PluginOptions, SlotFlags, SlotSession, TemporarySlots,
+};
 use changes::{Lsn, TextStyle};
 use env::BoxFuture;
 use env::sync::Mutex;
@@ -39,8 +41,9 @@ const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
     waiting!("pg_current_wal_lsn" | "pg_current_wal_insert_lsn" | "pg_current_wal_flush_lsn", |call| {
         Lsn::after(call.session.server().config.txn.timestamp().await?.at).to_datum()
     }),
-    waiting!("pg_create_logical_replication_slot", |call; name: &str, plugin: &str, is_temporary: bool, is_two_phase: bool| {
-        let new = NewSlot { name: name.to_owned(), plugin: plugin.to_owned(), is_temporary, is_two_phase };
+    waiting!("pg_create_logical_replication_slot", |call; name: &str, plugin: &str, is_temporary: bool, two_phase: Option<bool>, failover: Option<bool>| {
+        let flags = SlotFlags { two_phase, failover };
+        let new = NewSlot { name: name.to_owned(), plugin: plugin.to_owned(), is_temporary, flags };
         let slots = slot_session(call.session).await?;
         let position = slots.create(&new, slots.service.now().await?).await?;
         Datum::tuple([Datum::text(name), position.to_datum()])
@@ -174,7 +177,8 @@ fn publication_tables(cx: &StatementContext, names: &[&str]) -> SqlResult<Vec<Ro
     Ok(rows.collect())
 }
 
-/// A transactional message gets its LSN at the commit, so the result is only a position before that.
+/// A transactional message gets its LSN at the commit, so the result is only a position before that. Any other is durable
+/// when the call returns, whatever the argument `flush` says.
 async fn emit_message(
     cx: &StatementContext,
     ctx: &Context,

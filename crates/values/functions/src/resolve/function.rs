@@ -170,6 +170,8 @@ fn visible(overloads: impl Iterator<Item = Overload>) -> Vec<Overload> {
         match kept.iter_mut().find(|earlier| earlier.declared == overload.declared) {
             None => kept.push(overload),
             Some(earlier) if earlier.function.schema() != overload.function.schema() => {}
+            // An overload that stands for a new parameter yields to the original function.
+            Some(_) if types::procs::is_addition(overload.function.id()) => {}
             Some(earlier) if earlier.expanded && !overload.expanded => *earlier = overload,
             Some(earlier) => earlier.ambiguous |= earlier.expanded == overload.expanded,
         }
