@@ -232,18 +232,15 @@ fn the_statements_try_the_destination_and_check_their_options() {
 }
 
 #[test]
-fn a_feed_warns_if_it_leaves_out_the_children_of_its_table() {
+fn a_feed_leaves_out_the_children_of_its_table_only_if_it_is_told_to() {
     let operator = Operator::new();
     let url = &operator.node.url;
     psql(url, "CREATE TABLE city (name text); CREATE TABLE capital () INHERITS (city)");
-    for (feed, warns) in [
-        ("FOR TABLE city INTO 'file:parent'", true),
-        ("INTO 'file:query' AS SELECT name FROM city", true),
-        ("FOR TABLE city, capital INTO 'file:both'", false),
-    ] {
-        let output = operator.shell(&format!("psql -Xc \"CREATE CHANGEFEED {feed}\" 2>&1")).unwrap();
-        assert_eq!(output.contains("without its child"), warns, "{feed}: {output}");
+    for feed in ["FOR TABLE city INTO 'file:parent'", "INTO 'file:query' AS SELECT name FROM city"] {
+        operator.fails_with(&format!("psql -Xc \"CREATE CHANGEFEED {feed}\""), "without its child");
     }
+    psql(url, "CREATE CHANGEFEED FOR TABLE city, capital INTO 'file:both'");
+    psql(url, "CREATE CHANGEFEED FOR TABLE city INTO 'file:parent' WITH (omit_children)");
 }
 
 #[test]

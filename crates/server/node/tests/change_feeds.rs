@@ -178,6 +178,66 @@ async fn a_renamed_key_column_keeps_its_name_in_the_keys_of_a_select_list() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_consumer_keeps_the_keys_of_a_table_whose_partitions_come_and_go() {
+    let tables = "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF t DEFAULT;
+        INSERT INTO t VALUES (1), (2); CREATE TABLE a (LIKE t); CREATE TABLE b (LIKE t INCLUDING ALL);
+        CREATE TABLE c (LIKE t INCLUDING ALL); INSERT INTO a VALUES (3); INSERT INTO c VALUES (3), (4)";
+    let mut site = Site::new(tables, "FOR TABLE t INTO 'file:f'").await;
+    site.sends(&[]).await;
+    let steps: [(&str, &[&str]); 7] = [
+        ("ALTER TABLE t ATTACH PARTITION a FOR VALUES IN (3)", &["c {id:3}"]),
+        (
+            "DELETE FROM t WHERE id = 2; INSERT INTO b VALUES (2); ALTER TABLE t ATTACH PARTITION b FOR VALUES IN (2, 5)",
+            &["d {id:2}", "c {id:2}"],
+        ),
+        (
+            "ALTER TABLE t DETACH PARTITION a; ALTER TABLE t ATTACH PARTITION c FOR VALUES IN (3, 4)",
+            &["d {id:3}", "c {id:3}", "c {id:4}"],
+        ),
+        ("TRUNCATE b; INSERT INTO t VALUES (5)", &["d {id:2}", "c {id:5}"]),
+        ("DELETE FROM t WHERE id = 3; DROP TABLE c", &["d {id:3}", "d {id:4}"]),
+        ("CREATE TABLE d PARTITION OF t FOR VALUES IN (6); INSERT INTO t VALUES (6)", &["c {id:6}"]),
+        ("ALTER TABLE t DETACH PARTITION d", &["d {id:6}"]),
+    ];
+    for (step, expected) in steps {
+        assert_eq!(site.sends(&[step]).await, expected, "{step}");
+        let rows = run(&site.client, "SELECT '{id:' || id || '}' FROM t ORDER BY id").await;
+        assert_eq!(site.values().join(" "), rows, "{step}");
+    }
+    assert_eq!(site.sends(&["TRUNCATE t"]).await, ["t null"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_feed_pauses_at_a_child_that_it_does_not_list() {
+    let mut site = Site::new("CREATE TABLE t (a int)", "FOR TABLE t INTO 'file:f'").await;
+    assert!(site.sends(&["CREATE TABLE u () INHERITS (t); INSERT INTO t VALUES (1)"]).await.is_empty());
+    assert_eq!(site.state().await, "paused");
+    assert_eq!(site.sends(&["ALTER TABLE u NO INHERIT t", "RESUME JOB 1"]).await, ["c {a:1}"]);
+    assert!(site.sends(&["ALTER TABLE u INHERIT t; INSERT INTO t VALUES (2)"]).await.is_empty());
+    assert_eq!(site.sends(&["ALTER CHANGEFEED 1 SET (omit_children)"]).await, ["c {a:2}"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn renamed_labels_fields_and_key_columns_are_sent() {
+    let tables =
+        "CREATE TYPE mood AS ENUM ('calm', 'cross'); CREATE DOMAIN state AS mood; CREATE TYPE pair AS (s state);
+        CREATE TABLE t (id pair PRIMARY KEY, seen mood[]); INSERT INTO t VALUES ('(calm)', '{cross}')";
+    let mut site = Site::new(tables, "FOR TABLE t INTO 'file:f'").await;
+    site.sends(&[]).await;
+    for (change, count, key) in [
+        ("ALTER TYPE mood ADD VALUE 'sad'", 0, r#"{"id":{"s":"calm"}}"#),
+        ("ALTER TYPE mood RENAME VALUE 'cross' TO 'angry'", 1, r#"{"id":{"s":"calm"}}"#),
+        ("ALTER TYPE mood RENAME VALUE 'calm' TO 'still'", 2, r#"{"id":{"s":"still"}}"#),
+        ("ALTER TYPE pair RENAME ATTRIBUTE s TO m", 2, r#"{"id":{"m":"still"}}"#),
+        ("ALTER TABLE t RENAME id TO key", 2, r#"{"key":{"m":"still"}}"#),
+    ] {
+        assert_eq!(site.sends(&[change]).await.len(), count, "{change}");
+        assert_eq!(site.keys(), [key], "{change}");
+    }
+    assert_eq!(site.values(), ["{key:{m:still},seen:[angry]}"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_consumer_gets_the_values_of_a_column_that_replaces_another() {
     let tables =
         "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10), (2, 200), (3, 300), (4, 150)";

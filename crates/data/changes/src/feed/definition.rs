@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use catalog::builtin::roles::{READ_ALL_DATA, WRITE_SERVER_FILES};
-use catalog::{Catalog, Principal, Privileges, Securable, Table};
+use catalog::{Catalog, Persistence, Principal, Privileges, Securable, Table};
 use functions::Expr;
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
@@ -30,6 +30,9 @@ pub struct Feed {
     /// True if a row that cannot be sent is left out. Otherwise the feed waits at that row.
     #[prost(bool, tag = "7")]
     pub skips_bad_rows: bool,
+    /// True if its tables may have inheritance children that it does not list. Cluster version 10 adds it.
+    #[prost(bool, tag = "8")]
+    pub omits_children: bool,
 }
 
 /// A table with its partitions. The expressions are encoded [`catalog::StoredExpr`] trees over its rows.
@@ -134,6 +137,25 @@ impl Feed {
         if !now.principal(Oid(0), Oid(self.owner)).has_privileges_of(WRITE_SERVER_FILES) {
             let message = "the owner of the change feed lacks the privileges of the pg_write_server_files role";
             return Err(SqlError::permission_denied(message));
+        }
+        Ok(())
+    }
+
+    /// Fails if a table has rows in an inheritance child that the feed does not list. They cannot be sent as the parent's,
+    /// because their keys may be equal.
+    pub(super) fn check_children(&self, now: &Catalog) -> SqlResult<()> {
+        let is_missing = |table: &&Table| {
+            !matches!(table.persistence, Persistence::Temporary(_))
+                && self.tables.iter().all(|it| it.oid != table.oid.0)
+        };
+        for parent in self.tables_in(now).into_iter().filter(|table| table.stores_rows() && !self.omits_children) {
+            if let Some(child) = now.with_descendants(parent).into_iter().find(is_missing) {
+                let message =
+                    format!("the change feed has table \"{}\" without its child \"{}\"", parent.name, child.name);
+                return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(
+                    "Create a feed that lists the children too, or leave their rows out with the option omit_children.",
+                ));
+            }
         }
         Ok(())
     }

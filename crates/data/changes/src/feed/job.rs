@@ -8,12 +8,13 @@ use bytes::Bytes;
 use catalog::Catalog;
 use env::{BoxFuture, Mono};
 use jobs::{Job, JobKind, JobState, Lease, NewJob, ProtectionScope, protection_owner};
-use keyspace::cluster_version::V9;
+use keyspace::cluster_version::{V9, V10};
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, Row};
 
+use super::comparison::Comparisons;
 use super::definition::{Feed, corrupt};
 use super::delivery::{Delivery, Skipped};
 use super::projection::{Operation, Projection};
@@ -100,6 +101,7 @@ impl Feed {
         let _until_the_job_protects_it = service.txn.protect_reads(Timestamp(self.start));
         let then = service.catalog_at(Timestamp(self.start)).await?;
         let now = service.catalogs.latest(None).await?;
+        self.check_children(&now)?;
         self.projections(&then, &Names::new(), &now)?;
         // The statement has checked today's tables and schemas, which may differ from those at the start timestamp.
         for followed in &self.tables {
@@ -174,6 +176,7 @@ impl FeedJobs {
             current,
             keeps_names,
             compared: BTreeSet::new(),
+            arrivals: Vec::new(),
             catalog: None,
             projections: BTreeMap::new(),
             position,
@@ -231,6 +234,9 @@ struct FeedRun<'s> {
     keeps_names: bool,
     /// The tables that were compared when `current` began, each as the table that the feed names and the one with the rows.
     compared: BTreeSet<(Oid, Oid)>,
+    /// Those of them whose rows are still to be created. They follow the other changes of that transaction, which may delete
+    /// the same keys from other partitions.
+    arrivals: Vec<Projection>,
     /// The version that `projections` belongs to.
     catalog: Option<Arc<Catalog>>,
     projections: BTreeMap<Oid, Vec<Projection>>,
@@ -312,11 +318,18 @@ impl FeedRun<'_> {
         self.now_ms = now.at.unix_ms();
         self.latest = self.service.catalogs.at(now, None).await?;
         self.feed.check_privileges(&self.latest)?;
+        // Until then, the feed cannot be told to omit the children.
+        if self.service.txn.cluster_version() >= V10 {
+            self.feed.check_children(&self.latest)?;
+        }
         let mut catalogs = round.new_catalogs().into_iter().peekable();
         while let Some(event) = round.next().await? {
             let at = event.at;
             while let Some(catalog) = catalogs.next_if(|it| it.base() <= at) {
                 self.enter(catalog).await?;
+            }
+            if at > self.current.catalog.base() {
+                self.add_arrivals().await?;
             }
             self.position = at.before();
             self.add_event(event).await?;
@@ -324,20 +337,56 @@ impl FeedRun<'_> {
         for catalog in catalogs {
             self.enter(catalog).await?;
         }
+        self.add_arrivals().await?;
         self.position = round.resolved();
         self.project(&round.catalog())
     }
 
     /// Moves to the next version of the catalog, and sends the rows whose messages it alters.
     async fn enter(&mut self, catalog: Arc<Catalog>) -> SqlResult<()> {
+        self.add_arrivals().await?;
         let at = catalog.base();
         let names = if self.keeps_names { self.current.names_under(&self.feed, &catalog) } else { Names::new() };
         self.previous = std::mem::replace(&mut self.current, Version { catalog, names });
         self.position = at.before();
-        self.compared.clear();
-        let comparisons = self.feed.comparisons(&self.previous, &self.current, &self.latest)?;
-        for [before, after] in comparisons {
+        let Comparisons { departures, pairs, arrivals } =
+            self.feed.comparisons(&self.previous, &self.current, &self.latest)?;
+        let replaced = departures.iter().chain(pairs.iter().flatten()).chain(&arrivals);
+        self.compared = replaced.map(|it| (it.named.oid, it.table.oid)).collect();
+        self.arrivals = arrivals;
+        for projection in departures {
+            self.add_all_rows(&projection, at.before(), |row| Operation::Write { old: Some(row), new: None }).await?;
+        }
+        for [before, after] in pairs {
             self.compare(&before, &after, at).await?;
+        }
+        Ok(())
+    }
+
+    async fn add_arrivals(&mut self) -> SqlResult<()> {
+        let at = self.current.catalog.base();
+        for projection in std::mem::take(&mut self.arrivals) {
+            self.add_all_rows(&projection, at, |row| Operation::Write { old: None, new: Some(row) }).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends an operation on each row that a table has at `visible_at`, as a change of the transaction that began `current`.
+    async fn add_all_rows(
+        &mut self,
+        projection: &Projection,
+        visible_at: Timestamp,
+        operation: fn(&Row) -> Operation<'_>,
+    ) -> SqlResult<()> {
+        let Some(source) = projection.source() else { return Ok(()) };
+        self.check_dropped(projection, &self.current.catalog)?;
+        let (at, now_ms) = (self.current.catalog.base(), self.now_ms);
+        let mut scan = TableScan::new(source.span(), visible_at);
+        while let Some(page) = scan.next_page(&self.service.txn).await? {
+            for (key, value) in &page {
+                let row = source.decode(key, value)?;
+                self.delivery.add(|| projection.messages(operation(&row), at, now_ms)).await?;
+            }
         }
         Ok(())
     }
@@ -353,7 +402,6 @@ impl FeedRun<'_> {
             let operation = Operation::Write { old: old.as_ref(), new: new.as_ref() };
             self.delivery.add(|| after.messages_since(before, operation, at, now_ms)).await?;
         }
-        self.compared.insert((after.named.oid, after.table.oid));
         Ok(())
     }
 

@@ -6,9 +6,9 @@ use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
-use keyspace::cluster_version::V9;
+use keyspace::cluster_version::{V9, V10};
 use planner::bind::{self, Definition, Environment};
-use sqlstate::{Notice, SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, RoleName, Target};
 use types::{Oid, Volatility};
 
@@ -44,7 +44,6 @@ pub async fn create(cx: &StatementContext, statement: &CreateChangefeed, source:
         }
         feed.tables.push(followed);
     }
-    warn_of_missing_children(cx, &catalog, &feed);
     super::check_room(cx).await?;
     check(cx, &feed, &options).await?;
     cx.settle(Box::pin(feed.create(service, &role.name))).await
@@ -115,23 +114,13 @@ fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url:
     Ok(())
 }
 
-/// A feed does not send the rows of a child as those of its parent, because their keys may be equal.
-fn warn_of_missing_children(cx: &StatementContext, catalog: &Catalog, feed: &Feed) {
-    let followed: BTreeSet<Oid> = feed.tables.iter().map(|table| Oid(table.oid)).collect();
-    for parent in followed.iter().filter_map(|oid| catalog.table(*oid)).filter(|table| table.stores_rows()) {
-        let mut tables = catalog.with_descendants(parent).into_iter();
-        if let Some(child) = tables.find(|table| table.is_publishable() && !followed.contains(&table.oid)) {
-            let message = format!("the change feed has table \"{}\" without its child \"{}\"", parent.name, child.name);
-            let error = SqlError::new(sqlstate::WARNING, message).with_hint("List the children after FOR TABLE too.");
-            cx.notice(Notice { severity: "WARNING", error });
-        }
-    }
-}
-
 /// Fails unless the destination works.
 async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
     if feed.destination.sasl_extensions.is_some() && cx.server().config.txn.cluster_version() < V9 {
         return Err(SqlError::needs_cluster_version("option \"sasl_extensions\"", V9));
+    }
+    if feed.omits_children && cx.server().config.txn.cluster_version() < V10 {
+        return Err(SqlError::needs_cluster_version("option \"omit_children\"", V10));
     }
     if options.skips_probe {
         return Ok(());

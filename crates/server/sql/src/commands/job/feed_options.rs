@@ -12,6 +12,7 @@ const ONLY_AT_CREATION: &[&str] = &["initial_scan", "topic_prefix"];
 const ALTERABLE: &[&str] = &[
     "resolved",
     "on_error",
+    "omit_children",
     "check_destination",
     "authorization",
     "ca_file",
@@ -63,6 +64,7 @@ fn apply(feed: &mut Feed, set: &[Setting], reset: &[Setting]) -> SqlResult<State
             "topic_prefix" => options.topic_prefix = text()?,
             "resolved" => feed.resolved_ms = given.map(resolved_ms).transpose()?,
             "on_error" => feed.skips_bad_rows = given.map_or(Ok(false), is_skip)?,
+            "omit_children" => feed.omits_children = given.map_or(Ok(false), flag)?,
             "check_destination" => options.skips_probe = !given.map_or(Ok(true), flag)?,
             "authorization" => to.authorization = secret()?,
             "ca_file" => to.ca_file = text()?,
