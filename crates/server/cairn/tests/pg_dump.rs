@@ -143,8 +143,13 @@ fn the_programs_of_postgresql_15_warn_of_what_they_cannot_dump() {
     let [dump, warnings] = run("pg_dump", "--verbose");
     assert!(dump.contains("twice integer GENERATED ALWAYS AS ((2 * n)) STORED"), "{dump}");
     assert!(warnings.contains("virtual column \"twice\"") && warnings.contains("MAINTAIN on public.t"), "{warnings}");
-    let [_, warnings] = run("pg_dumpall", "--roles-only");
-    assert!(warnings.contains("GRANT staff TO ann WITH INHERIT true, SET false"), "{warnings}");
+    let renamed = client("pg_dump", &[&format!("{}?application_name=nightly", node.url)]);
+    assert!(renamed.contains("AS ((2 * n)) STORED"), "{renamed}");
+    let refused = Command::new(scratch_postgres::path_of("pg_dumpall")).args(["-r", "-d", &node.url]).output().unwrap();
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && error.contains("would lose the options of the membership"), "{refused:?}");
+    psql(&node.url, "-c", "GRANT staff TO ann WITH SET TRUE");
+    assert!(run("pg_dumpall", "--roles-only")[0].contains("GRANT staff TO ann"));
     assert_eq!(psql(&node.url, "-c", "SELECT attgenerated FROM pg_attribute WHERE attname = 'twice'"), "v\n");
 }
 

@@ -1,37 +1,43 @@
 //! Keeps PostgreSQL's dump programs from silently changing what they do not know.
 //!
 //! At server version 15, an old `pg_dump` does not expect the values that later versions put into the
-//! catalogs. `pg_dumpall` prints the warnings of the server, and `pg_dump` does so with `--verbose`.
+//! catalogs. A dump that would restore with more rights fails. `pg_dump --verbose` prints the warnings about the rest.
 
 use catalog::{Catalog, Privileges, virtual_relations};
 use gateway::SessionState;
-use sqlstate::Notice;
-use types::{Datum, Oid, Row, SqlType, quote_identifier};
+use sqlstate::{Notice, SqlError, SqlResult};
+use types::{Datum, Oid, Row, SqlType};
 
 const PG_ATTRIBUTE: Oid = Oid(1249);
 const PG_AUTH_MEMBERS: Oid = Oid(1261);
 const PG_DB_ROLE_SETTING: Oid = Oid(2964);
 
-/// `pg_dump` does not state its version. From version 18 on, its query of the columns has an output with this name.
-const MARK_OF_VERSION_18: &str = "notnull_invalidoid";
+/// The programs do not state their versions, and a user may change their `application_name`. So these parts of their queries
+/// tell them apart: that of `pg_dump` for columns, an output that it has from version 18 on, that of `pg_dumpall` for
+/// memberships, and an output that it has if both it and the server have version 16 or later.
+const COLUMNS_OF_DUMP: &str = "AS src(tbloid)";
+const COLUMNS_OF_VERSION_18: &str = "notnull_invalidoid";
+const MEMBERS_OF_DUMP: &str = "um.rolname AS member";
+const MEMBERS_WITH_OPTIONS: &str = "inherit_option";
 
 /// Sees the rows of a system relation before the session's statement does.
-pub(super) fn adapt(state: &SessionState, catalog: &Catalog, relation: Oid, rows: &mut [Row]) {
+pub(super) fn adapt(state: &SessionState, catalog: &Catalog, relation: Oid, rows: &mut [Row]) -> SqlResult<()> {
     let is_client =
         |name: &str| state.settings(|settings| settings.show("application_name")).is_ok_and(|it| it == name);
-    let is_old = |query: &str| query.contains("attgenerated") && !query.contains(MARK_OF_VERSION_18);
-    let warnings = if relation == PG_ATTRIBUTE && is_client("pg_dump") && is_old(&state.query()) {
-        adapt_columns(catalog, rows)
-    } else if relation == PG_AUTH_MEMBERS && is_client("pg_dumpall") {
-        lost_membership_options(catalog)
-    } else if relation == PG_DB_ROLE_SETTING && (is_client("pg_dump") || is_client("pg_dumpall")) {
-        return rows.iter_mut().flatten().for_each(hide_server_version);
-    } else {
-        return;
-    };
-    for warning in warnings {
-        state.notice(Notice::warning(sqlstate::WARNING, warning));
+    let has = |part: &str| state.query().contains(part);
+    match relation {
+        PG_ATTRIBUTE if has(COLUMNS_OF_DUMP) && has("attgenerated") && !has(COLUMNS_OF_VERSION_18) => {
+            for warning in adapt_columns(catalog, rows) {
+                state.notice(Notice::warning(sqlstate::WARNING, warning));
+            }
+        }
+        PG_AUTH_MEMBERS if has(MEMBERS_OF_DUMP) && !has(MEMBERS_WITH_OPTIONS) => require_plain_memberships(catalog)?,
+        PG_DB_ROLE_SETTING if is_client("pg_dump") || is_client("pg_dumpall") => {
+            rows.iter_mut().flatten().for_each(hide_server_version);
+        }
+        _ => {}
     }
+    Ok(())
 }
 
 /// Removes `server_version` from a list of stored settings, because PostgreSQL would refuse to restore it.
@@ -64,19 +70,19 @@ fn adapt_columns(catalog: &Catalog, rows: &mut [Row]) -> Vec<String> {
     warnings
 }
 
-fn lost_membership_options(catalog: &Catalog) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// Fails if a plain GRANT would give a member other rights than it has.
+fn require_plain_memberships(catalog: &Catalog) -> SqlResult<()> {
     for member in catalog.roles() {
         for membership in &member.member_of {
-            let (inherits, may_set) = (membership.is_inherited_by(member), !membership.forbids_set);
-            let is_plain = inherits == member.inherit && may_set;
+            let is_plain = membership.is_inherited_by(member) == member.inherit && !membership.forbids_set;
             let Some(role) = catalog.role_by_oid(membership.role).filter(|_| !is_plain) else { continue };
-            let (role, member) = (quote_identifier(&role.name), quote_identifier(&member.name));
-            warnings.push(format!(
-                "pg_dumpall leaves out the options of a membership; after a restore, run: \
-                 GRANT {role} TO {member} WITH INHERIT {inherits}, SET {may_set}"
-            ));
+            let message = format!(
+                "the dump would lose the options of the membership of role \"{}\" in role \"{}\"",
+                member.name, role.name
+            );
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Run pg_dumpall 18 with PGOPTIONS='-c server_version=18'."));
         }
     }
-    warnings
+    Ok(())
 }

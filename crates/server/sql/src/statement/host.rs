@@ -490,7 +490,7 @@ impl SystemViews for SessionHost {
             let host = ServerViews::of_session(server, state.id, self.functions.own_statistics.as_deref());
             let cx = VirtualContext { catalog, path: self.functions.path(), user: state.role().oid, host: &host };
             let mut rows = system_views::rows(&cx, table, request).await?;
-            super::dump_clients::adapt(state, catalog, table, &mut rows);
+            super::dump_clients::adapt(state, catalog, table, &mut rows)?;
             Ok(rows)
         })
     }
