@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use tokio_postgres::Client;
 
 use crate::host::TestHost;
-use crate::sql_client::{check, connect, connect_to, execute, run};
+use crate::sql_client::{check, connect, connect_as, connect_to, execute, run};
 
 const BACKUP: &str = "BACKUP TO 'file:b'";
 const FULL_BACKUP: &str = "BACKUP TO 'file:b' WITH (full)";
@@ -234,6 +234,26 @@ async fn an_excluded_database_leaves_no_values_in_statistics() {
     assert!(last_backup_bytes(&root).await < without_rows + 1_000);
     execute(&root, &["RESTORE TABLE kept AS again FROM 'file:b'"]).await;
     assert_eq!(run(&root, "SELECT attname FROM pg_stats WHERE tablename = 'again'").await, "n");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_takes_its_defaults_to_another_cluster_and_needs_the_memberships_of_its_policies() {
+    let (site, roles) = (Site::new(), "CREATE USER ann; CREATE ROLE interns");
+    let (_cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    let content = "GRANT interns TO ann; ALTER ROLE ann SET search_path = tenant;
+        CREATE TABLE t (n int); CREATE POLICY hide ON t AS RESTRICTIVE TO interns USING (false)";
+    execute(&root, &[roles, content, "ALTER SYSTEM SET TimeZone = 'Asia/Tokyo'", BACKUP]).await;
+
+    let (other, root) = site.start(Knobs::default(), VERSIONS).await;
+    let restore = "RESTORE DATABASE cairn AS copy FROM 'file:b'";
+    let accepting = "RESTORE DATABASE cairn AS accepted FROM 'file:b' WITH (map_roles = 'interns=interns')";
+    execute(&root, &[roles]).await;
+    assert_eq!(run(&root, restore).await, "55000");
+    execute(&root, &[accepting, "GRANT interns TO ann", restore]).await;
+    for (database, expected) in [("copy", "tenant Asia/Tokyo"), ("cairn", r#""$user", public UTC"#)] {
+        let ann = connect_as(other.node(0), "ann", database).await;
+        assert_eq!(run(&ann, "SHOW search_path; SHOW TimeZone").await, expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ use super::lookup::source_database;
 use super::oids::{Renumbering, mentions};
 use super::scope::DatabaseScope;
 use super::stored_oids::StoredOids;
-use super::{Restored, namesakes};
+use super::{Restored, foreign_roles, namesakes};
 
 pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlResult<Restored> {
     let database = source_database(oids.source, &scope.source)?.oid;
@@ -27,7 +27,13 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
         if is_elsewhere || oids.source.is_temporary(descriptor) {
             continue;
         }
-        let mentioned = mentions(descriptor);
+        let mut descriptor = descriptor.clone();
+        if let Descriptor::Database(database) = &mut descriptor
+            && oids.is_foreign
+        {
+            foreign_roles::add_role_settings(&oids, Arc::make_mut(database));
+        }
+        let mentioned = mentions(&descriptor);
         if !mentioned.contains(&database) {
             continue;
         }
@@ -38,9 +44,12 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
                 oids.renumber(oid);
             }
         }
-        members.push(descriptor.clone());
+        members.push(descriptor);
     }
     oids.require_roles()?;
+    if oids.is_foreign {
+        foreign_roles::require_memberships(&oids, &members)?;
+    }
     for member in &mut members {
         if let Descriptor::Database(database) = member {
             let database = Arc::make_mut(database);

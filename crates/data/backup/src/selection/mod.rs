@@ -9,6 +9,7 @@ mod computations;
 mod database;
 mod dependencies;
 mod exclusion;
+mod foreign_roles;
 mod lookup;
 mod namesakes;
 mod oids;
