@@ -10,7 +10,7 @@ use catalog::{
 };
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CreateDatabase, DatabaseChange, DropObjects, Name, SetVariable, SettingValueOrDefault};
-use types::{Oid, SqlType};
+use types::Oid;
 
 use self::locale::LocaleOptions;
 use crate::editor::{comments, roles, storage};
@@ -19,7 +19,7 @@ use crate::{DatabaseCopy, Editor, branch, settings};
 
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
-    let (mut locale, mut template) = (LocaleOptions::default(), None);
+    let (mut locale, mut template, mut keeps_oids) = (LocaleOptions::default(), None, false);
     for (option, value) in options(&create.options)? {
         if set_access_option(&mut database, option, value.as_deref())? {
             continue;
@@ -33,6 +33,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             "owner" => database.owner = roles::named(editor, &value)?.oid,
             "template" => template = Some(value),
             "expires" => database.expires_at = Some(branch::expiry_time(editor, &value)?),
+            "keep_oids" => keeps_oids = types::io::parse_bool(&value).ok_or_else(|| requires(option, "a Boolean"))?,
             "encoding" => check_encoding(&value)?,
             "tablespace" => check_tablespace(&value)?,
             "strategy" => check_one_of(
@@ -57,7 +58,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
             branch::inherit_acl(&template, &mut database);
             branch::inherit_settings(editor, &template, &mut database);
         }
-        let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch };
+        let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch, keeps_oids };
         return Box::pin(copy(editor, wanted, database)).await.map(drop);
     }
     branch::check_expiry(&database)?;
@@ -110,7 +111,6 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
     let oid = new.oid;
     editor.save(Descriptor::Database(Arc::new(new)));
     editor.save_copies(&members);
-    notice_of_plain_oids(editor, &members);
     Ok(oid)
 }
 
@@ -128,31 +128,11 @@ async fn reset(editor: &mut Editor<'_>, name: &Name) -> SqlResult<()> {
     let comment = editor.catalog.comment(old.oid, 0).map(str::to_owned);
     drop_database(editor, old.oid);
     storage::drop_rows(editor, old.large_object_storage());
-    let wanted = DatabaseCopy { template: &parent, system_time: None, name: &old.name, may_branch: true };
+    let wanted =
+        DatabaseCopy { template: &parent, system_time: None, name: &old.name, may_branch: true, keeps_oids: false };
     let oid = copy(editor, wanted, DatabaseDescriptor::clone(&old)).await?;
     comments::put(editor, (oid, 0), comment.as_deref());
     Ok(())
-}
-
-/// In PostgreSQL a copy keeps the OIDs of its objects. Values of type `oid` cannot follow the new ones, because they may
-/// also identify large objects or be mere numbers.
-fn notice_of_plain_oids(editor: &Editor<'_>, members: &[Descriptor]) {
-    let mut names = Vec::new();
-    for member in members {
-        if let Descriptor::Relation(table) = member
-            && table.stores_rows()
-        {
-            let columns = table.visible_columns().filter(|it| it.ty.element().unwrap_or(it.ty).base() == SqlType::OID);
-            names.extend(columns.map(|column| format!("column \"{}\" of \"{}\"", column.name, table.name)));
-        }
-    }
-    let Some(first) = names.first() else { return };
-    let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
-    let message = format!("values of type oid are copied unchanged in {first}{others}");
-    let notice = SqlError::new(sqlstate::SUCCESSFUL_COMPLETION, message)
-        .with_detail("Large objects and roles keep their OIDs, but the other objects of the new database get new ones.")
-        .with_hint("Use regclass or a similar type for values that must follow their objects.");
-    editor.notices().notice_error(notice);
 }
 
 pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
@@ -211,15 +191,13 @@ fn options(given: &[(String, SettingValueOrDefault)]) -> SqlResult<Vec<(&str, Op
 
 /// Applies an option that both CREATE and ALTER take. Returns false if it is another one.
 fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Option<&str>) -> SqlResult<bool> {
-    let requires = |what: &str| {
-        SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
-    };
-    let flag = |default: bool| value.map_or(Some(default), types::io::parse_bool).ok_or_else(|| requires("a Boolean"));
+    let flag =
+        |default: bool| value.map_or(Some(default), types::io::parse_bool).ok_or_else(|| requires(option, "a Boolean"));
     match option {
         "is_template" => database.is_template = flag(false)?,
         "allow_connections" => database.refuses_connections = !flag(true)?,
         "connection limit" | "connection_limit" => {
-            let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires("an integer"))?;
+            let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires(option, "an integer"))?;
             if limit < -1 {
                 return Err(SqlError::invalid_parameter(format!("invalid connection limit: {limit}")));
             }
@@ -228,6 +206,10 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
         _ => return Ok(false),
     }
     Ok(true)
+}
+
+fn requires(option: &str, what: &str) -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, format!("{} requires {what} value", option.replace(' ', "_")))
 }
 
 fn unrecognized(option: &str) -> SqlError {

@@ -144,6 +144,8 @@ pub struct DatabaseCopy<'a> {
     pub name: &'a str,
     /// The new database may share the rows of the template.
     pub may_branch: bool,
+    /// Values of type `oid` are copied unchanged, even if they name objects of the template.
+    pub keeps_oids: bool,
 }
 
 /// Change streams: the slots and feeds that read this database, and the subscriptions that write to it.

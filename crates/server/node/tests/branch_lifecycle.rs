@@ -45,6 +45,31 @@ async fn a_branch_admits_only_the_roles_that_its_parent_admits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_database_is_copied_only_if_its_values_of_type_oid_keep_their_meaning() {
+    let (_cluster, root) = start(1).await;
+    let setup =
+        "CREATE ROLE ann; CREATE TYPE pair AS (id oid); CREATE TABLE u (id oid PRIMARY KEY, many oid[], p pair);
+        INSERT INTO u VALUES (7), ('ann'::regrole), ('pg_class'::regclass), (lo_create(0)), (lo_create('u'::regclass))";
+    execute(&root, &[setup, "CREATE DATABASE plain TEMPLATE cairn"]).await;
+    for row in [
+        "'t'::regclass",
+        "1, ARRAY[8, 'pair'::regtype::oid]",
+        "1, NULL, ROW('t_pkey'::regclass)",
+        "1, array_fill('t'::regclass, '{9000}')",
+    ] {
+        execute(&root, &["DELETE FROM u", &format!("INSERT INTO u VALUES ({row})")]).await;
+        for option in ["", "STRATEGY wal_log"] {
+            assert_eq!(
+                run(&root, &format!("CREATE DATABASE b TEMPLATE cairn {option}")).await,
+                "0A000",
+                "{row} {option}"
+            );
+        }
+    }
+    execute(&root, &["CREATE DATABASE b TEMPLATE cairn KEEP_OIDS true"]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_branch_has_the_settings_that_its_creator_may_take() {
     let (cluster, root) = start(1).await;
     let settings = "CREATE USER ann CREATEDB; ALTER DATABASE cairn IS_TEMPLATE true;

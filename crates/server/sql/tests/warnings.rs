@@ -16,17 +16,6 @@ async fn notices(session: &mut Session, text: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_of_a_database_names_a_column_of_type_oid() {
-    let (server, _fake) = support::cluster(Vec::new()).await;
-    let mut session = support::connect(&server).await;
-    notices(&mut session, "CREATE TABLE t (c regclass)").await;
-    assert!(notices(&mut session, "CREATE DATABASE a TEMPLATE cairn").await.is_empty());
-    notices(&mut session, "CREATE TABLE u (one oid, many oid[])").await;
-    let expected = r#"values of type oid are copied unchanged in column "one" of "u" and 1 more"#;
-    assert_eq!(notices(&mut session, "CREATE DATABASE b TEMPLATE cairn").await, [expected]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn an_incremental_view_says_that_it_ignores_the_time_zone() {
     let (server, _fake) = support::cluster(Vec::new()).await;
     let mut session = support::connect(&server).await;

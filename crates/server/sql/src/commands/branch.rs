@@ -17,7 +17,7 @@ use types::{Datum, SqlType};
 
 use super::online_index::in_transaction;
 use super::schema_change::{self, Change};
-use super::{branch_privileges, prepare};
+use super::{branch_oids, branch_privileges, prepare};
 use crate::statement::retry::sleep;
 use crate::statement::{Command, Execution, StatementContext, history, snapshot, transaction};
 
@@ -42,6 +42,9 @@ pub async fn copy_database(
         if copy.may_branch {
             Box::pin(wait_for_writers(cx, present)).await?;
         }
+        if !copy.keeps_oids {
+            cx.guard(Box::pin(branch_oids::check(client, present))).await?;
+        }
         let descriptors = backup::copy_database(client, txn, catalog, present, copy.name, branches).await?;
         // Otherwise the definitions in the branch may differ from those at its snapshot.
         hide_view_progress(client, txn, &descriptors, !txn.changes_catalog()).await?;
@@ -55,6 +58,9 @@ pub async fn copy_database(
     };
     let template = Template { reader: &reader, catalog: &then, database };
     branch_privileges::check(cx.state().role().oid, template, present).await?;
+    if !copy.keeps_oids {
+        cx.guard(Box::pin(branch_oids::check(client, template))).await?;
+    }
     let descriptors = backup::copy_database(client, txn, catalog, template, copy.name, branches).await?;
     hide_view_progress(client, txn, &descriptors, true).await?;
     pause_row_ttl(cx, txn, catalog, &descriptors).await?;

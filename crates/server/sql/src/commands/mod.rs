@@ -2,6 +2,7 @@
 
 mod alter_system;
 mod branch;
+mod branch_oids;
 mod branch_privileges;
 mod call;
 mod catalog_update;

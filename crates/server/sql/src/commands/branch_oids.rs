@@ -1,0 +1,111 @@
+//! Refuses to copy a database whose rows name its objects by values of type `oid`.
+//!
+//! In PostgreSQL a copy keeps the OIDs of its objects, but here they get new ones. A value of type `oid` cannot follow as a
+//! `regclass` does, because it may also be a mere number. Large objects and roles keep their OIDs.
+
+use std::collections::BTreeSet;
+
+use backup::Template;
+use catalog::{Catalog, FIRST_USER_OID, Persistence, Table};
+use executor::TableFormat;
+use executor::large_objects::LargeObjects;
+use executor::large_values::inline_at;
+use keyspace::{IndexId, Span, index_span};
+use sqlstate::{SqlError, SqlResult};
+use txn::{ScanSpec, TxnClient};
+use types::{Datum, Oid, Row, SqlType, UserTypeId};
+
+/// Reads the tables that have such a column.
+pub async fn check(client: &TxnClient, template: Template<'_>) -> SqlResult<()> {
+    let Template { reader, catalog, database } = template;
+    let has_oids = |table: &Table| table.visible_columns().any(|column| holds_oids(catalog, column.ty));
+    let mut tables = catalog.relations(database.oid);
+    tables.retain(|table| {
+        table.stores_rows() && !matches!(table.persistence, Persistence::Temporary(_)) && has_oids(table)
+    });
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let _untracked = reader.untracked(&[Span::all()]);
+    let objects = renumbered_objects(catalog, database.oid);
+    for table in tables {
+        check_table(client, template, table, &objects).await?;
+    }
+    Ok(())
+}
+
+async fn check_table(
+    client: &TxnClient,
+    Template { reader, catalog, database }: Template<'_>,
+    table: &Table,
+    objects: &BTreeSet<Oid>,
+) -> SqlResult<()> {
+    let Some(storage) = table.storage() else { return Ok(()) };
+    let columns: Vec<_> = table.visible_columns().enumerate().filter(|(_, it)| holds_oids(catalog, it.ty)).collect();
+    let large_objects = LargeObjects::of(catalog, database.oid, reader, reader.snapshot())?;
+    let format = TableFormat::new(table, catalog)?;
+    let layout = format.row_layout()?;
+    let mut scan = reader.scan(ScanSpec::new(reader.snapshot(), index_span(storage, IndexId::PRIMARY)));
+    while !scan.has_ended() {
+        for entry in scan.next_page().await? {
+            let value = inline_at(client, reader.timestamp().at, &entry.key, entry.value).await?;
+            let mut row = Row::new();
+            layout.decode(&entry.key, &value, &mut row).map_err(|_| {
+                SqlError::new(sqlstate::DATA_CORRUPTED, format!("the row at {} cannot be read", entry.key))
+            })?;
+            for (position, column) in &columns {
+                for oid in oids_in(&row[*position]) {
+                    if objects.contains(&defining_object(oid)) && large_objects.find(oid).await?.is_none() {
+                        return Err(refusal(&table.name, &column.name, oid));
+                    }
+                }
+            }
+        }
+        txn::yield_now().await;
+    }
+    Ok(())
+}
+
+fn refusal(table: &str, column: &str, oid: Oid) -> SqlError {
+    SqlError::not_supported(format!("copying the OIDs in column \"{column}\" of \"{table}\""))
+        .with_detail(format!("The value {} names an object that gets another OID in the new database.", oid.0))
+        .with_hint(
+            "Change the column to regclass or a similar type, whose values follow their objects. Or copy the values \
+             unchanged, with KEEP_OIDS true or --keep-oids.",
+        )
+}
+
+fn renumbered_objects(catalog: &Catalog, database: Oid) -> BTreeSet<Oid> {
+    let mut objects = BTreeSet::new();
+    for descriptor in catalog.descriptors_of(database) {
+        descriptor.remapped(&mut |oid| {
+            objects.extend((!oid.is_extension_type()).then(|| defining_object(oid)));
+            oid
+        });
+    }
+    objects.retain(|oid| oid.0 >= FIRST_USER_OID && catalog.role_by_oid(*oid).is_none());
+    objects
+}
+
+/// The OID of a user-defined type is computed from that of its defining object.
+fn defining_object(oid: Oid) -> Oid {
+    UserTypeId::of(oid).map_or(oid, |ty| ty.object)
+}
+
+fn holds_oids(catalog: &Catalog, ty: SqlType) -> bool {
+    let ty = catalog.base_type(ty);
+    match (ty.element(), catalog.relation_of_type(ty.oid)) {
+        (Some(element), _) => holds_oids(catalog, element),
+        (_, Some(relation)) => relation.visible_columns().any(|field| holds_oids(catalog, field.ty)),
+        _ => ty.base() == SqlType::OID,
+    }
+}
+
+fn oids_in(value: &Datum) -> Vec<Oid> {
+    match value {
+        Datum::Oid(oid) => vec![Oid(*oid)],
+        Datum::Array(array) => array.elements.iter().flat_map(oids_in).collect(),
+        Datum::Record(record) => record.fields.iter().flat_map(oids_in).collect(),
+        _ => Vec::new(),
+    }
+}
