@@ -8,6 +8,7 @@ use tokio_postgres::Client;
 use self::diff::Schema;
 use crate::connect::{self, Target};
 use crate::job::{Cells, Format, cells};
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 const COLUMNS: [&str; 8] = ["name", "parent", "as_of", "state", "shared_tables", "stored", "shared", "expires_at"];
@@ -37,6 +38,9 @@ enum Verb {
         /// Drop it after an interval such as 7d, or at a time
         #[arg(long, value_name = "TIME")]
         expires: Option<String>,
+        /// Keep values of type oid unchanged, although the objects that they name get new OIDs
+        #[arg(long)]
+        keep_oids: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -48,7 +52,7 @@ enum Verb {
         #[command(flatten)]
         target: Target,
     },
-    /// Print how the schema of a branch differs from that of its parent
+    /// Print how the schema, privileges and settings of a branch differ from those of its parent
     Diff {
         #[command(flatten)]
         branch: Branch,
@@ -86,8 +90,8 @@ struct Branch {
 
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
-        Verb::Create { name, from, as_of, expires, target } => {
-            connect::with_client(&target, async |client| create(client, &name, from, as_of, expires).await)
+        Verb::Create { name, from, as_of, expires, keep_oids, target } => {
+            connect::with_client(&target, async |client| create(client, &name, from, as_of, expires, keep_oids).await)
         }
         Verb::Ls { format, target } => connect::with_client(&target, async |client| list(client, format).await),
         Verb::Diff { branch: Branch { name, target }, against, format } => {
@@ -113,6 +117,7 @@ async fn create(
     from: Option<String>,
     as_of: Option<String>,
     expires: Option<String>,
+    keeps_oids: bool,
 ) -> Result<(), Failure> {
     let parent: String = match from {
         Some(parent) => parent,
@@ -120,9 +125,13 @@ async fn create(
     };
     let as_of = as_of.map(|time| format!(" AS OF SYSTEM TIME {}", literal(&time))).unwrap_or_default();
     let expires = expires.map(|time| format!(" EXPIRES {}", literal(&time))).unwrap_or_default();
-    query(client, &format!("CREATE DATABASE {} TEMPLATE {}{expires}{as_of}", identifier(name), identifier(&parent)))
-        .await
-        .map(drop)
+    let oids = if keeps_oids { " KEEP_OIDS true" } else { "" };
+    query(
+        client,
+        &format!("CREATE DATABASE {} TEMPLATE {}{oids}{expires}{as_of}", identifier(name), identifier(&parent)),
+    )
+    .await
+    .map(drop)
 }
 
 async fn list(client: &Client, format: Format) -> Result<(), Failure> {
@@ -149,8 +158,8 @@ async fn compare(
         None => parent_of(client, name).await?,
     };
     let config = target.config()?;
-    let old = Schema::read(&connect::connect(&config.switch_to(Some(&other), None)).await?).await?;
-    let new = Schema::read(&connect::connect(&config.switch_to(Some(name), None)).await?).await?;
+    let old = Schema::read(&Peer::connect(&config.switch_to(Some(&other), None), "the parent").await?).await?;
+    let new = Schema::read(&Peer::connect(&config.switch_to(Some(name), None), "the branch").await?).await?;
     old.print_changes(&new, format);
     Ok(())
 }

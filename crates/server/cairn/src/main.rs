@@ -19,6 +19,8 @@ mod migrate;
 #[cfg(not(all(feature = "sim", feature = "workloads")))]
 mod omitted;
 mod operate;
+mod peer;
+mod properties;
 mod recover;
 mod shell;
 #[cfg(feature = "sim")]

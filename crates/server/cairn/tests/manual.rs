@@ -57,6 +57,50 @@ fn the_schema_of_a_branch_is_compared_with_that_of_its_parent() {
 }
 
 #[test]
+fn the_comparison_of_a_branch_shows_each_kind_of_change() {
+    let operator = Operator::new();
+    let schema = "CREATE ROLE ann; CREATE EXTENSION tablefunc; CREATE TABLE t (id int PRIMARY KEY, n int); CREATE SEQUENCE s;
+        CREATE TYPE pair AS (a int); CREATE POLICY own ON t USING (true); CREATE PUBLICATION old FOR TABLE t;
+        CREATE TEXT SEARCH CONFIGURATION words (COPY = english); CREATE COLLATION kept (provider = icu, locale = 'sv');
+        CREATE TYPE span AS RANGE (SUBTYPE = text); CREATE DOMAIN label AS text COLLATE kept;
+        CREATE AGGREGATE total (int) (SFUNC = int4pl, STYPE = int); CREATE OPERATOR === (FUNCTION = int4eq, LEFTARG = int, RIGHTARG = int);
+        CREATE STATISTICS pairs ON id, n FROM t; REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; ALTER DATABASE cairn SET app.key = 1";
+    operator.shell(&format!("cairn sql -c \"{schema}\"\ncairn branch create b")).unwrap();
+    let changed = || {
+        let report: serde_json::Value =
+            serde_json::from_str(&operator.shell("cairn branch diff b --format json").unwrap()).unwrap();
+        Vec::from_iter(report.as_array().unwrap().iter().map(|it| it["object"].as_str().unwrap().to_owned()))
+    };
+    assert_eq!(changed(), [""; 0]);
+    let changes = [
+        ("ALTER DATABASE b CONNECTION LIMIT 3", "DATABASE CONNECTION LIMIT"),
+        ("ALTER DATABASE b OWNER TO ann", "DATABASE OWNER"),
+        ("REVOKE CONNECT ON DATABASE b FROM PUBLIC", "DATABASE PRIVILEGES OF PUBLIC"),
+        ("ALTER DATABASE b RESET app.key", "SETTING app.key"),
+        ("ALTER ROLE ann IN DATABASE b SET search_path = x", "SETTING search_path OF ROLE ann"),
+        ("CREATE CAST (t AS point) WITH INOUT", "cast (public.t AS point)"),
+        ("CREATE COLLATION german (provider = icu, locale = 'de')", "collation public.german"),
+        ("ALTER TABLE t ALTER n SET STATISTICS 7", "column public.t.n"),
+        ("CREATE EXTENSION citext", "extension citext"),
+        ("COMMENT ON POLICY own ON t IS 'all'", "policy own on public.t"),
+        ("REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC", "privileges on language plpgsql"),
+        ("GRANT EXECUTE ON FUNCTION pg_sleep TO PUBLIC", "privileges on routine pg_sleep(double precision)"),
+        ("GRANT SELECT ON pg_authid TO ann", "privileges on table pg_authid"),
+        ("REVOKE USAGE ON TYPE pair FROM PUBLIC", "privileges on type public.pair"),
+        ("ALTER PUBLICATION old SET TABLE t (id) WHERE (id > 0)", "publication old"),
+        (
+            "REVOKE EXECUTE ON FUNCTION normal_rand FROM PUBLIC",
+            "routine public.normal_rand(integer,double precision,double precision)",
+        ),
+        ("ALTER SEQUENCE s OWNED BY t.n", "sequence public.s"),
+        ("ALTER TEXT SEARCH CONFIGURATION words DROP MAPPING FOR url", "text search configuration public.words"),
+        ("CREATE TEXT SEARCH DICTIONARY plain (TEMPLATE = simple)", "text search dictionary public.plain"),
+    ];
+    operator.shell(&format!("cairn sql -d b -c \"{}\"", changes.map(|(change, _)| change).join("; "))).unwrap();
+    assert_eq!(changed(), changes.map(|(_, object)| object));
+}
+
+#[test]
 fn branches_are_created_detached_and_backed_up() {
     let operator = Operator::new();
     operator.prints(&commands_of(include_str!("../../../../docs/guide/branches.md")), "count\n10\n");

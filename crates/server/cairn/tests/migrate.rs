@@ -56,6 +56,7 @@ fn unsupported_objects_and_different_rows_stop_a_migration() {
     operator.prints(&format!("{migrate} --skip-unsupported"), "the checksums are equal: 1 row in 1 table");
     psql(&operator.node.url, "UPDATE t SET n = 2");
     operator.fails_with(&format!("{migrate} --cut-over"), r#"the checksums differ for "public"."t""#);
+    operator.prints(&format!("{migrate} --recopy public.t"), "the checksums are equal");
     operator.fails_with(&format!("cairn migrate --from {} --cancel", source.url_of("template1")), "not the one");
     operator.prints(&format!("{migrate} --cancel"), "removed the subscription");
     assert_eq!(psql(&source.url, "INSERT INTO t VALUES (3); TABLE pg_replication_slots"), "");
@@ -67,21 +68,19 @@ fn comments_in_functions_and_backslashes_in_defaults_are_kept() {
         (Postgres::start(&["wal_level=logical", "standard_conforming_strings=off"]), Operator::new());
     psql(&source.url, r"CREATE TABLE t (path text PRIMARY KEY DEFAULT E'a\\b')");
     psql(&source.url, "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS $$\n--\n-- Name: f\n--\nSELECT 1 $$");
-    operator.prints(&format!("cairn migrate --from {} --cut-over", source.url), "cut over");
+    let migrate = format!("cairn migrate --from {} --cut-over", source.url);
+    operator.fails_with(&migrate, "SETTING standard_conforming_strings would differ");
+    operator.prints(&format!("{migrate} --accept 'SETTING standard_conforming_strings'"), "cut over");
     assert_eq!(psql(&operator.node.url, "INSERT INTO t DEFAULT VALUES RETURNING path, f()"), "a\\b|1\n");
 }
 
 #[test]
-fn the_check_names_the_settings_and_privileges_that_are_not_copied() {
+fn the_check_names_the_locales_and_rows_that_are_not_copied() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
-    psql(&source.url, "CREATE ROLE app; ALTER ROLE app SET search_path = shop; CREATE SCHEMA shop AUTHORIZATION app");
-    psql(&source.url, "ALTER DATABASE postgres OWNER TO app; REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
     psql(&source.url, "CREATE DATABASE sorted TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'sv'");
-    operator.prints(&format!("cairn migrate --from {} --check", source.url_of("sorted")), "by the collation sv");
-    let report = operator.shell(&format!("cairn migrate --from {} --check", source.url)).unwrap();
-    for note in ["search_path of role app", "the owner of the database, app,", "the privileges on the database"] {
-        assert!(report.contains(note), "{report}");
-    }
+    let check = format!("cairn migrate --from {} --check --skip-unsupported", source.url_of("sorted"));
+    operator.prints(&format!("! {check}"), "differs: DATABASE COLLATION");
+    operator.prints(&format!("{check} --accept 'DATABASE COLLATION'"), "the database can be migrated");
     psql(&source.url, "CREATE DOMAIN route AS pg_ndistinct; CREATE TABLE trip (way route[])");
     psql(&source.url, "CREATE TABLE place AS SELECT 1 AS a, 2 AS b, point(1, 2) AS at, NULL::pg_ndistinct AS unset");
     psql(&source.url, "CREATE STATISTICS pairs ON a, b FROM place; ANALYZE place");
@@ -135,13 +134,13 @@ fn the_check_names_each_table_that_cannot_be_read() {
          CREATE TABLE latin AS SELECT ARRAY[convert_from('\xe9', 'SQL_ASCII')] AS t;
          CREATE TABLE sound AS SELECT convert_from('\xc3a9', 'SQL_ASCII') AS t",
     );
-    let check = format!("cairn migrate --from {} --check 2>&1", url.replace("//root@", "//admin@"));
+    let check = format!("cairn migrate --from {} -d old --check 2>&1", url.replace("//root@", "//admin@"));
     let report = operator.shell(&format!("! {check}")).unwrap();
     for problem in ["cannot read public.guarded", "BYPASSRLS", "cannot read public.latin", "0xe9"] {
         assert!(report.contains(problem) && !report.contains("cannot read public.sound"), "{report}");
     }
     psql(&url, "ALTER ROLE admin BYPASSRLS; DELETE FROM latin");
-    operator.prints(&check, "the database can be migrated");
+    operator.prints(&format!("{check} --accept 'DATABASE CTYPE'"), "the database can be migrated");
 }
 
 #[test]
@@ -206,16 +205,16 @@ fn a_cut_over_stops_at_whatever_the_first_run_did_not_know() {
         "differs: ROW SECURITY public.log: only on the source",
         "differs: SEQUENCE public.late: only on the source",
         "differs: SUBSCRIPTION rates: only on the source",
-        "note: the default work_mem=5MB is not copied",
-        "note: the replication slot loader is not copied",
-        "differs: GRANT staff TO ann: only in Cairn",
+        "note: SETTING work_mem becomes as on the source",
+        "differs: REPLICATION SLOT loader: only on the source",
         "differs: SEQUENCE public.gone: only in Cairn",
         "differs: FUNCTION public.f(): the definitions differ\n    source: AS $$SELECT 2$$",
     ] {
         assert!(report.contains(line), "{line}: {report}");
     }
     operator.fails_with(&format!("{migrate} --accept 'SEQUENCE public.late'"), "cannot copy TABLE public.log_1");
-    psql(&source.url, "INSERT INTO log VALUES (1); DROP SUBSCRIPTION rates");
+    psql(&source.url, "INSERT INTO log VALUES (1); DROP SUBSCRIPTION rates; SELECT pg_drop_replication_slot('loader')");
+    assert_eq!(psql(&operator.node.url, "SELECT pg_has_role('ann', 'staff', 'MEMBER')"), "f\n");
     psql(&operator.node.url, &deployment);
     operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal, apart from 3 objects");
     assert_eq!(psql(&operator.node.url, "TABLE log"), "1\n");
@@ -329,8 +328,6 @@ fn views_are_refreshed_and_checks_validated_in_the_time_zone_of_the_database() {
          INSERT INTO t VALUES ('2020-01-02 01:00'); CREATE MATERIALIZED VIEW days AS SELECT at::date FROM t",
     );
     let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
-    operator.prints(&migrate, "note: TimeZone is Asia/Tokyo on the source");
-    psql(url, "ALTER DATABASE cairn SET TimeZone = 'Asia/Tokyo'");
     operator.prints(&format!("{migrate} --cut-over"), "cut over");
     let state = "TABLE days; SELECT convalidated FROM pg_constraint WHERE conname = 't_at_check'";
     assert_eq!(psql(url, state), "2020-01-02\nt\n");
@@ -369,24 +366,145 @@ fn a_repeated_cut_over_reads_no_earlier_refresh() {
 }
 
 #[test]
-fn the_view_of_a_former_superuser_is_noted_and_loses_no_rows() {
+fn the_objects_of_a_former_superuser_keep_their_results_or_stop_the_migration() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(
         &source.url,
         "CREATE ROLE boss SUPERUSER; CREATE ROLE app; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO app;
          CREATE TABLE guarded (id int PRIMARY KEY); INSERT INTO guarded VALUES (1); ALTER TABLE guarded OWNER TO app;
          ALTER TABLE guarded ENABLE ROW LEVEL SECURITY; GRANT SELECT ON guarded TO PUBLIC;
-         SET ROLE boss; CREATE MATERIALIZED VIEW denied AS TABLE t; CREATE MATERIALIZED VIEW hidden AS TABLE guarded",
+         SET ROLE boss; CREATE VIEW total AS SELECT count(*) FROM guarded; CREATE MATERIALIZED VIEW kept AS TABLE guarded",
     );
     let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
-    let report = operator.shell(&format!("{migrate} --check")).unwrap();
-    for note in [r#""denied": permission denied"#, r#""hidden": query would be affected"#] {
-        assert!(report.contains(note), "{report}");
+    for (create, name, object) in [
+        ("MATERIALIZED VIEW denied AS TABLE t", "MATERIALIZED VIEW denied", "the view public.denied"),
+        ("FUNCTION f() RETURNS int SECURITY DEFINER RETURN 1", "FUNCTION f", "the routine public.f()"),
+    ] {
+        psql(&source.url, &format!("SET ROLE boss; CREATE {create}"));
+        let expected = format!("SUPERUSER OF ROLE boss: the definitions differ\n    source: SUPERUSER, which {object}");
+        operator.prints(&format!("! {migrate}"), &expected);
+        psql(&source.url, &format!("DROP {name}"));
     }
-    operator.fails_with(&format!("{migrate} --cut-over"), "row-level security");
-    psql(url, "ALTER MATERIALIZED VIEW denied OWNER TO root; ALTER MATERIALIZED VIEW hidden OWNER TO root");
     operator.prints(&format!("{migrate} --cut-over"), "cut over");
-    assert_eq!(psql(url, "TABLE hidden"), "1\n");
+    assert_eq!(psql(url, "TABLE total; TABLE kept; SELECT rolsuper FROM pg_roles WHERE rolname = 'boss'"), "1\n1\nf\n");
+}
+
+#[test]
+fn sessions_have_the_settings_that_they_had_on_the_source() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical", "datestyle=SQL,DMY"]), Operator::new());
+    psql(&source.url, "ALTER SYSTEM SET lock_timeout = '7s'");
+    psql(&source.url, "SELECT pg_reload_conf()");
+    psql(
+        &source.url,
+        r#"CREATE USER ann PASSWORD 'a'; CREATE SCHEMA "A, b" AUTHORIZATION ann; CREATE TABLE t (id int PRIMARY KEY);
+         CREATE TEXT SEARCH CONFIGURATION own (COPY = simple); ALTER ROLE ALL SET extra_float_digits = 0;
+         ALTER DATABASE postgres SET default_text_search_config = 'public.own'; ALTER DATABASE postgres SET app.tenant = 'a=1';
+         ALTER ROLE ann SET search_path = "A, b", '$user', public; ALTER ROLE ann SET default_transaction_read_only = on;
+         ALTER ROLE ann SET TimeZone = 'Asia/Tokyo'; ALTER ROLE ann IN DATABASE postgres SET TimeZone = 'Europe/Oslo';
+         ALTER ROLE ann SET statement_timeout = '9s'; ALTER ROLE root SET lock_timeout = '8s'"#,
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    let of_ann = |url: &str| {
+        let show = "SHOW search_path; SHOW TimeZone; SHOW DateStyle; SHOW transaction_read_only; SHOW app.tenant;
+            SHOW default_text_search_config; SHOW extra_float_digits; SHOW lock_timeout; SHOW statement_timeout";
+        psql(&url.replace("//root@", "//ann:a@"), show)
+    };
+    operator.prints(&migrate, "Cairn follows the source");
+    assert_eq!(of_ann(url), of_ann(&source.url));
+
+    // A value that was chosen in Cairn is not overwritten.
+    psql(url, "ALTER DATABASE cairn SET app.tenant = 'b'");
+    psql(&source.url, "ALTER ROLE ann RESET statement_timeout; ALTER ROLE ann SET search_path = ''");
+    operator.fails_with(&format!("{migrate} --cut-over"), "1 object, beginning with SETTING app.tenant");
+    psql(url, "ALTER DATABASE cairn SET app.tenant = 'a=1'");
+    let expected = of_ann(&source.url);
+    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    assert_eq!(of_ann(url), expected);
+}
+
+#[test]
+fn cairn_admits_only_the_roles_that_the_source_admits() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE USER app PASSWORD 'a'; CREATE USER leaver PASSWORD 'l'; CREATE USER locked PASSWORD 'l';
+         CREATE USER auditor PASSWORD 'a' IN ROLE pg_read_all_data; CREATE TABLE t (id int PRIMARY KEY);
+         ALTER DATABASE postgres OWNER TO app; ALTER DATABASE postgres CONNECTION LIMIT 9;
+         REVOKE ALL ON DATABASE postgres FROM PUBLIC; GRANT CONNECT ON DATABASE postgres TO leaver, locked, auditor;
+         GRANT TEMPORARY ON DATABASE postgres TO auditor WITH GRANT OPTION",
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    psql(url, "CREATE USER outsider PASSWORD 'o'; CREATE USER app PASSWORD 'other' ROLE outsider");
+    let report = operator.shell(&format!("! {migrate} --skip-unsupported")).unwrap();
+    for line in ["differs: PASSWORD OF ROLE app", "differs: GRANT app TO outsider: only in Cairn"] {
+        assert!(report.contains(line) && !report.contains("SCRAM"), "{line}: {report}");
+    }
+    psql(url, "DROP ROLE app");
+    operator.prints(&migrate, "Cairn follows the source");
+    let database = "SELECT datdba::regrole, datconnlimit, array(SELECT unnest(datacl)::text ORDER BY 1), datistemplate
+                    FROM pg_database WHERE datname = current_database()";
+    assert_eq!(psql(url, database), psql(&source.url, database));
+
+    psql(&source.url, "ALTER ROLE leaver NOLOGIN; ALTER ROLE app PASSWORD 'new'; ALTER ROLE locked PASSWORD NULL");
+    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    let is_admitted = |login: &&str| {
+        operator.shell(&format!("psql -Xwc 'SELECT 1' {}", url.replace("//root@", &format!("//{login}@")))).is_ok()
+    };
+    let logins = ["app:a", "app:new", "auditor:a", "leaver:l", "locked:l", "outsider:o"];
+    assert_eq!(Vec::from_iter(logins.into_iter().filter(is_admitted)), ["app:new", "auditor:a"]);
+    assert!(psql(url, database).starts_with("app|9|"));
+}
+
+#[test]
+fn the_source_refuses_its_clients_after_a_cut_over_until_it_is_opened() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE USER app REPLICATION; ALTER DATABASE postgres OWNER TO app; ALTER DATABASE postgres CONNECTION LIMIT 7;
+         SET ROLE app; CREATE TABLE t (id serial PRIMARY KEY)",
+    );
+    let as_app = source.url.replace("//root@", "//app@");
+    let report = operator.shell(&format!("cairn migrate --from {as_app} --cut-over")).unwrap();
+    let write =
+        format!(r#"psql -XAt {as_app} -c "BEGIN READ WRITE; SELECT nextval('t_id_seq'), lo_create(7); COMMIT""#);
+    operator.fails_with(&write, "too many connections");
+    let open = report.lines().find_map(|line| line.strip_prefix("the source stays read-only until: ")).unwrap();
+    psql(&source.url_of("template1"), open);
+    operator.prints(&write, "1|7");
+    assert_eq!(psql(&source.url, "SELECT datconnlimit FROM pg_database WHERE datname = 'postgres'"), "7\n");
+}
+
+#[test]
+fn a_migration_tool_may_run_on_both_sides() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE django_migrations (id serial PRIMARY KEY, applied timestamptz DEFAULT now());
+         CREATE TABLE _prisma_migrations (id uuid PRIMARY KEY DEFAULT gen_random_uuid());
+         CREATE TABLE databasechangelog (id text); CREATE TABLE orders (id int PRIMARY KEY, plan int);
+         CREATE TABLE plans (id int PRIMARY KEY, made timestamptz DEFAULT now()); ALTER TABLE orders ADD FOREIGN KEY (plan) REFERENCES plans;
+         INSERT INTO django_migrations DEFAULT VALUES; INSERT INTO plans VALUES (1); INSERT INTO orders VALUES (1, 1)",
+    );
+    let (migrate, url) = (format!("cairn migrate --from {}", source.url), &operator.node.url);
+    let on_both = |step: &str| [url, &source.url].map(|side| psql(side, step));
+    let bookkeeping = "INSERT INTO django_migrations DEFAULT VALUES; INSERT INTO _prisma_migrations DEFAULT VALUES;
+                       INSERT INTO databasechangelog VALUES ('step')";
+    operator.prints(&migrate, "Cairn follows the source");
+    on_both(bookkeeping);
+    psql(&source.url, "INSERT INTO orders VALUES (2, 1)");
+    wait_for(url, "SELECT count(*) FROM orders", "2\n");
+
+    on_both(
+        "INSERT INTO plans VALUES (2); CREATE TABLE tiers (id serial PRIMARY KEY); INSERT INTO tiers DEFAULT VALUES",
+    );
+    operator.prints(&migrate, "the checksums are equal: 9 rows");
+
+    // A key that only Cairn has is not deleted unasked.
+    on_both("CREATE TABLE keys (id uuid PRIMARY KEY); INSERT INTO keys VALUES (gen_random_uuid())");
+    on_both(bookkeeping);
+    operator.fails_with(&format!("{migrate} --cut-over"), "add --recopy public.keys");
+    operator.prints(&format!("{migrate} --cut-over --recopy public.keys"), "the checksums are equal: 13 rows");
+    assert_eq!(psql(url, "INSERT INTO django_migrations DEFAULT VALUES RETURNING id"), "4\n");
 }
 
 #[test]

@@ -3,14 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use tokio_postgres::Client;
 
-use crate::connect;
-use crate::job::{Format, cells};
+use crate::job::Format;
+use crate::peer::Peer;
+use crate::properties::Properties;
 use crate::verb::Failure;
 
-/// The definition of each object, by its kind and name.
-pub struct Schema(BTreeMap<String, String>);
+pub struct Schema {
+    /// The definition of each object, by its kind and name, and the value of each property of the database.
+    definitions: BTreeMap<String, String>,
+    /// The extension of each object that belongs to one.
+    extensions: BTreeMap<String, String>,
+}
 
 /// An object whose definitions differ. One of the databases may lack it.
 struct Difference<'a> {
@@ -20,22 +24,26 @@ struct Difference<'a> {
 }
 
 impl Schema {
-    pub async fn read(client: &Client) -> Result<Schema, Failure> {
-        // The settings of the two databases may differ, and must not change how constants are printed.
-        let settings = "SET search_path = ''; SET TimeZone = UTC; SET DateStyle = ISO; SET IntervalStyle = postgres; \
-            SET bytea_output = hex; SET extra_float_digits = 1; SET quote_all_identifiers = off";
-        let messages = client.simple_query(&format!("{settings}; {}", include_str!("schema.sql"))).await;
-        let rows = cells(messages.map_err(|error| connect::describe(&error))?);
-        Ok(Schema(rows.into_iter().filter_map(|mut row| row[0].take().zip(row[1].take())).collect()))
+    pub async fn read(peer: &Peer) -> Result<Schema, Failure> {
+        let properties = Properties::of_database(peer).await?.0.into_iter();
+        let definitions = properties.map(|(property, value)| (property.to_string(), value.text)).collect();
+        let mut schema = Schema { definitions, extensions: BTreeMap::new() };
+        for [object, definition, extension] in peer.rows(include_str!("schema.sql")).await? {
+            schema.extensions.extend((!extension.is_empty()).then(|| (object.clone(), extension)));
+            schema.definitions.insert(object, definition);
+        }
+        Ok(schema)
     }
 
-    /// Prints nothing in the form for people if the schemas are equal.
+    /// Prints nothing in the form for people if the schemas are equal. An extension that differs stands for its members.
     pub fn print_changes(&self, new: &Schema, format: Format) {
-        let objects: BTreeSet<&String> = self.0.keys().chain(new.0.keys()).collect();
+        let differs = |object: &String| self.definitions.get(object) != new.definitions.get(object);
+        let is_implied = |object: &String| [self, new].iter().filter_map(|it| it.extensions.get(object)).any(differs);
+        let objects: BTreeSet<&String> = self.definitions.keys().chain(new.definitions.keys()).collect();
         let differences = objects
             .into_iter()
-            .map(|object| Difference { object, old: self.0.get(object), new: new.0.get(object) })
-            .filter(|it| it.old != it.new);
+            .filter(|object| differs(object) && !is_implied(object))
+            .map(|object| Difference { object, old: self.definitions.get(object), new: new.definitions.get(object) });
         match format {
             Format::Table => differences.for_each(|it| print!("{}", it.to_text())),
             Format::Json => {

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use postgres_protocol::escape::escape_literal;
 
-use super::peer::{APPLICATION_SETTINGS, Peer};
 use super::record::Record;
+use crate::peer::{APPLICATION_SETTINGS, Peer};
 use crate::verb::Failure;
 
 /// A function that a user has written may read a table whatever volatility it declares. Parents come first, because a

@@ -8,8 +8,8 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::follow::Replication;
-use super::peer::Peer;
 use super::source::{LockingStatement, Table, begin_with_locks};
+use crate::peer::Peer;
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -18,6 +18,8 @@ pub const LAG_MAX: Duration = Duration::from_secs(1);
 
 /// The source's writes resume after this time, whether or not Cairn has caught up.
 pub const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+const DIFFERENCE: &str = "the checksums differ for";
 
 pub async fn while_source_runs(replication: &Replication<'_>, tables: &[Table]) -> Result<(), Failure> {
     let locker = replication.source.another_connection().await?;
@@ -37,7 +39,10 @@ pub async fn while_source_runs(replication: &Replication<'_>, tables: &[Table]) 
     tokio::time::timeout(PAUSE_MAX, align).await.map_err(late)??;
     locker.run("ROLLBACK").await?;
     println!("took a snapshot of both sides; writes waited for {:.2} s", start.elapsed().as_secs_f32());
-    compare_snapshots(replication, tables).await
+    compare_snapshots(replication, tables).await.map_err(|Failure(why)| match why.starts_with(DIFFERENCE) {
+        true => Failure(format!("{why}. To replace the rows of a table in Cairn, name it with --recopy")),
+        false => Failure(why),
+    })
 }
 
 /// Begins a transaction on both sides.
@@ -59,7 +64,7 @@ pub async fn compare_snapshots(replication: &Replication<'_>, tables: &[Table]) 
     }
     tokio::try_join!(source.run("COMMIT"), target.run("COMMIT"))?;
     if !differences.is_empty() {
-        return Err(Failure::new(format!("the checksums differ for {}", differences.join(", "))));
+        return Err(Failure::new(format!("{DIFFERENCE} {}", differences.join(", "))));
     }
     println!("the checksums are equal: {} in {}", counted(rows, "row"), counted(tables.len() as u64, "table"));
     Ok(())

@@ -7,14 +7,15 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::checks::{self, Check};
 use super::compare::{self, LAG_MAX, PAUSE_MAX};
-use super::drift::Schemas;
-use super::fence::{Fence, describe_restored};
+use super::drift::{Drift, Schemas};
+use super::fence::{self, Fence, describe_restored};
 use super::follow::Replication;
 use super::large_objects::LargeObjects;
-use super::peer::Peer;
 use super::record::Record;
 use super::source::{Table, shared_relations};
-use super::{triggers, views};
+use super::{roles, triggers, views};
+use crate::peer::Peer;
+use crate::properties::Properties;
 use crate::verb::Failure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -44,11 +45,12 @@ pub async fn run(
     println!("{}", drift.conclusion());
     let timeout = SWITCH_TIMEOUT + start.elapsed();
     replication.get_within(LAG_MAX).await?;
-    let earlier_read_only = record_closing(replication.target, &fence).await?;
-    let (start, undo) = (Instant::now(), fence.restore_statement(&earlier_read_only));
+    let closing = record_closing(replication.target, &fence).await?;
+    let limit = fence.limit_statement(closing.earlier_connection_limit.as_deref().unwrap_or("-1"));
+    let (start, undo) = (Instant::now(), format!("{}; {limit}", fence.restore_statement(&closing.earlier_read_only)));
     let stop_writes_and_switch = async {
         fence.close().await?;
-        let switching = switch(replication, schemas, record, &drift.source, &mut large_objects);
+        let switching = switch(replication, schemas, record, &drift, &mut large_objects);
         let switched = tokio::time::timeout(timeout, switching).await;
         switched.map_err(|_| Failure::new("it took too long"))?
     };
@@ -56,14 +58,15 @@ pub async fn run(
         // Both sides may be within the read-only transactions of their snapshots.
         let is_undone = source.run(&format!("ROLLBACK; {undo}")).await.is_ok();
         let outcome = match is_undone {
-            true => describe_restored(&earlier_read_only),
+            true => describe_restored(&closing.earlier_read_only),
             false => format!("The source is still read-only; {undo} restores its earlier default"),
         };
         let suspend_triggers = async {
             replication.target.run("ROLLBACK").await?;
             if is_undone {
                 let stored = Record::load(replication.target).await?;
-                let undone = Record { is_cut_over: false, has_closed_source: false, ..stored };
+                let undone =
+                    Record { is_cut_over: false, has_closed_source: false, earlier_connection_limit: None, ..stored };
                 undone.store(replication.target).await?;
             }
             triggers::suspend(source, replication.target).await
@@ -77,7 +80,8 @@ pub async fn run(
         "cut over: applications can write to Cairn now; writes stopped for {:.2} s",
         start.elapsed().as_secs_f32()
     );
-    println!("the source stays read-only until: {}", fence.open_statement());
+    println!("the source stays read-only until: {}", fence.open_statement(&closing));
+    println!("until then it admits only superusers");
     println!("its tables keep the triggers that enforce this until: {}", fence.drop_statement());
     unless_interrupted(compare::compare_snapshots(replication, tables)).await?;
     unless_interrupted(replication.remove(record)).await?;
@@ -93,20 +97,23 @@ pub async fn require_pending(replication: &Replication<'_>, record: &Record) -> 
     Err(Failure::new(format!(
         "an earlier run has cut over already. To keep Cairn and remove the slot, run this command with --cancel. \
          To go back, run this on the source: {}",
-        replication.fence().open_statement()
+        replication.fence().open_statement(record)
     )))
 }
 
-/// Returns the source's read-only setting from before any unfinished cut-over, and records it for a later `--cancel`.
-async fn record_closing(target: &Peer, fence: &Fence<'_>) -> Result<String, Failure> {
+/// Records the source's read-only setting and connection limit from before any unfinished cut-over, for a later `--cancel`.
+async fn record_closing(target: &Peer, fence: &Fence<'_>) -> Result<Record, Failure> {
     let mut record = Record::load(target).await?;
     let is_closed = fence.is_closed().await?;
     if !(record.has_closed_source && is_closed) {
         record.has_closed_source = !is_closed;
         record.earlier_read_only = fence.read_only_setting().await?;
-        record.store(target).await?;
     }
-    Ok(record.earlier_read_only)
+    let limit = fence.connection_limit().await?;
+    if limit != "0" || record.earlier_connection_limit.is_none() {
+        record.earlier_connection_limit = Some(limit);
+    }
+    record.store(target).await.map(|()| record)
 }
 
 /// Turns Ctrl-C, SIGTERM and SIGHUP into a failure. Once this has run, they no longer end the process.
@@ -121,12 +128,12 @@ async fn unless_interrupted(step: impl Future<Output = Result<(), Failure>>) -> 
     }
 }
 
-/// `compared` is the digest of the source's schema at its last comparison.
+/// `compared` is the last comparison of the schemas.
 async fn switch(
     replication: &Replication<'_>,
     schemas: &Schemas<'_>,
     record: &Record,
-    compared: &str,
+    compared: &Drift,
     large_objects: &mut LargeObjects<'_>,
 ) -> Result<(), Failure> {
     let drain = async {
@@ -134,9 +141,13 @@ async fn switch(
         replication.catch_up().await
     };
     tokio::time::timeout(PAUSE_MAX, drain).await.map_err(|_| Failure::new("Cairn did not catch up in time"))??;
-    if schemas.source_now(record).await?.digest() != compared {
+    if schemas.source_now(record).await?.digest() != compared.source {
         return Err(Failure::new("the source's schema has changed since it was compared"));
     }
+    // This follows the last dump, because the user of --from may be refused too.
+    replication.fence().refuse_clients().await?;
+    end_sessions(&replication.source.peer).await?;
+    require_same_properties(&replication.source.peer, record, &compared.properties).await?;
     large_objects.catch_up().await?;
     set_sequences(replication).await?;
     checks::restore(replication.target, &Check::postponed(&replication.source.peer, record).await?).await?;
@@ -144,6 +155,15 @@ async fn switch(
     let switched = Record { is_cut_over: true, has_closed_source: false, ..Record::load(replication.target).await? };
     switched.store(replication.target).await?;
     compare::take_snapshots(replication).await
+}
+
+async fn require_same_properties(source: &Peer, record: &Record, compared: &Properties) -> Result<(), Failure> {
+    let now = Properties::in_effect(source, &roles::used(source, &record.roles).await?).await?;
+    let mut all = now.0.keys().chain(compared.0.keys()).filter(|it| !fence::properties().contains(it));
+    match all.find(|it| now.0.get(it) != compared.0.get(it)) {
+        Some(property) => Err(Failure::new(format!("{property} has changed on the source since it was compared"))),
+        None => Ok(()),
+    }
 }
 
 /// A session that is open keeps the default with which it began.
@@ -164,7 +184,7 @@ async fn end_sessions(source: &Peer) -> Result<(), Failure> {
     }
 }
 
-async fn set_sequences(replication: &Replication<'_>) -> Result<(), Failure> {
+pub async fn set_sequences(replication: &Replication<'_>) -> Result<(), Failure> {
     let read = |name: &String| format!("SELECT {}, last_value, is_called FROM {name};", escape_literal(name));
     let sequences = shared_relations(&replication.source.peer, replication.target, "relkind = 'S'").await?;
     let reads: String = sequences.iter().map(read).collect();

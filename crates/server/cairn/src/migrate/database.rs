@@ -4,10 +4,10 @@ use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::error::SqlState;
 
 use super::locale::Locale;
-use super::peer::Peer;
 use super::record::of_subscription;
 use super::source::any_content;
 use crate::connect::Config;
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// A database that this run has created.

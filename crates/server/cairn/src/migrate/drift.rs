@@ -8,12 +8,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::checks::Check;
+use super::difference::Difference;
 use super::dump::{self, Entry};
-use super::inventory::{Difference, Ignored, Inventory};
-use super::peer::Peer;
+use super::inventory::{Ignored, Inventory};
+use super::property_copy::Sides;
 use super::record::Record;
 use super::source::{RELATIONS, Source, Table};
-use super::{defaults, roles};
+use super::version;
+use crate::peer::Peer;
+use crate::properties::Properties;
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -29,6 +32,7 @@ pub struct Schemas<'a> {
 pub struct Drift {
     /// The digest of the source's inventory.
     pub source: String,
+    pub properties: Properties,
     differences: Vec<Difference>,
 }
 
@@ -38,9 +42,12 @@ impl Schemas<'_> {
     }
 
     pub async fn compare_with(&self, source: &Inventory, record: &Record) -> Result<Drift, Failure> {
-        let dump = dump::read(self.target, self.pg_dump, defaults::dump_options(self.target).await?).await?;
-        let target = self.inventory(self.target, &dump, record).await?;
-        Ok(Drift { source: source.digest(), differences: source.differences(&target) })
+        let dump = dump::read(self.target, self.pg_dump, version::dump_options(self.target).await?).await?;
+        let target = self.inventory(&dump, record).await?;
+        let sides = Sides::read(&self.source.peer, self.target, record).await?;
+        let mut differences = source.differences(&target);
+        differences.extend(sides.differences(&self.source.peer, self.target).await?);
+        Ok(Drift { source: source.digest(), properties: sides.source, differences })
     }
 
     pub async fn source_now(&self, record: &Record) -> Result<Inventory, Failure> {
@@ -49,19 +56,16 @@ impl Schemas<'_> {
 
     /// Data that is not replicated counts as an object that only the source has.
     pub async fn source_of(&self, dump: &[Entry], record: &Record) -> Result<Inventory, Failure> {
-        let mut inventory = self.inventory(&self.source.peer, dump, record).await?;
+        let mut inventory = self.inventory(dump, record).await?;
         inventory.extend(self.source.unreplicated().await?);
         Ok(inventory)
     }
 
-    async fn inventory(&self, side: &Peer, dump: &[Entry], record: &Record) -> Result<Inventory, Failure> {
+    async fn inventory(&self, dump: &[Entry], record: &Record) -> Result<Inventory, Failure> {
         let (source, query) = (&self.source.peer, "SELECT quote_ident(rolname) FROM pg_roles WHERE rolsuper");
         let superusers = [source.column(query).await?, self.target.column(query).await?].concat();
         let ignored = Ignored { checks: Check::postponed(source, record).await?, superusers };
-        let mut inventory = Inventory::of_dump(dump, &ignored);
-        inventory.extend(roles::describe(side, &(&roles::used(source).await? | &record.roles)).await?);
-        inventory.extend([(defaults::ISOLATION.to_owned(), defaults::isolation(side).await?.level)]);
-        Ok(inventory)
+        Ok(Inventory::of_dump(dump, &ignored))
     }
 
     /// The tables to replicate. Fails if the rows of any other would be left out without the user's consent.
@@ -91,7 +95,7 @@ impl Drift {
     pub fn allow(&self, record: &mut Record, accepted: &[String]) {
         let is_fresh = record.copied.take().is_some_and(|copied| copied == self.source);
         for difference in &self.differences {
-            let subject = &difference.subject;
+            let (subject, is_fresh) = (&difference.subject, is_fresh && !difference.is_property);
             if accepted.contains(subject) {
                 record.left_out.insert(subject.clone(), format!("{} (accepted)", difference.summary()));
             } else if is_fresh && difference.is_missing() {

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use tokio::process::Command;
 
-use super::peer::Peer;
 use super::record::SUBSCRIPTION;
 use super::{fence, libpq};
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// It continues as in `orders; Type: TABLE; Schema: public; Owner: shop`.

@@ -4,15 +4,16 @@
 //! transaction that way. Each table therefore gets a trigger that refuses writes as long as the database has that default.
 //! The triggers are created before the pause, and one ALTER DATABASE, which locks no table, turns them all on or off.
 //!
-//! These triggers do not stop a session that has set `session_replication_role = replica`, nor one that has set
-//! `cairn_migrate.allow_writes = on`.
+//! Sequences, large objects and the schema have no such triggers, so the source finally gets a connection limit of 0. Only a
+//! superuser can then connect.
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::dump::Entry;
-use super::peer::{DATABASE, Peer};
-use super::record::SUBSCRIPTION;
+use super::record::{Record, SUBSCRIPTION};
 use super::source::{LockingStatement, RELATIONS, begin_with_locks};
+use crate::peer::{DATABASE, Peer};
+use crate::properties::{Properties, Property};
 use crate::verb::Failure;
 
 /// The triggers exempt a session that turns this setting on. The migration does, because its DDL may fire event triggers
@@ -61,13 +62,27 @@ impl Fence<'_> {
         self.source.run(&format!("{} SET default_transaction_read_only = on", self.alter_database())).await
     }
 
+    /// Refuses new sessions, except those of superusers.
+    pub async fn refuse_clients(&self) -> Result<(), Failure> {
+        self.source.run(&self.limit_statement("0")).await
+    }
+
+    pub async fn connection_limit(&self) -> Result<String, Failure> {
+        self.source.value(&format!("SELECT datconnlimit FROM pg_database WHERE oid = {DATABASE}")).await
+    }
+
+    pub fn limit_statement(&self, limit: &str) -> String {
+        format!("{} CONNECTION LIMIT {limit}", self.alter_database())
+    }
+
     pub async fn is_closed(&self) -> Result<bool, Failure> {
         Ok(!self.source.value(&read_only_default()).await?.is_empty())
     }
 
-    /// The statement that lets new sessions write again.
-    pub fn open_statement(&self) -> String {
-        format!("{} RESET default_transaction_read_only", self.alter_database())
+    /// The statements that let new sessions connect and write again.
+    pub fn open_statement(&self, record: &Record) -> String {
+        let limit = record.earlier_connection_limit.as_deref().unwrap_or("-1");
+        format!("{}; {}", self.restore_statement(""), self.limit_statement(limit))
     }
 
     /// The database's own `default_transaction_read_only` as it was written; empty if it has none.
@@ -82,7 +97,7 @@ impl Fence<'_> {
     /// The statement that restores an earlier result of [`Fence::read_only_setting`].
     pub fn restore_statement(&self, setting: &str) -> String {
         if setting.is_empty() {
-            return self.open_statement();
+            return format!("{} RESET default_transaction_read_only", self.alter_database());
         }
         format!("{} SET default_transaction_read_only = {}", self.alter_database(), escape_literal(setting))
     }
@@ -129,6 +144,19 @@ impl Fence<'_> {
 /// The option of `pg_dump` that leaves out the schema of any fence.
 pub fn dump_option() -> String {
     format!("--exclude-schema={SUBSCRIPTION}_[0-9a-f]{{8}}")
+}
+
+/// The properties of the source that a fence changes.
+pub fn properties() -> [Property; 2] {
+    [Property::Setting { role: None, name: "default_transaction_read_only".to_owned() }, Property::ConnectionLimit]
+}
+
+/// Those of them that an earlier cut-over has left changed.
+pub fn own_properties(record: &Record, source: &Properties) -> Vec<Property> {
+    let [read_only, limit] = properties();
+    let refuses_clients =
+        record.earlier_connection_limit.is_some() && source.0.get(&limit).is_some_and(|it| it.text == "0");
+    record.has_closed_source.then_some(read_only).into_iter().chain(refuses_clients.then_some(limit)).collect()
 }
 
 /// Describes the source after [`Fence::restore_statement`].

@@ -8,10 +8,10 @@ use postgres_protocol::escape::escape_literal;
 
 use super::checks::{self, Check};
 use super::fence::{Fence, describe_restored};
-use super::peer::Peer;
 use super::record::{Record, SUBSCRIPTION, of_subscription};
 use super::source::{RELATIONS, Source, Table};
 use super::triggers;
+use crate::peer::Peer;
 use crate::transfer::counted;
 use crate::verb::Failure;
 
@@ -36,15 +36,14 @@ impl<'a> Replication<'a> {
     }
 
     /// Creates the subscription within the transaction of the schema, and does not connect it yet.
-    pub async fn define(source: &'a Source, target: &'a Peer, connection: &str) -> Result<Replication<'a>, Failure> {
+    pub async fn define(target: &Peer, connection: &str) -> Result<(), Failure> {
         let (name, connection) = (format!("{SUBSCRIPTION}_{:08x}", rand::random::<u32>()), escape_literal(connection));
         let options = format!("connect = false, slot_name = '{name}'");
         target
             .run(&format!(
                 "CREATE SUBSCRIPTION {SUBSCRIPTION} CONNECTION {connection} PUBLICATION {name} WITH ({options})"
             ))
-            .await?;
-        Ok(Replication { source, target, name })
+            .await
     }
 
     pub fn fence(&self) -> Fence<'_> {
@@ -68,8 +67,15 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
-    /// Does the steps that an earlier run has not done, and adds tables that are new on both sides.
-    pub async fn start(&self, tables: &[Table]) -> Result<(), Failure> {
+    /// The tables of the subscription, as SQL.
+    pub async fn subscribed(&self) -> Result<BTreeSet<String>, Failure> {
+        let members = format!("SELECT srrelid FROM pg_subscription_rel WHERE srsubid = ({})", of_subscription("oid"));
+        let query = format!("SELECT sql_name FROM {RELATIONS} WHERE oid IN ({members})");
+        Ok(self.target.column(&query).await?.into_iter().collect())
+    }
+
+    /// Does the steps that an earlier run has not done, and makes these the tables of the subscription.
+    pub async fn start(&self, tables: &[&Table]) -> Result<(), Failure> {
         let (source, name) = (&self.source.peer, &self.name);
         self.publish(tables).await?;
         if source.value(&self.of_slot("slot_name")).await?.is_empty() {
@@ -79,8 +85,14 @@ impl<'a> Replication<'a> {
         self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} REFRESH PUBLICATION")).await
     }
 
+    /// Returns when no more changes are applied.
+    pub async fn stop(&self) -> Result<(), Failure> {
+        self.target.run(&format!("ALTER SUBSCRIPTION {SUBSCRIPTION} DISABLE")).await?;
+        self.wait(POLL_INTERVAL, async || Ok(self.source.peer.value(&self.of_slot("active")).await? != "t")).await
+    }
+
     /// Makes these the tables of the publication. Each is added alone, so that no lock is held while another is awaited.
-    async fn publish(&self, tables: &[Table]) -> Result<(), Failure> {
+    async fn publish(&self, tables: &[&Table]) -> Result<(), Failure> {
         let (source, name) = (&self.source.peer, &self.name);
         let publication = format!("SELECT oid FROM pg_publication WHERE pubname = '{name}'");
         if source.value(&publication).await?.is_empty() {
@@ -126,6 +138,26 @@ impl<'a> Replication<'a> {
         self.wait(POLL_INTERVAL, async || Ok(self.source.peer.value(&query).await? == "t")).await
     }
 
+    /// Like [`Replication::catch_up`], but returns the one of `tables` in which Cairn has the key of a new row already.
+    pub async fn catch_up_or_find_duplicate<'t>(&self, tables: &[&'t Table]) -> Result<Option<&'t Table>, Failure> {
+        let find_duplicate = async {
+            loop {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
+                let problem = self.problem().await?;
+                let is_named = |table: &&Table| problem.contains(&format!("target relation \"{}\"", table.name));
+                if let Some(table) =
+                    tables.iter().copied().find(is_named).filter(|_| problem.starts_with("duplicate key"))
+                {
+                    return Ok(Some(table));
+                }
+            }
+        };
+        tokio::select! {
+            outcome = self.catch_up() => outcome.map(|()| None),
+            found = find_duplicate => found,
+        }
+    }
+
     /// Catches up repeatedly, until that takes less than `lag`.
     pub async fn get_within(&self, lag: Duration) -> Result<(), Failure> {
         loop {
@@ -138,11 +170,16 @@ impl<'a> Replication<'a> {
         }
     }
 
-    async fn wait(&self, interval: Duration, is_done: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
+    /// Why the subscription's job is not applying changes, or the empty string.
+    async fn problem(&self) -> Result<String, Failure> {
         let job = format!(
             "SELECT coalesce(error, nullif(state, 'running')) FROM cairn.jobs WHERE kind = 'subscription'
              AND finished IS NULL AND description = '{SUBSCRIPTION} in database ' || current_database()"
         );
+        self.target.value(&job).await
+    }
+
+    async fn wait(&self, interval: Duration, is_done: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
         let (mut healthy_at, mut checked_at) = (Instant::now(), Instant::now());
         while !is_done().await? {
             tokio::time::sleep(interval).await;
@@ -150,7 +187,7 @@ impl<'a> Replication<'a> {
                 continue;
             }
             checked_at = Instant::now();
-            match self.target.value(&job).await? {
+            match self.problem().await? {
                 problem if problem.is_empty() => healthy_at = checked_at,
                 problem if healthy_at.elapsed() > ERROR_TIMEOUT => {
                     let advice = "Remove the cause and run this command again, or use --cancel";
@@ -178,6 +215,9 @@ impl<'a> Replication<'a> {
         if is_followed && record.has_closed_source {
             self.source.peer.run(&self.fence().restore_statement(&record.earlier_read_only)).await?;
             println!("{}", describe_restored(&record.earlier_read_only).to_lowercase());
+        }
+        if let Some(limit) = record.earlier_connection_limit.as_deref().filter(|_| is_followed && !record.is_cut_over) {
+            self.source.peer.run(&self.fence().limit_statement(limit)).await?;
         }
         if !self.is_cut_over(record).await?
             && let Err(Failure(why)) = self.fence().remove().await

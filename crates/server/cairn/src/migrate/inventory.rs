@@ -1,14 +1,12 @@
 //! The objects of one side with their definitions, in a form that can be compared with the other side's.
 //!
-//! The inventory leaves out replica identities, the modes of enabled triggers, which superuser owns an object, the rows
-//! of materialized views, and a role's password, settings, LOGIN, SUPERUSER, REPLICATION and CREATEROLE.
+//! The inventory leaves out replica identities, the modes of enabled triggers, which superuser owns an object, and the
+//! rows of materialized views.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-
-use sha2::{Digest, Sha256};
 
 use super::checks::Check;
+use super::difference::{Difference, digest};
 use super::dump::Entry;
 use super::lines::{self, Line};
 use super::{privileges, triggers};
@@ -23,14 +21,6 @@ pub struct Ignored {
     pub checks: Vec<Check>,
     /// The superusers of both sides, as SQL. An object that one of them owns may belong to another on the other side.
     pub superusers: Vec<String>,
-}
-
-/// An object that differs. Each side has the lines that the other lacks, or `None` if it lacks the object. The same change
-/// on both sides, such as a new column, therefore leaves a difference as it is.
-pub struct Difference {
-    pub subject: String,
-    source: Option<Vec<String>>,
-    target: Option<Vec<String>>,
 }
 
 impl Inventory {
@@ -93,52 +83,6 @@ impl Ignored {
     }
 }
 
-impl Difference {
-    fn between(subject: &str, source: Option<&Vec<String>>, target: Option<&Vec<String>>) -> Option<Difference> {
-        if source == target {
-            return None;
-        }
-        let subject = subject.to_owned();
-        if let (Some(source), Some(target)) = (source, target) {
-            let split = |own: &[String], other: &[String]| -> (Vec<String>, Vec<String>) {
-                own.iter().cloned().partition(|line| other.contains(line))
-            };
-            let ((shared, source), (also_shared, target)) = (split(source, target), split(target, source));
-            // Otherwise the order of the shared lines is part of the difference.
-            if shared == also_shared {
-                return Some(Difference { subject, source: Some(source), target: Some(target) });
-            }
-        }
-        Some(Difference { subject, source: source.cloned(), target: target.cloned() })
-    }
-
-    pub fn digest(&self) -> String {
-        digest(&serde_json::json!([self.source, self.target]))
-    }
-
-    /// True if Cairn lacks the object.
-    pub fn is_missing(&self) -> bool {
-        self.target.is_none()
-    }
-
-    pub fn summary(&self) -> &'static str {
-        match (&self.source, &self.target) {
-            (_, None) => "only on the source",
-            (None, _) => "only in Cairn",
-            _ => "the definitions differ",
-        }
-    }
-}
-
-impl fmt::Display for Difference {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.subject, self.summary())?;
-        let (Some(source), Some(target)) = (&self.source, &self.target) else { return Ok(()) };
-        source.iter().try_for_each(|line| write!(f, "\n    source: {line}"))?;
-        target.iter().try_for_each(|line| write!(f, "\n    Cairn:  {line}"))
-    }
-}
-
 /// PostgreSQL 18 names NOT NULL constraints, and dumps the names that a partition has inherited.
 fn without_not_null_name(column: &str) -> String {
     let unnamed = || {
@@ -147,12 +91,6 @@ fn without_not_null_name(column: &str) -> String {
         (!name.contains(' ')).then(|| format!("{before} NOT NULL{after}"))
     };
     unnamed().unwrap_or_else(|| column.to_owned())
-}
-
-/// The first 64 bits of the SHA-256 of the value's text.
-fn digest(value: &serde_json::Value) -> String {
-    let hash = Sha256::digest(value.to_string().as_bytes());
-    format!("{:016x}", hash.iter().take(8).fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte)))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::peer::Peer;
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// The condition on `pg_largeobject_metadata` for the objects that are copied.

@@ -2,8 +2,13 @@
 
 use postgres_protocol::escape::escape_literal;
 
-use super::peer::{DATABASE, Peer};
+use super::difference::Difference;
+use crate::peer::{DATABASE, Peer};
 use crate::verb::Failure;
+
+/// The subjects of its differences.
+pub const COLLATION: &str = "DATABASE COLLATION";
+const CTYPE: &str = "DATABASE CTYPE";
 
 const ICU: &str = "i";
 const BUILTIN: &str = "b";
@@ -53,7 +58,7 @@ impl Locale {
             ICU if self.rules.is_empty() => format!("the collation {}", self.name.replace('_', "-")),
             ICU => format!("the collation {} with the rules {}", self.name.replace('_', "-"), self.rules),
             _ if self.uses_c_library() => {
-                format!("the collation {}", without_encoding(&self.collate).replace('_', "-"))
+                format!("the C library's collation {}", without_encoding(&self.collate).replace('_', "-"))
             }
             _ => "code point".to_owned(),
         }
@@ -72,26 +77,25 @@ fn without_encoding(locale: &str) -> &str {
     locale.split(['.', '@']).next().unwrap_or_default()
 }
 
-/// Says how text behaves differently in Cairn.
-pub async fn notes(source: &Peer, target: &Peer) -> Result<Vec<String>, Failure> {
-    let (locale, mut notes) = (Locale::of(source).await?, Vec::new());
-    let (order, in_cairn) = (locale.order(), Locale::of(target).await?.order());
-    if order != in_cairn {
-        notes.push(format!(
-            "text is sorted by {order} on the source, but by {in_cairn} in Cairn. That changes ORDER BY, comparisons, min, \
-             max and the bounds of partitions, unless a column has COLLATE. To keep the order, name a database that does \
-             not exist yet, which this command then creates"
-        ));
-    } else if locale.uses_c_library() {
-        notes.push(format!(
-            "{order} comes from the C library on the source, but from ICU in Cairn, so punctuation and spaces may sort \
-             differently"
-        ));
-    }
+/// How text is sorted and changes its case on each side, where they differ.
+pub async fn differences(source: &Peer, target: &Peer) -> Result<Vec<Difference>, Failure> {
+    let (locale, in_cairn) = (Locale::of(source).await?, Locale::of(target).await?);
     let is_ascii = is_c(if locale.name.is_empty() { &locale.ctype } else { &locale.name });
-    if is_ascii != (target.value("SELECT upper('é') = 'é'").await? == "t") {
-        let (narrow, wide) = if is_ascii { ("on the source", "in Cairn") } else { ("in Cairn", "on the source") };
-        notes.push(format!("upper, lower and ILIKE know only ASCII letters {narrow}, but all letters {wide}"));
+    let letters = [is_ascii, target.value("SELECT upper('é') = 'é'").await? == "t"]
+        .map(|is_ascii| format!("upper, lower and ILIKE know {} letters", if is_ascii { "only ASCII" } else { "all" }));
+    let orders = [locale, in_cairn].map(|it| format!("text is sorted by {}", it.order()));
+    let differing = [(COLLATION, orders), (CTYPE, letters)].into_iter().filter(|(_, [ours, theirs])| ours != theirs);
+    let difference = |(subject, [wanted, present]): (&str, [String; 2])| {
+        Difference::of_property(subject.to_owned(), Some(wanted), Some(present))
+    };
+    Ok(differing.map(difference).collect())
+}
+
+/// Says what is stored or computed in another way in Cairn.
+pub async fn notes(source: &Peer) -> Result<Vec<String>, Failure> {
+    let (locale, mut notes) = (Locale::of(source).await?, Vec::new());
+    if locale.uses_c_library() {
+        notes.push(format!("Cairn computes {} with ICU, so rare characters may sort differently", locale.order()));
     }
     if locale.encoding != "UTF8" {
         notes.push(format!("the encoding is {} on the source, but UTF8 in Cairn", locale.encoding));
@@ -128,7 +132,7 @@ mod tests {
     fn the_spellings_of_a_locale_have_one_order() {
         let of_library = |name: &str| locale(["c", name, name, "", "", "UTF8"]).order();
         assert_eq!(of_library("en_US.UTF-8"), of_library("en_US.utf8"));
-        assert_eq!(of_library("en_US.utf8"), locale(["i", "C", "C", "en-US", "", "UTF8"]).order());
+        assert_ne!(of_library("en_US.utf8"), locale(["i", "C", "C", "en-US", "", "UTF8"]).order());
         assert_eq!(["C", "C.UTF-8"].map(of_library), ["code point", "code point"]);
     }
 }

@@ -7,7 +7,7 @@ mod checks;
 mod compare;
 mod cut_over;
 mod database;
-mod defaults;
+mod difference;
 mod drift;
 mod dump;
 mod fence;
@@ -17,8 +17,9 @@ mod large_objects;
 mod libpq;
 mod lines;
 mod locale;
-mod peer;
 mod privileges;
+mod property_copy;
+mod recopy;
 mod record;
 mod report;
 mod roles;
@@ -26,6 +27,7 @@ mod schema;
 mod source;
 mod triggers;
 mod unreadable;
+mod version;
 mod views;
 
 use std::path::PathBuf;
@@ -36,16 +38,17 @@ use self::drift::{Drift, Schemas};
 use self::follow::Replication;
 use self::inventory::Inventory;
 use self::large_objects::LargeObjects;
-use self::peer::Peer;
+use self::property_copy::Sides;
 use self::record::Record;
 use self::report::Report;
 use self::source::Source;
 use crate::connect::{Config, Target};
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// Move a database from a running PostgreSQL into Cairn
 ///
-/// Reports what would not work, copies the schema and the rows, and compares checksums. The cluster then follows the
+/// Reports what would not work, copies the schema, settings, roles and rows, and compares checksums. The cluster then follows the
 /// source until you run the command again with --cut-over. It needs pg_dump, and wal_level=logical on the source.
 /// If the database does not exist in Cairn, it is created with the locale of the source.
 #[derive(clap::Args)]
@@ -57,7 +60,7 @@ pub struct Arguments {
     /// Only report what would not work, and change nothing
     #[arg(long)]
     check: bool,
-    /// Finish: compare the schemas, make the source read-only and end its sessions, apply its last changes, and set the sequences
+    /// Finish: compare the schemas, close the source to its clients, apply its last changes, and set the sequences
     #[arg(long)]
     cut_over: bool,
     /// Stop following the source, and remove the migration's slot and publication from it
@@ -67,8 +70,11 @@ pub struct Arguments {
     #[arg(long)]
     skip_unsupported: bool,
     /// Go on although this object differs between the two sides; name it as the command has listed it
-    #[arg(long, value_name = "OBJECT", conflicts_with_all = ["check", "cancel"])]
+    #[arg(long, value_name = "OBJECT", conflicts_with = "cancel")]
     accept: Vec<String>,
+    /// Delete the rows that this table has in Cairn, and copy it again
+    #[arg(long, value_name = "SCHEMA.TABLE", conflicts_with_all = ["check", "cancel"])]
+    recopy: Vec<String>,
     /// How the nodes connect to the source, if they need another address or their own TLS files
     #[arg(long, env = "CAIRN_MIGRATE_NODE_URL", hide_env_values = true, value_name = "URL")]
     node_url: Option<String>,
@@ -87,77 +93,97 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
             true => (Peer::connect(&to, "Cairn").await?, None),
             false => NewDatabase::connect(&source.peer, &to).await?,
         };
-        let target = defaults::with_version_of(&source.peer, target).await?;
-        // The copied event triggers must not react to the statements of the migration.
-        target
-            .run(
-                "SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'event_triggers' \
-             AND current_setting('is_superuser')::bool",
-            )
-            .await?;
+        let target = prepare(&source.peer, target).await?;
         if !arguments.cancel {
             source.find_unreadable_values(&target).await?;
         }
-        let schemas = Schemas { source: &source, target: &target, pg_dump: &arguments.pg_dump };
-        match Replication::find(&source, &target).await? {
-            Some(replication) if arguments.cancel => replication.cancel(&Record::load(&target).await?).await,
-            None if arguments.cancel => Err(Failure::new("no migration into this database is running")),
-            Some(_) if arguments.check => Err(Failure::new("a migration into this database is running already")),
-            Some(replication) => {
-                let record = Record::load(&target).await?;
-                cut_over::require_pending(&replication, &record).await?;
-                replication.check_source().await?;
-                let notes = [defaults::notes(&source.peer, &target).await?, source.database_notes().await?].concat();
-                notes.iter().for_each(|note| println!("note: {note}"));
-                let record = Record { is_cut_over: false, ..record };
-                proceed(&replication, &schemas, schemas.compare(&record).await?, record, &arguments).await
+        let (record, copied) = match Replication::find(&source, &target).await? {
+            Some(replication) if arguments.cancel => return replication.cancel(&Record::load(&target).await?).await,
+            None if arguments.cancel => return Err(Failure::new("no migration into this database is running")),
+            Some(_) if arguments.check => {
+                return Err(Failure::new("a migration into this database is running already"));
             }
+            Some(replication) => (resume(&replication, &arguments).await?, None),
             None => {
-                let begun = begin(&schemas, &arguments).await;
+                let begun =
+                    begin(&Schemas { source: &source, target: &target, pg_dump: &arguments.pg_dump }, &arguments).await;
                 if let Some(created) = created.filter(|_| !matches!(begun, Ok(Some(_))))
                     && let Err(Failure(why)) = created.drop_if_empty(&target).await
                 {
                     println!("note: the new database remains: {why}");
                 }
-                let Some((replication, record, copied)) = begun? else { return Ok(()) };
-                proceed(&replication, &schemas, schemas.compare_with(&copied, &record).await?, record, &arguments).await
+                let Some((record, copied)) = begun? else { return Ok(()) };
+                (record, Some(copied))
             }
-        }
+        };
+        // Only a new session has the copied settings as its defaults.
+        let target = prepare(&source.peer, Peer::connect(&to, "Cairn").await?).await?;
+        let replication = Replication::find(&source, &target).await?;
+        let replication = replication.ok_or_else(|| Failure::new("the migration has been cancelled meanwhile"))?;
+        let schemas = Schemas { source: &source, target: &target, pg_dump: &arguments.pg_dump };
+        let drift = match copied {
+            Some(copied) => schemas.compare_with(&copied, &record).await?,
+            None => schemas.compare(&record).await?,
+        };
+        proceed(&replication, &schemas, drift, record, &arguments).await
     })
 }
 
+/// The copied event triggers must not react to the statements of the migration, and a copied default role must not run them.
+async fn prepare(source: &Peer, target: Peer) -> Result<Peer, Failure> {
+    let target = version::with_version_of(source, target).await?;
+    let settings = "SET ROLE NONE; SELECT set_config(name, 'off', false) FROM pg_settings WHERE name = 'event_triggers' \
+        AND current_setting('is_superuser')::bool";
+    target.run(settings).await.map(|()| target)
+}
+
 /// Tries the whole schema in one transaction, which commits only if the report allows it. Returns what it has copied.
-async fn begin<'a>(
-    schemas: &Schemas<'a>,
-    arguments: &Arguments,
-) -> Result<Option<(Replication<'a>, Record, Inventory)>, Failure> {
+async fn begin(schemas: &Schemas<'_>, arguments: &Arguments) -> Result<Option<(Record, Inventory)>, Failure> {
     let Schemas { source, target, pg_dump } = *schemas;
     let connection = arguments.node_url.clone().map_or_else(|| libpq::conninfo_for_nodes(&source.peer.config), Ok)?;
-    let mut report = Report { notes: defaults::notes(&source.peer, target).await?, ..Report::default() };
+    let mut report = Report { notes: locale::notes(&source.peer).await?, ..Report::default() };
     source.inspect(target, &mut report).await?;
-    let dump = dump::read(&source.peer, pg_dump, "").await?;
+    let (dump, mut record) = (dump::read(&source.peer, pg_dump, "").await?, Record::default());
     target.run("BEGIN").await?;
-    let roles = roles::copy(&source.peer, target, &mut report).await?;
+    // The schema names the roles, and a setting may name an object of the schema.
+    let early = property_copy::copy(&source.peer, target, &mut record, &arguments.accept).await?;
     schema::restore(&dump, target, &mut report).await?;
     if report.obstacles.is_empty() {
-        defaults::copy_isolation(&source.peer, target, &mut report).await?;
-        defaults::copy_version(&source.peer, target, &mut report).await?;
-        views::inspect(&source.peer, target, &mut report).await?;
+        let late = property_copy::copy(&source.peer, target, &mut record, &arguments.accept).await?;
+        report.notes.extend(early.notes.into_iter().chain(late.notes).chain(late.refusals));
+        report.differences =
+            Sides::read(&source.peer, target, &record).await?.differences(&source.peer, target).await?;
+        version::copy_version(&source.peer, target, &mut report).await?;
     }
-    report.conclude(arguments.skip_unsupported)?;
+    report.conclude(arguments.skip_unsupported, &arguments.accept)?;
     if arguments.check {
         println!("the database can be migrated");
         return target.run("ROLLBACK").await.map(|()| None);
     }
-    let replication = Replication::define(source, target, &connection).await?;
-    let mut record = Record { roles, left_out: report.unsupported.into_iter().collect(), ..Record::default() };
+    Replication::define(target, &connection).await?;
+    record.left_out = report.unsupported.into_iter().collect();
     checks::postpone(&source.peer, target, &mut record).await?;
     let copied = schemas.source_of(&dump, &record).await?;
     record.copied = Some(copied.digest());
     record.store(target).await?;
     target.run("COMMIT").await?;
     println!("copied the schema");
-    Ok(Some((replication, record, copied)))
+    Ok(Some((record, copied)))
+}
+
+/// Copies the properties that the source has changed since the last run.
+async fn resume(replication: &Replication<'_>, arguments: &Arguments) -> Result<Record, Failure> {
+    let (source, target) = (&replication.source.peer, replication.target);
+    let mut record = Record::load(target).await?;
+    cut_over::require_pending(replication, &record).await?;
+    replication.check_source().await?;
+    record.is_cut_over = false;
+    target.run("BEGIN").await?;
+    let outcome = property_copy::copy(source, target, &mut record, &arguments.accept).await?;
+    record.store(target).await?;
+    target.run("COMMIT").await?;
+    outcome.notes.iter().chain(&outcome.refusals).for_each(|note| println!("note: {note}"));
+    Ok(record)
 }
 
 async fn proceed(
@@ -187,14 +213,16 @@ async fn proceed(
     record.store(target).await?;
     target.run("COMMIT").await?;
 
-    replication.start(&tables).await?;
-    replication.wait_for_copy().await?;
+    recopy::follow(replication, &tables, &arguments.recopy).await?;
     compare::while_source_runs(replication, &tables).await?;
     let postponed = Check::postponed(source, &record).await?;
     checks::restore(target, postponed.iter().filter(|check| check.holds_for_changes())).await?;
     if arguments.cut_over {
         return cut_over::run(replication, schemas, &record, &tables).await;
     }
+    // A schema migration that runs in Cairn first draws from the sequences.
+    cut_over::set_sequences(replication).await?;
+    recopy::release_tables_of_tools(replication, &tables).await?;
     // A new owner of an object may be among the roles that Cairn lacks.
     if is_in_step {
         LargeObjects::copy(source, target).await?;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use postgres_protocol::escape::escape_literal;
 use serde::{Deserialize, Serialize};
 
-use super::peer::{DATABASE, Peer};
+use crate::peer::{DATABASE, Peer};
 use crate::verb::Failure;
 
 pub const SUBSCRIPTION: &str = "cairn_migrate";
@@ -23,6 +23,8 @@ pub struct Record {
     pub left_out: BTreeMap<String, String>,
     /// The roles that the migration has created.
     pub roles: BTreeSet<String>,
+    /// The digest of the value on which both sides last agreed, by property.
+    pub properties: BTreeMap<String, String>,
     /// The checks that the migration has dropped in Cairn and must add again, by the statement that adds them.
     pub postponed: BTreeSet<String>,
     /// The earlier replica identity of each table of the source that the migration has altered.
@@ -33,6 +35,8 @@ pub struct Record {
     pub has_closed_source: bool,
     /// The source's own `default_transaction_read_only` before that cut-over; empty if it had none.
     pub earlier_read_only: String,
+    /// The source's own connection limit, from before a cut-over that may have set it to 0.
+    pub earlier_connection_limit: Option<String>,
 }
 
 impl Record {

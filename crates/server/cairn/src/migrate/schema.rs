@@ -1,9 +1,9 @@
 //! Copies the schema, one entry of `pg_dump` at a time.
 
 use super::dump::Entry;
-use super::peer::Peer;
 use super::privileges;
 use super::report::Report;
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// Runs within a transaction. The entries that Cairn refuses go into the report.

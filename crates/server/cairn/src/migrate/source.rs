@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
 
-use super::defaults::ISOLATION;
 use super::fence::EXEMPTION;
 use super::large_objects::IS_OWNED;
-use super::peer::{DATABASE, Peer};
 use super::record::SUBSCRIPTION;
 use super::report::Report;
 use super::unreadable;
 use crate::connect::Config;
+use crate::peer::{DATABASE, Peer};
 use crate::verb::Failure;
 
 /// The relations that `pg_dump` dumps, as `c`, with their names as SQL.
@@ -63,6 +62,7 @@ pub struct Table {
     pub obstacle: Option<String>,
     /// Its replica identity, if that must become FULL before it is published.
     pub unfit_identity: Option<String>,
+    pub bytes: u64,
 }
 
 impl Table {
@@ -141,13 +141,14 @@ impl Source {
                  THEN 'a generated column would be part of the replica identity; give the table a primary key or a \
                      REPLICA IDENTITY USING INDEX without one' END,
                  CASE WHEN relreplident = 'f' OR EXISTS ({IDENTITY}) THEN NULL
-                 WHEN relreplident = 'd' THEN 'DEFAULT' ELSE 'NOTHING' END
+                 WHEN relreplident = 'd' THEN 'DEFAULT' ELSE 'NOTHING' END,
+                 pg_relation_size(c.oid)
              FROM {RELATIONS} WHERE relkind = 'r' ORDER BY oid"
         );
-        let table = |[sql_name, name, obstacle, identity]: [String; 4]| {
+        let table = |[sql_name, name, obstacle, identity, bytes]: [String; 5]| {
             let [obstacle, unfit_identity] = [obstacle, identity].map(|text| Some(text).filter(|it| !it.is_empty()));
             let obstacle = obstacle.or_else(|| self.unreadable.get(&sql_name).cloned());
-            Table { sql_name, name, obstacle, unfit_identity }
+            Table { sql_name, name, obstacle, unfit_identity, bytes: bytes.parse().unwrap_or_default() }
         };
         Ok(self.peer.rows(&query).await?.into_iter().map(table).collect())
     }
@@ -160,7 +161,9 @@ impl Source {
             "SELECT 'large objects', 'those of other roles are copied only if the user of --from is a superuser'
              WHERE EXISTS (SELECT FROM pg_largeobject_metadata WHERE NOT {IS_OWNED})
              UNION ALL SELECT 'SUBSCRIPTION ' || subname, 'what it receives after the cut-over does not reach Cairn'
-             FROM pg_subscription WHERE subdbid = {DATABASE}"
+             FROM pg_subscription WHERE subdbid = {DATABASE}
+             UNION ALL SELECT 'REPLICATION SLOT ' || slot_name, 'its consumer gets no changes after the cut-over'
+             FROM pg_replication_slots WHERE database = current_database() AND NOT temporary AND slot_name !~ '^{SUBSCRIPTION}_'"
         );
         let mut all: Vec<_> =
             rows.chain(self.peer.rows(&others).await?.into_iter().map(<(String, String)>::from)).collect();
@@ -182,23 +185,7 @@ impl Source {
         for table in self.tables().await?.iter().filter(|it| it.obstacle.is_none() && it.unfit_identity.is_some()) {
             report.notes.push(format!("{} has no key, and gets REPLICA IDENTITY FULL on the source", table.name));
         }
-        report.notes.extend(self.database_notes().await?);
         Ok(())
-    }
-
-    /// The properties of the database that are neither copied nor compared.
-    pub async fn database_notes(&self) -> Result<Vec<String>, Failure> {
-        let notes = format!(
-            "SELECT 'the default ' || setting || ' is not copied' FROM pg_db_role_setting, unnest(setconfig) setting
-             WHERE setdatabase = {DATABASE} AND split_part(setting, '=', 1) <> '{ISOLATION}'
-             UNION ALL SELECT 'the owner of the database, ' || datdba::regrole || ', is not copied; use ALTER DATABASE'
-             FROM pg_database WHERE datname = current_database() AND datdba <> 10
-             UNION ALL SELECT 'the privileges on the database itself, ' || datacl::text || ', are not copied'
-             FROM pg_database WHERE datname = current_database() AND datacl IS NOT NULL
-             UNION ALL SELECT 'the replication slot ' || slot_name || ' is not copied; move its consumer to Cairn'
-             FROM pg_replication_slots WHERE database = current_database() AND NOT temporary AND slot_name !~ '^{SUBSCRIPTION}_'"
-        );
-        self.peer.column(&notes).await
     }
 
     pub async fn set_identity(&self, table: &str, identity: &str) -> Result<(), Failure> {

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::peer::Peer;
 use super::source::RELATIONS;
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// The value of `tgenabled` for an ordinary trigger.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use sqlstate::ErrorKind;
 use tokio_postgres::error::SqlState;
 
-use super::peer::Peer;
+use crate::peer::Peer;
 use crate::verb::Failure;
 
 /// Reads a table as the copy will. Returns why that fails, and the remedy. `table` is SQL.

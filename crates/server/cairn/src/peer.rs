@@ -1,4 +1,4 @@
-//! A connection to either side of a migration.
+//! A connection to either side of a migration or of a comparison.
 
 use sqlstate::ErrorKind;
 use tokio_postgres::{Client, Error, SimpleQueryMessage};
@@ -11,7 +11,7 @@ const SETTINGS: &str = "SET search_path = ''; SET TimeZone = 'UTC'; SET DateStyl
     SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; SET lc_monetary = 'C'; \
     SET row_security = off; SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; \
     SET default_transaction_read_only = off; SET synchronous_commit = local; \
-    SET standard_conforming_strings = on";
+    SET standard_conforming_strings = on; SET lock_timeout = 0; SET quote_all_identifiers = off; SET array_nulls = on";
 
 /// Undoes those of [`SETTINGS`] on which the application's expressions can depend, until the end of the transaction.
 pub const APPLICATION_SETTINGS: &str = "SET LOCAL search_path = DEFAULT; SET LOCAL TimeZone = DEFAULT; \
