@@ -113,6 +113,7 @@ mod inserts;
 mod lease;
 mod lock_set;
 mod lockers;
+mod lost_locks;
 mod moving;
 mod owned;
 mod read_set;

@@ -8,13 +8,12 @@
 //!   commit in between (rule 14).
 
 use env::{BoxFuture, probe};
-use keyspace::{Key, Span, Timestamp};
+use keyspace::{Span, Timestamp};
 use rpc::KvError;
-use rpc::range::{LockMode, LockedKey, RangeBody, RefreshRequest};
+use rpc::range::{RangeBody, RefreshRequest};
 
-use crate::read_set::SPANS_MAX;
 use crate::state::{Core, State};
-use crate::{CatalogTimestamp, Conflict, GuardedTxn, Isolation, TxnError, TxnResult};
+use crate::{CatalogTimestamp, GuardedTxn, Isolation, TxnError, TxnResult};
 
 fn have_same_catalog(a: CatalogTimestamp, b: CatalogTimestamp) -> bool {
     a.catalog == b.catalog && !a.unsettled && !b.unsettled
@@ -119,28 +118,6 @@ impl Core {
         }
         self.state.lock().dependencies.note_refreshed();
         Ok(())
-    }
-
-    /// Fails if another transaction has committed, up to `to`, under a lock that should have excluded it.
-    pub async fn refresh_locks(&self, to: Timestamp) -> TxnResult<()> {
-        let mut start = Key::MIN;
-        loop {
-            let mut page: Vec<LockedKey> = self.state.lock().locks.counting(&start).take(SPANS_MAX).collect();
-            let Some(last) = page.last() else { return Ok(()) };
-            start = last.key.successor();
-            page.retain(|lock| lock.mode != LockMode::KeyShare && lock.seen < to);
-            page.sort_by_key(|lock| lock.seen);
-            while let Some(seen) = page.last().map(|lock| lock.seen) {
-                let group = page.split_off(page.partition_point(|lock| lock.seen < seen));
-                let spans = group.into_iter().map(|lock| Span::point(lock.key)).collect();
-                self.refresh_spans(spans, seen, to).await.map_err(|error| match error {
-                    TxnError::Serialization { key, other, .. } => {
-                        TxnError::serialization(Conflict::LockLost, key, other)
-                    }
-                    error => error,
-                })?;
-            }
-        }
     }
 
     /// Fails if another transaction has committed into the read set or a pinned span, up to `to`.

@@ -524,16 +524,6 @@ impl Transaction {
         self.core.refresh(now.at).await
     }
 
-    /// Fails with `Serialization` if another transaction has written a key whose lock this one has lost.
-    /// Call it before reporting an error, which that transaction may have caused.
-    pub async fn check_locked_rows(&self) -> TxnResult<()> {
-        if self.core.state.lock().locks.counting(&Key::MIN).all(|lock| lock.mode == LockMode::KeyShare) {
-            return Ok(());
-        }
-        let now = self.core.client.fresh().await?;
-        self.core.refresh_locks(now.at).await
-    }
-
     /// Releases one lock early. Only for a transaction that holds locks on behalf of a session and writes nothing.
     pub fn release_lock<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, TxnResult<()>> {
         Box::pin(async move {

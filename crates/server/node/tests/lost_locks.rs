@@ -106,6 +106,30 @@ async fn an_error_that_a_lost_lock_may_have_caused_is_a_serialization_failure() 
     assert_eq!(run(&unrivalled, "SELECT 1 / 0").await, "22012");
 }
 
+#[tokio::test(start_paused = true)]
+async fn weak_and_implicit_locks_are_checked_before_an_error_too() {
+    let (cluster, other) = led_by_first_node().await;
+    // What the holder does, what another transaction commits after the loss, and the holder's error.
+    let cases = [
+        ("INSERT INTO child VALUES (1)", "DELETE FROM t WHERE id = 1", "40001"),
+        ("INSERT INTO child VALUES (2)", "UPDATE t SET n = 1 WHERE id = 2", "22012"),
+        ("INSERT INTO t SELECT generate_series(2000, 3500)", "INSERT INTO t VALUES (3400)", "40001"),
+        ("INSERT INTO t SELECT generate_series(4000, 7000, 2)", "INSERT INTO t VALUES (5001)", "22012"),
+    ];
+    let mut holders = Vec::new();
+    for (before, ..) in cases {
+        let holder = connect(cluster.node(1)).await;
+        holder.batch_execute(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {before}")).await.unwrap();
+        holders.push(holder);
+    }
+    cluster.network().isolate(&[cluster.address(0)]);
+    sleep(Duration::from_secs(30)).await;
+    for (holder, (before, between, state)) in holders.iter().zip(cases) {
+        other.batch_execute(between).await.unwrap();
+        assert_eq!(run(holder, "SELECT 1 / 0").await, state, "{before}, then {between}");
+    }
+}
+
 /// An update reads its row twice if that has large values. The lock is lost in between.
 #[tokio::test(start_paused = true)]
 async fn an_update_does_not_take_the_large_values_of_a_later_version() {
