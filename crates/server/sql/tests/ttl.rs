@@ -123,6 +123,35 @@ async fn the_column_must_exist_and_hold_times() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_of_the_column_makes_no_row_older() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    let schema = "SET timezone = 'Asia/Tokyo';
+        CREATE TABLE wall (at timestamp, other timestamptz) WITH (ttl_column = at, ttl = '2 hours');
+        CREATE TABLE instants (at timestamptz) WITH (ttl_column = at, ttl = '2 hours');
+        SET timezone = 'UTC'";
+    cluster.run(schema).await;
+    for statement in [
+        "ALTER TABLE wall ALTER at TYPE timestamptz",
+        "ALTER TABLE wall ALTER at TYPE date",
+        "ALTER TABLE instants ALTER at TYPE timestamp USING at AT TIME ZONE 'America/Los_Angeles'",
+        "ALTER TABLE instants DROP at, ADD at timestamptz DEFAULT 'epoch'",
+    ] {
+        assert!(cluster.fails(statement).await.starts_with("22023"), "{statement}");
+    }
+    for (statement, zone) in [
+        ("ALTER TABLE wall ALTER at TYPE timestamp(3)", "Asia/Tokyo"),
+        ("SET timezone = 'Asia/Tokyo'; ALTER TABLE wall ALTER at TYPE timestamptz", "none"),
+        ("SET timezone = 'UTC'; ALTER TABLE wall ALTER at TYPE timestamp", "UTC"),
+        ("ALTER TABLE wall SET (ttl_column = other)", "none"),
+    ] {
+        cluster.run(statement).await;
+        let stored = "SELECT coalesce(max(option_value), 'none') FROM pg_class, pg_options_to_table(reloptions)
+            WHERE relname = 'wall' AND option_name = 'ttl_time_zone'";
+        assert_eq!(cluster.run(stored).await, zone, "{statement}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_part_of_a_rule_is_guessed() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     cluster.run("CREATE TABLE t (at timestamp) WITH (ttl_column = at, ttl = '1 day'); CREATE TABLE u (at date)").await;

@@ -3,7 +3,7 @@
 //!
 //! A wrong guess would delete rows early. So the lifetime has no default, and a rule on a column without a time zone stores one.
 
-use catalog::{ColumnDescriptor, TableDescriptor};
+use catalog::{ColumnDescriptor, ColumnId, TableDescriptor};
 use jobs::parse_duration;
 use keyspace::cluster_version::V10;
 use sqlstate::{SqlError, SqlResult};
@@ -14,6 +14,7 @@ use crate::Editor;
 const TIME_ZONE: &str = "ttl_time_zone";
 const DEFAULT_JOB_INTERVAL_MS: u64 = 3_600_000;
 const SHORTEST_JOB_INTERVAL_MS: u64 = 1000;
+const HOW_TO_CHANGE: &str = "To drop or change that column, first RESET (ttl_column, ttl, ttl_job_interval).";
 const HOW_TO_END: &str = "To end the expiry of rows, RESET (ttl_column, ttl, ttl_job_interval).";
 
 /// A row expires when the time in `column` is more than `lifetime` ago.
@@ -48,6 +49,12 @@ pub fn complete_tables(editor: &mut Editor<'_>) -> SqlResult<()> {
     for original in tables {
         let earlier = before.table(original.oid).and_then(|table| RowTtl::of(table).ok().flatten());
         let mut table = TableDescriptor::clone(&original);
+        if let Some((earlier, ttl)) = earlier.as_ref().zip(RowTtl::of(&table).ok().flatten())
+            && earlier.column.name == ttl.column.name
+            && earlier.column.id != ttl.column.id
+        {
+            return Err(would_expire_rows("replace", ttl.column));
+        }
         record_time_zone(&mut table, earlier, &editor.cx.executor.eval().settings.time_zone)?;
         if RowTtl::of(&table)?.is_some_and(|ttl| ttl.time_zone.is_some()) && editor.cx.txn.cluster_version() < V10 {
             return Err(SqlError::needs_cluster_version("row TTL with a stored time zone", V10));
@@ -59,9 +66,43 @@ pub fn complete_tables(editor: &mut Editor<'_>) -> SqlResult<()> {
     Ok(())
 }
 
-/// Gives a new rule on local times the zone of the session. The zone stays until it is set again, or the rule ends.
+/// Allows a new type for the column of a rule only if each value still names the same instant.
+pub fn check_conversion(
+    table: &TableDescriptor,
+    column: ColumnId,
+    to: SqlType,
+    has_using: bool,
+    session: &TimeZone,
+) -> SqlResult<()> {
+    let Some(ttl) = RowTtl::of(table).ok().flatten().filter(|ttl| ttl.column.id == column) else { return Ok(()) };
+    let converts_in_its_zone = ttl.time_zone.map_or(!ttl.has_local_times(), |zone| zone == session.name());
+    let keeps_instants = match (ttl.column.ty.base(), to.base()) {
+        (from, to) if from == to => return Ok(()),
+        (SqlType::DATE, SqlType::TIMESTAMP) => true,
+        (_, SqlType::TIMESTAMP | SqlType::TIMESTAMPTZ) => converts_in_its_zone,
+        _ => false,
+    };
+    if keeps_instants && !has_using { Ok(()) } else { Err(would_expire_rows("convert", ttl.column)) }
+}
+
+fn would_expire_rows(action: &str, column: &ColumnDescriptor) -> SqlError {
+    SqlError::invalid_parameter(format!(
+        "cannot {action} ttl_column \"{}\", because rows could expire early",
+        column.name
+    ))
+    .with_hint(HOW_TO_CHANGE)
+}
+
+/// Gives a new rule on local times the zone of the session. The zone stays until it is set again, or the rule has no more local times.
 fn record_time_zone(table: &mut TableDescriptor, earlier: Option<RowTtl<'_>>, session: &TimeZone) -> SqlResult<()> {
-    if earlier.is_some() && table.option("ttl_column").is_none() {
+    let is_zone_obsolete = match &earlier {
+        None => false,
+        Some(_) if table.option("ttl_column").is_none() => true,
+        Some(earlier) => RowTtl::of(table)?.is_some_and(|ttl| {
+            earlier.has_local_times() && !ttl.has_local_times() && ttl.time_zone == earlier.time_zone
+        }),
+    };
+    if is_zone_obsolete {
         table.options.retain(|(name, _)| name != TIME_ZONE);
     }
     let Some(ttl) = RowTtl::of(table)?.filter(|ttl| ttl.has_local_times() && ttl.time_zone.is_none()) else {
@@ -98,7 +139,7 @@ impl<'t> RowTtl<'t> {
                 "ttl_column \"{name}\" is not a timestamp or date column of \"{}\"",
                 table.name
             ))
-            .with_hint("To drop or change that column, first RESET (ttl_column, ttl, ttl_job_interval).")
+            .with_hint(HOW_TO_CHANGE)
         })?;
         let lifetime = lifetime.ok_or_else(|| {
             SqlError::invalid_parameter("row TTL requires ttl")

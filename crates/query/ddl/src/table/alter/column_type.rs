@@ -35,6 +35,13 @@ impl Alteration {
         }
         partitions::check_not_in_key(table, column, "alter")?;
         columns::check_not_recursive(editor, table, to.declared)?;
+        options::ttl::check_conversion(
+            table,
+            id,
+            to.declared,
+            using.is_some(),
+            &editor.cx.executor.eval().settings.time_zone,
+        )?;
         let value = match using {
             Some(_) if column.generated.is_some() => {
                 return Err(SqlError::new(
