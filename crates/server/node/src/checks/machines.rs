@@ -13,7 +13,7 @@ use crate::timeline::Probe;
 
 /// The oracle ignores a clock that is further off.
 const CLOCK_OFFSET_MAX_MS: u64 = 1000;
-/// How far timestamps may be behind the clocks, and ahead of them. A failover puts them seconds ahead, and a recovery a minute.
+/// How far timestamps may be behind the clocks, and ahead of them. A recovery on a machine whose clock is behind puts them a minute ahead.
 const ORACLE_OFFSETS_MS: RangeInclusive<i64> = -2_000..=90_000;
 /// Free space below a tenth of the disk causes no warning if it exceeds both this and the size of the store.
 const AMPLE_BYTES: u64 = 1 << 30;

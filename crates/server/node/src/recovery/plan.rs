@@ -20,8 +20,11 @@ use keyspace::{Key, SYSTEM_RANGE, Span, SpanSet, Timestamp};
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
 use super::{rollback, tables};
 
-/// How far above the highest known timestamp the oracle continues. Lost timestamps may be some seconds ahead of the
-/// written ones, from a clock that was ahead of this one. Timestamps advance at half speed until the clocks catch up.
+/// How far above this machine's clock the oracle continues, because a lost clock may have been ahead. The oracle waits that long,
+/// so that timestamps still name the time of day.
+const CLOCK_MARGIN_MS: u64 = 3_000;
+/// How far above the highest known timestamp it continues if that is later still. The clock then says nothing about the lost
+/// timestamps, and the new ones advance at half speed until it catches up.
 const TIMESTAMP_MARGIN_MS: u64 = 60_000;
 /// The increase of the configuration epoch. Lost replicas that keep running on their own never catch up with it.
 const CONFIG_MARGIN: u64 = 1_000_000;
@@ -328,14 +331,16 @@ fn bounds(reports: &[Report], wall_ms: u64) -> Bounds {
         let all = here.chain(report.directory.iter().map(|known| &known.members)).flatten();
         all.map(|(_, replica)| *replica).max().unwrap_or(0)
     };
-    let seen = highest(&|report: &Report| report.highest_timestamp).max(wall_ms << Timestamp::COUNTER_BITS);
+    let (seen, by_clock) =
+        (Timestamp(highest(&|report| report.highest_timestamp)), Timestamp::new(wall_ms + CLOCK_MARGIN_MS, 0));
+    let first = if seen < by_clock { by_clock } else { Timestamp::new(seen.unix_ms() + TIMESTAMP_MARGIN_MS, 0) };
     let place = |report: &Report| {
         let place = report.nodes.iter().find(|place| place.node == report.node).cloned();
         (report.token.clone(), place.unwrap_or_default())
     };
     let node = reports.iter().map(|report| report.node).chain(lost_nodes(reports)).max().unwrap_or(0);
     Bounds {
-        numbers: seen + (TIMESTAMP_MARGIN_MS << Timestamp::COUNTER_BITS),
+        numbers: first.0,
         version: reports.iter().map(|report| report.version).max().unwrap_or(0),
         range: highest(&ranges),
         replica: highest(&members),
@@ -547,12 +552,13 @@ mod tests {
     #[test]
     fn a_recovered_system_range_gets_bounds_above_all_values_in_use() {
         let mut one = report(2, vec![replica(1, 2, SYSTEM, 9), replica(2, 2, ("c", "Max"), 9)]);
-        (one.highest_timestamp, one.highest_table, one.version) = (77 << Timestamp::COUNTER_BITS, 1_034, 2);
+        (one.highest_timestamp, one.highest_table, one.version) = (Timestamp::new(77_000, 0).0, 1_034, 2);
         one.directory.push(Known { range: 12, members: vec![(1, 300)], ..Known::default() });
+        let first_ms = |wall_ms| Timestamp(bounds(std::slice::from_ref(&one), wall_ms).numbers).unix_ms();
+        assert_eq!([90_000, 76_000, 5].map(first_ms), [93_000, 79_000, 137_000]);
         let made = plan(&[one], 5, PlanOptions::default()).unwrap();
         assert_eq!(steps(&made), ["r1: n2 alone under 1000004.8", "r2: n2 alone under 1000004.8"]);
         let bounds = made.system.unwrap();
-        assert_eq!(bounds.numbers, (77 + TIMESTAMP_MARGIN_MS) << Timestamp::COUNTER_BITS);
         assert_eq!((bounds.range, bounds.replica, bounds.node, bounds.table, bounds.version), (12, 300, 3, 1_034, 2));
         assert_eq!(bounds.members, [(Hex(2), Place { node: 2, ..Place::default() })]);
         assert!(made.notes.last().unwrap().contains("start n2 first"), "{:?}", made.notes);
