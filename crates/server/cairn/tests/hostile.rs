@@ -639,6 +639,28 @@ fn a_damaged_log_stops_the_start() {
     assert!(wire.query("insert into t values (1000)").errors.is_empty());
 }
 
+#[test]
+fn a_node_that_has_accepted_a_damaged_log_is_not_taken_for_an_older_copy() {
+    let (_first_folder, first) = temporary_node(&[]);
+    let join = ["--join", first.rpc.as_str()];
+    let ((_second_folder, _second), (folder, third)) = (temporary_node(&join), temporary_node(&join));
+    let data = folder.path().join("node");
+    process::psql(&third.url, "create table t (a int primary key); insert into t values (1)");
+    let (log, damaged_at) = newest_log(&data);
+    // The peers hear of a new generation of the directory every two seconds.
+    process::psql(&third.url, "select pg_sleep(6)");
+    drop(third); // by SIGKILL
+    let mut bytes = std::fs::read(&log).expect("it can be read");
+    bytes[damaged_at] ^= 1;
+    std::fs::write(&log, bytes).expect("it can be written");
+
+    let output =
+        process::command().args(["recover", "log", "--yes", "--data"]).arg(&data).output().expect("the binary runs");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("continue without the lost writes"), "{text}");
+    assert_eq!(process::psql(&Node::start(&data, &join).url, "table t").trim(), "1");
+}
+
 /// Runs `cairn start` until it exits, or until it is ready and then stops it. Returns its first line, its exit code and its error
 /// output.
 fn ready_or_over(data: &std::path::Path) -> (String, Option<i32>, String) {

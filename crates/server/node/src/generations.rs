@@ -37,6 +37,8 @@ const SEEN: &[u8] = b"n/generations";
 const OUTDATED_BY: &[u8] = b"n/outdated-by";
 
 const HEARTBEATS_PER_GENERATION: u32 = 4;
+/// More generations than a directory goes through in a century.
+const LOST_GENERATIONS_MAX: u64 = 1 << 32;
 
 pub struct Generations {
     env: Env,
@@ -72,6 +74,13 @@ impl Generations {
     pub fn forget(batch: &mut Batch) {
         batch.delete(Family::Local, SEEN);
         batch.delete(Family::Local, OUTDATED_BY);
+    }
+
+    /// Skips the generations that were lost with a part of the log. The caller must quarantine the replicas that have peers.
+    pub fn skip_lost(engine: &dyn Engine, batch: &mut Batch) -> storage::Result<()> {
+        let own: u64 = load(engine, OWN)?.unwrap_or(0);
+        batch.put(Family::Local, OWN, codec::encode_record(&(own + LOST_GENERATIONS_MAX), V10));
+        Ok(())
     }
 
     pub fn of(&self, node: NodeId) -> u64 {

@@ -43,6 +43,7 @@ use storage::{
 };
 
 use crate::NodeError;
+use crate::generations::Generations;
 use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
 use crate::upgrade::converted_version;
 use file::{Action, Bounds, Hex, Known, Place, Replica, Spans, Step};
@@ -88,7 +89,8 @@ pub struct Left {
 pub fn accept_loss(data: &Path, keys: Option<&StoreKeys>) -> Result<Option<Left>, NodeError> {
     let mut left = Left::default();
     let has_lost = RocksEngine::accept_loss(open_directory(data, keys)?, &RocksOptions::default(), |engine| {
-        let (batch, shared, alone) = recovery::distrust(&(Arc::new(engine.clone()) as Arc<dyn Engine>))?;
+        let (mut batch, shared, alone) = recovery::distrust(&(Arc::new(engine.clone()) as Arc<dyn Engine>))?;
+        Generations::skip_lost(engine, &mut batch)?;
         left = Left { alone, shared };
         Ok(batch)
     })?;
@@ -200,7 +202,7 @@ impl Stopped {
         let mut peers = load_peers(&*self.engine)?;
         peers.retain(|info| !lost_nodes.contains(&info.node));
         batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers, load_version(&*self.engine)?));
-        crate::generations::Generations::forget(&mut batch);
+        Generations::forget(&mut batch);
         batch.put(Family::Local, APPLIED, number);
         // The state that this batch builds on was flushed by `settle`.
         self.engine.write(&batch, Durability::Logged)?;
