@@ -12,7 +12,7 @@ pub(super) const RESIDENCY: Script = Script {
     schema: SCHEMA,
     next_statement,
     audit: AUDIT,
-    tokens: Some("SELECT token FROM resident_a"),
+    tokens: "SELECT token FROM resident_a",
     checks_catalog: false,
 };
 
