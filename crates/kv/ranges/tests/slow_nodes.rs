@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use keyspace::{NodeId, SYSTEM_RANGE, Span};
 use rpc::KvError;
-use rpc::range::{AdminRequest, LockMode, LockWait};
+use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, others, until, with_leader};
+use crate::cluster::{Cluster, others, replica, until, with_leader};
 
 const STALLED: &[&str] = &["writes_are_stalled"];
 const SECOND: Duration = Duration::from_secs(1);
@@ -41,4 +41,24 @@ async fn a_stalled_leader_is_transferred_with_its_locks_and_its_pending_write() 
     client.put("b", "1").await.unwrap();
     let taken = client.lock(client.0.txn(), "locked", LockMode::Update, LockWait::NoWait).await;
     assert!(matches!(taken, Err(KvError::LockNotAvailable { holder: other, .. }) if other == holder), "{taken:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_leader_leaves_although_it_has_not_applied_the_promotion_of_its_successor() {
+    let cluster = Cluster::new(3, 4, |_| {});
+    let client = cluster.bootstrap(3).await;
+    client.put("a", "1").await.unwrap();
+    let leader = cluster.leader("a").await;
+    let add = |role| AdminRequest::ChangeReplicas { add: vec![replica(4, 204, role)], remove: Vec::new() };
+    client.admin("a", add(ReplicaRole::Learner)).await.unwrap();
+    sleep(3 * SECOND).await;
+    cluster.always(leader, STALLED);
+    cluster.store(leader).learn_slow_nodes([NodeId(leader)].into());
+    sleep(SECOND).await;
+    let postponed = async { tokio::join!(client.put("a", "2"), client.admin("a", add(ReplicaRole::Voter))) };
+    assert!(timeout(SECOND, postponed).await.is_err(), "the write and the promotion are postponed");
+
+    client.admin("a", AdminRequest::TransferLeader { to: NodeId(4) }).await.unwrap();
+    until("an election", || (1..=4).any(|node| node != leader && cluster.elected(node, 2).is_some())).await;
+    client.put("b", "1").await.unwrap();
 }

@@ -848,6 +848,11 @@ impl Consensus {
         self.raft.raft.lead_transferee.is_some()
     }
 
+    /// True if this leader may have a change of the members in its log that it has not applied.
+    pub fn has_unapplied_members(&self) -> bool {
+        self.raft.raft.has_pending_conf()
+    }
+
     pub fn is_member(&self, replica: ReplicaId) -> bool {
         self.raft.raft.prs().get(replica.0).is_some()
     }

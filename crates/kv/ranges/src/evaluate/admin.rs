@@ -23,8 +23,10 @@ pub async fn admin(request: &Evaluation<'_>, admin: AdminRequest) -> KvResult<Ad
         AdminRequest::TransferLeader { to } => {
             request.admit().await?;
             let descriptor = request.replica.descriptor();
+            // A slow leader may not have applied the target's promotion.
+            let is_slow = request.shared.disk_speed.is_slow(request.shared.node);
             let voter =
-                descriptor.replicas.iter().find(|replica| replica.node == to && replica.role == ReplicaRole::Voter);
+                descriptor.replicas.iter().find(|it| it.node == to && (it.role == ReplicaRole::Voter || is_slow));
             let Some(voter) = voter else { return Err(refused(request, "no voter of it is on that node")) };
             sequence::write_back_all(request.shared, &request.replica).await;
             request.shared.send(Input::Transfer { range: request.replica.range, to: voter.replica })?;

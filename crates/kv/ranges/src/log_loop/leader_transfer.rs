@@ -71,8 +71,16 @@ pub struct LeftLocks {
 }
 
 impl Peer {
-    pub fn begin_transfer(&mut self, to: ReplicaId) {
+    pub fn begin_transfer(&mut self, to: ReplicaId, is_node_slow: bool) {
         if !matches!(self.leader_transfer, None | Some(LeaderTransfer::Waiting { .. })) || !self.consensus.is_leader() {
+            return;
+        }
+        if is_node_slow && !self.consensus.other_voters().any(|(voter, _)| voter == to) {
+            // Raft hands over only to the voters that this replica has applied, so it leaves the choice to an election.
+            if self.consensus.has_unapplied_members() {
+                self.void_lease();
+                self.consensus.step_down();
+            }
             return;
         }
         if !self.may_take_over(to) {

@@ -387,10 +387,11 @@ impl LogLoop {
             Input::LinkChanged { node, health } => self.replicas.link_changed(node, health),
             Input::Transfer { range, to } => {
                 self.replicas.mark_active(range);
+                let is_node_slow = self.replicas.shared.disk_speed.is_slow(self.replicas.shared.node);
                 if !merge_locks::are_expected(&self.replicas, range)
                     && let Some(peer) = self.replicas.touch(range)
                 {
-                    peer.begin_transfer(to);
+                    peer.begin_transfer(to, is_node_slow);
                 }
             }
             Input::LowWaterSet { range, term, low_water } => {
