@@ -44,6 +44,7 @@ mod pipelines;
 mod prepared_transactions;
 mod privileges;
 mod processes;
+mod quiet_slots;
 mod region_loss;
 mod regions;
 mod replaced_directories;

@@ -67,19 +67,21 @@ impl Decoder {
 
     /// Waits for the next messages. There may be none if only the position has moved.
     pub async fn next_batch(&mut self) -> SqlResult<Vec<Message>> {
-        if self.round.is_none() {
-            self.round = Some(self.stream.next_round().await.map_err(|error| self.explain(error))?);
+        while self.round.is_none() {
+            let round = self.stream.next_round().await;
+            self.begin_round(round).await?;
         }
         self.drain(false).await
     }
 
     /// The next messages up to `until`, without waiting for new ones. A batch never continues beyond a commit.
     pub async fn next_until(&mut self, until: CatalogTimestamp) -> SqlResult<Option<Vec<Message>>> {
-        if self.round.is_none() {
+        while self.round.is_none() {
             if self.stream.position() >= until.at {
                 return Ok(None);
             }
-            self.round = Some(self.stream.read_until(until).await.map_err(|error| self.explain(error))?);
+            let round = self.stream.read_until(until).await;
+            self.begin_round(round).await?;
         }
         self.drain(true).await.map(Some)
     }
@@ -89,8 +91,17 @@ impl Decoder {
         !self.encoder.is_open
     }
 
-    fn explain(&self, error: SqlError) -> SqlError {
-        if error.state() == sqlstate::SNAPSHOT_TOO_OLD { self.hold.slot().lost_error() } else { error }
+    /// A quiet slot advances by itself, also while it is read. If the history that it has passed is gone, the stream follows it.
+    async fn begin_round(&mut self, round: SqlResult<Round>) -> SqlResult<()> {
+        match round {
+            Ok(round) => self.round = Some(round),
+            Err(error) if error.state() != sqlstate::SNAPSHOT_TOO_OLD => return Err(error),
+            Err(_) => match self.hold.stored_read_from().await? {
+                Some(from) if from > self.stream.position() => self.stream.skip_to(from),
+                _ => return Err(self.hold.slot().lost_error()),
+            },
+        }
+        Ok(())
     }
 
     async fn drain(&mut self, stops_at_commit: bool) -> SqlResult<Vec<Message>> {

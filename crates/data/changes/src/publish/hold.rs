@@ -94,6 +94,15 @@ impl SlotHold {
         slot::update(service, &held.name, change).await
     }
 
+    /// Where the slot's history begins by now. `None` if the slot is lost.
+    pub(super) async fn stored_read_from(&self) -> SqlResult<Option<Timestamp>> {
+        let Lease { service, slot: held, .. } = &*self.lease;
+        let read = |stored: &mut Option<Slot>, _| {
+            Ok(stored.as_ref().filter(|slot| slot.id == held.id && !slot.is_lost).map(Slot::read_from))
+        };
+        slot::update(service, &held.name, read).await
+    }
+
     /// Records how far changes have been sent. Fails if the lease has ended.
     pub fn note_sent(&self, lsn: Lsn) -> SqlResult<()> {
         let mut progress = self.lease.progress.lock();

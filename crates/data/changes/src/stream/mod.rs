@@ -86,6 +86,12 @@ impl ChangeStream {
         self.position
     }
 
+    /// Continues at a later position.
+    pub fn skip_to(&mut self, position: Timestamp) {
+        assert!(position > self.position, "a stream does not go back");
+        (self.position, self.schema) = (position, None);
+    }
+
     /// Waits for the next round, which may be empty. It continues to wait while the cluster is unavailable.
     pub async fn next_round(&mut self) -> SqlResult<Round> {
         loop {
