@@ -47,7 +47,7 @@
 //! | `read_set.rs`, `lock_set.rs`, `moving.rs` | what must stay valid when the timestamp advances |
 //! | `snapshot_reads.rs`, `copies.rs` | the reads of schema changes that need not stay valid |
 //! | `announce.rs`, `announcer.rs` | telling all nodes of a catalog change before it commits |
-//! | `placement.rs` | keeping constrained data on the nodes that may have it |
+//! | `placement.rs`, `placement_guard.rs` | keeping constrained data on the nodes that may have it |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
 //! | `footprint.rs`, `touched_ranges.rs` | the ranges and nodes that a commit touches |
 //! | `fake/` | an in-process cluster for tests (feature `fake`) |
@@ -125,6 +125,7 @@ mod commit_order;
 mod footprint;
 mod hull;
 mod placement;
+mod placement_guard;
 mod prepared;
 mod release;
 mod resolve;
@@ -160,7 +161,7 @@ pub use lease::{Lease, Renewal};
 pub use options::{Isolation, TxnOptions};
 pub use oracle::{CatalogTimestamp, GuardedTxn, Oracle, SchemaGuard};
 pub use owned::AheadRows;
-pub use placement::PlacementGuard;
+pub use placement_guard::{CatalogWrites, PlacementGuard};
 pub use prepared::{NotPrepared, Preparation};
 pub use read::ReducedRows;
 pub use read_counts::ReadCounts;

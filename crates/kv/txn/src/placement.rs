@@ -6,78 +6,16 @@
 //! The lock of an absent key waits likewise, because a leader transfer writes the locked keys to the log (rule 22). A range already
 //! has the key of any other lock.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Weak;
+use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use env::BoxFuture;
-use keyspace::encoding::take_uint;
 use keyspace::{Key, PlacementRules, Span, TableId, system_span, table_span};
 
-use crate::{CommandId, Transaction, TxnClient, TxnError, TxnResult};
-
-/// Knows which storages have constraints, and where their ranges are.
-pub trait PlacementGuard: Send + Sync + 'static {
-    /// True if the storage has constraints in the catalog that this node has loaded.
-    fn is_constrained(&self, storage: TableId) -> bool;
-
-    /// False if the storage is constrained, and its ranges are not known to obey the rules.
-    fn is_placed(&self, storage: TableId) -> bool;
-
-    /// Waits until [`PlacementGuard::is_placed`] is true.
-    fn until_placed(&self, storage: TableId) -> BoxFuture<'_, TxnResult<()>>;
-
-    /// Returns the constrained ones among the storages that `txn` has `written`, once their ranges obey their rules.
-    fn admit<'a>(&'a self, txn: &'a Transaction, written: Vec<TableId>) -> BoxFuture<'a, TxnResult<Vec<TableId>>>;
-
-    /// Waits until a storage has ranges of its own, all of whose replicas meet the constraints. `name` is for errors.
-    fn await_placement<'a>(
-        &'a self,
-        storage: TableId,
-        name: &'a str,
-        rules: &'a PlacementRules,
-    ) -> BoxFuture<'a, TxnResult<()>>;
-}
-
-/// A node's guard.
-#[derive(Default)]
-pub(crate) struct GuardSlot {
-    guard: OnceLock<Weak<dyn PlacementGuard>>,
-    /// True once a catalog had placement rules. Until then only a catalog change can write to a constrained storage.
-    has_seen_rules: AtomicBool,
-}
-
-impl GuardSlot {
-    /// True if an absent key may be locked at once.
-    #[inline]
-    pub fn is_placed(&self, key: &[u8]) -> bool {
-        !self.has_seen_rules.load(Ordering::Acquire)
-            || self.get().is_ok_and(|guard| guard.zip(storage_of(key)).is_none_or(|(guard, it)| guard.is_placed(it)))
-    }
-
-    /// Waits until [`GuardSlot::is_placed`] is true of all keys.
-    pub async fn until_placed(&self, keys: &[Key]) -> TxnResult<()> {
-        if !self.has_seen_rules.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        let Some(guard) = self.get()? else { return Ok(()) };
-        let storages: BTreeSet<TableId> = keys.iter().filter_map(|key| storage_of(key)).collect();
-        for storage in storages {
-            guard.until_placed(storage).await?;
-        }
-        Ok(())
-    }
-
-    fn get(&self) -> TxnResult<Option<Arc<dyn PlacementGuard>>> {
-        let stopping = || TxnError::Unavailable { why: "the node is stopping".to_owned(), range: None };
-        self.guard.get().map(|guard| guard.upgrade().ok_or_else(stopping)).transpose()
-    }
-}
-
-pub(crate) fn storage_of(mut key: &[u8]) -> Option<TableId> {
-    take_uint(&mut key).map(TableId)
-}
+use crate::placement_guard::{CatalogWrites, PlacementGuard, storage_of};
+use crate::{CommandId, Transaction, TxnClient, TxnResult};
 
 impl TxnClient {
     /// The reference is weak, because the guard uses this client.
@@ -148,5 +86,19 @@ impl Transaction {
             storages.push(storage);
             from = table_span(storage).end;
         }
+    }
+}
+
+impl CatalogWrites for Transaction {
+    fn values_in(&self, span: &Span) -> TxnResult<Vec<(Key, Bytes)>> {
+        if !self.changes_catalog() {
+            return Ok(Vec::new());
+        }
+        let entries = self.writes_since(CommandId::default(), span, usize::MAX)?.entries;
+        Ok(entries.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    }
+
+    fn claim(&self, key: Key) -> TxnResult<()> {
+        self.put_new(key, Bytes::new())
     }
 }

@@ -17,7 +17,7 @@ use crate::lockers::Lockers;
 use crate::metrics::Metrics;
 use crate::oracle::{CatalogTimestamp, Oracle};
 use crate::own_commits::OwnCommits;
-use crate::placement::GuardSlot;
+use crate::placement_guard::GuardSlot;
 use crate::recent_snapshot::RecentSnapshot;
 use crate::route::Router;
 use crate::scratch::Scratch;

@@ -15,7 +15,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use catalog::{Descriptor, Table};
 use catalog_store::{rows, unlisted_rules};
 use env::sync::RwLock;
@@ -25,7 +24,7 @@ use keyspace::{Locality, NodeId, PlacementRules, TableId, Timestamp};
 use placement::{Placement, REPLICAS};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
-use txn::{CommandId, Isolation, PlacementGuard, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
+use txn::{CatalogWrites, Isolation, PlacementGuard, TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::maintenance::thresholds::storage_span;
 use crate::oracle::unavailable;
@@ -67,7 +66,11 @@ impl PlacementGuard for Residency {
         })
     }
 
-    fn admit<'a>(&'a self, txn: &'a Transaction, written: Vec<TableId>) -> BoxFuture<'a, TxnResult<Vec<TableId>>> {
+    fn admit<'a>(
+        &'a self,
+        txn: &'a dyn CatalogWrites,
+        written: Vec<TableId>,
+    ) -> BoxFuture<'a, TxnResult<Vec<TableId>>> {
         Box::pin(async move {
             let (mut own, mut new, mut constrained) = (own_rules(txn)?, OwnRules::new(), Vec::new());
             for storage in written {
@@ -140,7 +143,7 @@ impl Residency {
     }
 
     /// Places the storages that `txn` has created. If it does not commit, they are dropped like rows that were written ahead.
-    async fn place_new(&self, txn: &Transaction, new: &OwnRules) -> TxnResult<()> {
+    async fn place_new(&self, txn: &dyn CatalogWrites, new: &OwnRules) -> TxnResult<()> {
         if self.txn.cluster_version() < V10 {
             let what = format!("filling new storage of a table with constraints below cluster version {V10}");
             return Err(TxnError::NotSupported { what });
@@ -150,7 +153,7 @@ impl Residency {
             let rows = rows::ahead_rows(*storage, None);
             unlisted_rules::add_new(&ahead, *storage, rules)?;
             ahead.put(rows.note.0, Some(rows.note.1), false)?;
-            txn.put_new(rows.claim, Bytes::new())?;
+            txn.claim(rows.claim)?;
         }
         ahead.commit().await.map_err(|error| match error {
             // `txn` has not committed, whatever has become of these rows.
@@ -195,19 +198,14 @@ impl Residency {
 }
 
 /// Reads the transaction's buffered catalog rows, which reflect its rollbacks to savepoints.
-fn own_rules(txn: &Transaction) -> TxnResult<OwnRules> {
+fn own_rules(txn: &dyn CatalogWrites) -> TxnResult<OwnRules> {
     let mut own = OwnRules::new();
-    if !txn.changes_catalog() {
-        return Ok(own);
-    }
-    let written = |span| txn.writes_since(CommandId::default(), &span, usize::MAX).map(|page| page.entries);
-    for (key, value) in written(unlisted_rules::span())? {
-        let Some(value) = value else { continue };
+    for (key, value) in txn.values_in(&unlisted_rules::span())? {
         let (storage, rules) = unlisted_rules::parse(&key, &value)?;
         own.insert(storage, (format!("storage {}", storage.0), rules));
     }
-    for (_, value) in written(rows::descriptor_span())? {
-        if let Some(Descriptor::Relation(table)) = value.and_then(|value| Descriptor::decode(&value))
+    for (_, value) in txn.values_in(&rows::descriptor_span())? {
+        if let Some(Descriptor::Relation(table)) = Descriptor::decode(&value)
             && let Some(storage) = table.storage().filter(|_| table.is_constrained())
         {
             own.insert(storage, (table.name.to_string(), table.placement_rules()));

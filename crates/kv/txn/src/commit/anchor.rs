@@ -5,7 +5,7 @@ use rpc::range::Mutation;
 
 use super::Commit;
 use crate::TxnResult;
-use crate::placement::storage_of;
+use crate::placement_guard::storage_of;
 
 /// The longest key that serves as the anchor without a search for a shorter one. Every intent repeats the anchor.
 const SHORT_ANCHOR_BYTES_MAX: usize = 1 << 10;

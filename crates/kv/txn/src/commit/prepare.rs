@@ -18,7 +18,7 @@ use rpc::range::{RangeBody, RecordOp, TxnState};
 use super::Commit;
 use super::several::Heartbeats;
 use crate::lock_set::{hull, without_overlaps};
-use crate::placement::storage_of;
+use crate::placement_guard::storage_of;
 use crate::prepared::{NotPrepared, Preparation};
 use crate::resolve::record;
 use crate::state::Phase;
