@@ -21,5 +21,5 @@ pub use one_lease::OneLease;
 pub use one_vote::OneVote;
 pub use oracle_follows::check_oracle_follows;
 pub use replicas_equal::{Agreement, compare_replicas};
-pub use residency::check_residency;
+pub use residency::{INSIDE_A, OUTSIDE_A, check_residency};
 pub use tiling::{check_tiling, gap};

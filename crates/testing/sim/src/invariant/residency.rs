@@ -1,7 +1,10 @@
 //! No disk holds a key or a value of a table whose constraints its node does not meet (protocol.md, rules 76 and 77).
 
-use crate::workload::{INSIDE_A, OUTSIDE_A};
 use crate::{SimCluster, World};
+
+/// The markers of the data that must stay in the region `a`, and of the data that must stay out of it.
+pub const INSIDE_A: &str = "only-inside-a";
+pub const OUTSIDE_A: &str = "only-outside-a";
 
 pub fn check_residency(world: &World, cluster: &SimCluster) {
     for node in 0..cluster.len() {

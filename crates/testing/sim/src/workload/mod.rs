@@ -69,7 +69,6 @@ pub use ledger::Ledger;
 pub use on_call::OnCall;
 pub use oracle::OracleWatch;
 pub use recorder::Recorded;
-pub use residency::{INSIDE_A, OUTSIDE_A};
 pub use shift::Shift;
 pub use tokens::Tokens;
 

@@ -5,6 +5,7 @@
 
 use super::scripted::Script;
 use crate::Random;
+use crate::invariant::{INSIDE_A, OUTSIDE_A};
 
 pub(super) const RESIDENCY: Script = Script {
     name: "residency",
@@ -15,10 +16,6 @@ pub(super) const RESIDENCY: Script = Script {
     tokens: "SELECT token FROM resident_a",
     checks_catalog: false,
 };
-
-/// The markers of the data that must stay in the region `a`, and of the data that must stay out of it.
-pub const INSIDE_A: &str = "only-inside-a";
-pub const OUTSIDE_A: &str = "only-outside-a";
 
 /// The nodes of a region may join late.
 const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE];
