@@ -60,7 +60,8 @@ fn named_grantor(
         return Ok(named.oid);
     }
     let has_option = has_admin_option(editor, named.oid, group.oid);
-    if !editor.principal().has_privileges_of(named.oid) || !(has_option || named.superuser || is_revoke) {
+    let may_be_grantor = has_option || named.superuser || is_revoke;
+    if !may_be_grantor || !editor.principal().has_privileges_of(named.oid) {
         return Err(SqlError::permission_denied(format!(
             "permission denied to grant privileges as role \"{}\"",
             named.name

@@ -40,12 +40,12 @@ pub(super) fn like(collation: Collation, text: &str, pattern: &[Piece]) -> bool 
     let mut reached = vec![0];
     for (number, piece) in pattern.iter().enumerate() {
         let Some(&first) = reached.first() else { return false };
-        let starts = reached.iter().copied().filter(|start| *start < text.len());
+        let mut starts = reached.iter().copied().filter(|start| *start < text.len());
         reached = match piece {
             Piece::AnyText => std::iter::once(first).chain(ends(text, first)).collect(),
             Piece::AnyCharacter => starts.filter_map(|start| ends(text, start).next()).collect(),
             Piece::Literal(literal) if number + 1 == pattern.len() => {
-                return starts.into_iter().any(|start| equal(collation, &text[start..], literal));
+                return starts.any(|start| equal(collation, &text[start..], literal));
             }
             Piece::Literal(literal) => {
                 let matches_up_to = |end: &usize| {
