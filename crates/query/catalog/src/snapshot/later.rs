@@ -6,12 +6,11 @@ use imbl::{OrdMap, OrdSet};
 use keyspace::Timestamp;
 use types::Oid;
 
-use super::Catalog;
 use crate::descriptor::{Descriptor, Table};
 
-/// It is empty in a committed catalog, and `Catalog::rebase` empties it.
+/// It is empty in a committed catalog, and `Catalog::rebase` empties it. `Snapshot` is the catalog that contains it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Later {
+pub(super) struct Later<Snapshot> {
     /// The objects whose definitions come from a later version.
     pub definitions: OrdSet<Oid>,
     /// The catalog is a later one that `Catalog::shown_at` has set back to its version.
@@ -25,7 +24,7 @@ pub(super) struct Later {
     /// The snapshot's own version of each table whose policies apply in addition to the later ones.
     pub earlier_policies: OrdMap<Oid, Table>,
     /// The catalog with the snapshot's own roles, if one has changed since.
-    pub earlier_roles: Option<Arc<Catalog>>,
+    pub earlier_roles: Option<Arc<Snapshot>>,
     /// The relations and schemas that show data which the version of the privileges no longer has.
     pub lost_data: OrdSet<Oid>,
     /// The objects that are in another schema in the version of the privileges, each with that schema.

@@ -95,7 +95,7 @@ pub struct Catalog {
     /// The session's temporary schema and the objects in it.
     temporary: OrdMap<DescriptorId, Descriptor>,
     temporary_schema: Option<Oid>,
-    later: Later,
+    later: Later<Catalog>,
     last_shown: Option<Arc<Shown>>,
     recorder: Option<Arc<Mutex<Lookups>>>,
     row_tracer: Option<&'static dyn RowTracer>,
