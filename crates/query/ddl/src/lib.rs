@@ -100,6 +100,7 @@ pub fn execute<'a>(
             return Ok(None);
         }
         options::ttl::complete_tables(&mut editor)?;
+        relation::incremental::complete_relations(&mut editor)?;
         relation::incremental::check_relations(&editor)?;
         object::extension_member::record(&mut editor, statement)?;
         limits::check(&editor, statement).await?;

@@ -36,7 +36,7 @@ pub trait Queries: Send + Sync {
     fn query_environment<'a>(&'a self, catalog: &'a Catalog, path: &'a SearchPath, source: &'a str) -> Environment<'a>;
 
     /// Applies the settings under which an incremental view is computed, until the result is dropped.
-    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>>;
+    fn enter_view(&self, view: &catalog::TableDescriptor) -> SqlResult<Box<dyn Send>>;
 
     /// Runs functions as `owner` until the result is dropped.
     fn restrict_to(&self, owner: Oid) -> Box<dyn Send>;

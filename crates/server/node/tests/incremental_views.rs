@@ -274,7 +274,7 @@ async fn large_values_and_spellings_come_and_go() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_settings_of_a_session_or_a_role_do_not_matter() {
+async fn a_view_has_the_settings_of_its_creator_and_not_those_of_its_role() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let functions = "DROP MATERIALIZED VIEW v;
         CREATE FUNCTION epoch() RETURNS timestamptz IMMUTABLE RETURN to_timestamp(0);
@@ -284,7 +284,7 @@ async fn the_settings_of_a_session_or_a_role_do_not_matter() {
     let create = format!("{CREATE} SELECT DISTINCT clock(n), decode(s, 'escape')::text FROM t WHERE n = 1");
     execute(&client, &[functions, settings, &create, "INSERT INTO t VALUES (3, 1, 'a')", REFRESH, "CHECK TABLE v"])
         .await;
-    assert_eq!(run(&client, "SELECT *, clock(1) FROM v").await, r"00:00:00 \x61 09:00:00");
+    assert_eq!(run(&client, "SELECT *, clock(1) FROM v").await, "09:00:00 a 09:00:00");
     execute(&client, &[&format!("DELETE FROM t; {REFRESH}"), REFRESH]).await;
 }
 

@@ -15,24 +15,6 @@ async fn notices(session: &mut Session, text: &str) -> Vec<String> {
     answer.notices.iter().map(|notice| notice.error.0.message.clone()).collect()
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_incremental_view_says_that_it_ignores_the_time_zone() {
-    let (server, _fake) = support::cluster(Vec::new()).await;
-    let mut session = support::connect(&server).await;
-    notices(&mut session, "CREATE TABLE t (at timestamptz)").await;
-    let warning = r#"materialized view "v" uses the time zone UTC, not that of the session"#;
-    for (zone, value, expected) in [
-        ("Europe/Oslo", "at::date", &[warning][..]),
-        ("Etc/UTC", "at::date", &[]),
-        ("Europe/Oslo", "date_trunc('day', at, 'Europe/Oslo')", &[]),
-        ("Europe/Oslo", "(at AT TIME ZONE 'Europe/Oslo')::date", &[]),
-    ] {
-        let create = format!("CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT {value} FROM t");
-        let text = format!("SET timezone = '{zone}'; {create} WITH NO DATA; DROP MATERIALIZED VIEW v");
-        assert_eq!(notices(&mut session, &text).await, expected, "{value} in {zone}");
-    }
-}
-
 /// A cluster that reports this many ranges.
 struct Crowded(u64);
 

@@ -23,6 +23,7 @@ const NEW_FEATURES: &[Feature] = &[
     (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
     (V10, |table| table.option("ttl_time_zone").is_some()),
     (V10, calls_variant),
+    (V10, |table| table.option(super::VIEW_SETTINGS).is_some()),
 ];
 
 /// Whether an expression of the table calls a [variant](types::procs::variant_of).

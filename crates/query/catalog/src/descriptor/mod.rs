@@ -34,6 +34,7 @@ mod subscription;
 mod text_search;
 mod trigger;
 mod user_type;
+mod view_settings;
 
 use std::sync::Arc;
 
@@ -67,6 +68,7 @@ pub use self::subscription::*;
 pub use self::text_search::*;
 pub use self::trigger::*;
 pub use self::user_type::*;
+pub use self::view_settings::*;
 
 /// A row of the descriptor table.
 #[derive(Clone, Debug, PartialEq)]

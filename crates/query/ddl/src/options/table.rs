@@ -1,6 +1,6 @@
 //! The storage parameters of a table.
 
-use catalog::{Persistence, RelationKind};
+use catalog::{Persistence, RelationKind, VIEW_SETTINGS};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::Setting;
 
@@ -76,6 +76,8 @@ pub fn of_table(
         }
         if name == "refresh" {
             check_refresh(&value)?;
+        } else if name == VIEW_SETTINGS && matches!(kind, RelationKind::MaterializedView { .. }) {
+            // The whole view is needed to validate it.
         } else if !placement::check(name, &value, persistence)? && !ttl::check(name, &value)? {
             let checked = check_value(name, &value, table_parameter(name));
             checked.map_err(|error| index::hint_for_table(error, name))?;

@@ -41,6 +41,7 @@ pub async fn create_from(
         columns::define(editor, &mut table, name, ty)?;
     }
     crate::options::colocation::check_keys(editor, &table, &create.storage.options)?;
+    incremental::record_settings(editor, &mut table)?;
     let table = table::create::finish(editor, table);
     if create.with_data {
         for (source, _) in query.tables.iter().filter(|(_, how)| *how > TableUse::Lock) {

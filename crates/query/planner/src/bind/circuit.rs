@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{Catalog, ObjectId, RelationKind, TableDescriptor};
+use catalog::{Catalog, ObjectId, RelationKind, TableDescriptor, VIEW_SETTINGS};
 use sqlstate::{SqlError, SqlResult};
 
 use super::{Environment, bind_stored_query};
@@ -29,7 +29,9 @@ impl Circuit {
         interrupt::scope(cancellation, || {
             let bound = bind_stored_query(query, Environment::new(catalog, &path, ""))?;
             catalog.authorize(&path, &bound.privileges)?;
-            Circuit::of_plan(catalog, &path, bound.plan, bound.slots, cancellation)
+            let mut circuit = Circuit::of_plan(catalog, &path, bound.plan, bound.slots, cancellation)?;
+            circuit.signature += view.option(VIEW_SETTINGS).unwrap_or_default();
+            Ok(circuit)
         })
     }
 }

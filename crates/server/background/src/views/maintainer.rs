@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catalog::{Catalog, Table};
+use catalog::{Catalog, Table, VIEW_SETTINGS};
 use env::BoxFuture;
 use executor::Context;
 use executor::incremental::{self, Progress, RowChanges, ViewPlan};
@@ -41,8 +41,8 @@ pub(super) struct Maintainer {
     server: Arc<Server>,
     view: Oid,
     lock_timeout: Duration,
-    /// The session, with the OIDs of its role and its database. It has no open transaction.
-    session: Option<(JobSession, [Oid; 2])>,
+    /// The session, with the OIDs of its role and its database, and the view's settings. It has no open transaction.
+    session: Option<(JobSession, ([Oid; 2], Option<String>))>,
     plan: Option<Arc<ViewPlan>>,
     /// The longest interval of history that the next round processes.
     interval_ms: u64,
@@ -76,7 +76,7 @@ impl Maintainer {
         Box::pin(async move {
             let catalog = self.server.catalogs.latest(None).await?;
             let Some(view) = self.find(&catalog) else { return Ok(Round::Obsolete) };
-            let identity = [view.owner, view.database];
+            let identity = ([view.owner, view.database], view.option(VIEW_SETTINGS).map(str::to_owned));
             let mut session = match self.session.take() {
                 Some((session, known)) if known == identity => session,
                 _ => {
@@ -222,7 +222,7 @@ impl Maintainer {
 
 /// A session of the view's owner, whatever the defaults of that role and of the database are.
 pub(super) async fn open_session(server: &Arc<Server>, catalog: &Catalog, view: &Table) -> SqlResult<JobSession> {
-    let ((user, database), settings) = (owner_and_database(catalog, view)?, view_settings(catalog, view));
+    let ((user, database), settings) = (owner_and_database(catalog, view)?, view_settings(catalog, view)?);
     let mut session = JobSession::open(server, user, database, &settings).await?;
     session.run(SETTINGS).await?;
     Ok(session)

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use catalog::{Table, TableUse};
+use catalog::{Table, TableUse, VALUE_SETTINGS};
 use ddl::{RewriteStep, as_build_error, is_rewrite_outdated, rewritten_tables};
 use env::BoxFuture;
 use executor::write::{CopiedBatch, CopyBatch, copy_batch};
@@ -21,7 +21,6 @@ use super::online_index::in_transaction;
 use super::schema_change::{self, Change};
 use super::variable;
 use crate::proto::{RewriteCheckpoint, RewriteDetails, RewriteSetting};
-use crate::statement::owner_settings::VALUE_SETTINGS;
 use crate::statement::retry::{Attempt, Unit, retry};
 use crate::statement::{Command, StatementContext, snapshot, transaction};
 

@@ -385,7 +385,7 @@ impl services::Queries for Host<'_> {
         }
     }
 
-    fn enter_view(&self, view: &Table) -> SqlResult<Box<dyn Send>> {
+    fn enter_view(&self, view: &catalog::TableDescriptor) -> SqlResult<Box<dyn Send>> {
         Ok(Box::new(self.cx.enter_view(view)?))
     }
 
@@ -471,7 +471,8 @@ impl services::RoutineBodies for Host<'_> {
         text: &str,
     ) -> SqlResult<StandardBody> {
         let is_checked = variable::value_of(self.cx, "check_function_bodies")? != "off";
-        routines::standard_body(catalog, path, routine, text, is_checked)
+        let session = self.ctx.with_catalog(Arc::new(catalog.clone()));
+        routines::standard_body(session.eval(), catalog, path, routine, text, is_checked)
     }
 }
 

@@ -8,7 +8,7 @@ use planner::bind::{self, Bound, Environment};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::Statement;
 use syntax::plpgsql::ast::{Function, VariableType};
-use types::{Definitions, SqlType, TypeCategory};
+use types::{Definitions, EvalContext, SqlType, TypeCategory};
 
 use super::header;
 use super::position::{in_body, in_statement};
@@ -48,8 +48,10 @@ fn report_shadowing(cx: &StatementContext, function: &Function, body: &str, stat
 }
 
 /// Binds `RETURN expression` or `BEGIN ATOMIC … END`, and checks its result type. Without `is_checked`, which is the setting
-/// `check_function_bodies`, a view that it writes to need not be writable yet.
+/// `check_function_bodies`, a view that it writes to need not be writable yet. Its literals are read in `session`, so that they mean the
+/// same for every caller.
 pub fn standard_body(
+    session: EvalContext<'_>,
     catalog: &Catalog,
     path: &SearchPath,
     routine: &RoutineDescriptor,
@@ -68,7 +70,7 @@ pub fn standard_body(
             let message = format!("{command} is not yet supported in unquoted SQL function body");
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
-        let environment = Environment::new(catalog, path, &source).with_variables(&arguments);
+        let environment = Environment::new(catalog, path, &source).with_variables(&arguments).read_literals_in(session);
         let bound =
             bind::bind_view(if is_checked { environment } else { environment.without_expanding_target_views() });
         let (bound, query) = bound.map_err(|error| in_body(&source, error))?;

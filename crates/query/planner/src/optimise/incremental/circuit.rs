@@ -27,8 +27,6 @@ pub struct Circuit {
     pub row_types: BTreeSet<String>,
     /// Nodes of cluster version 8 cannot maintain it.
     pub needs_version_9: bool,
-    /// Its query may return other rows in another time zone.
-    pub reads_time_zone: bool,
     pub(super) definitions: UsedDefinitions,
     pub(super) slots: usize,
     /// No plan of the circuit has a column id from this one on.

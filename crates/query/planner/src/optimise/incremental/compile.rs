@@ -11,7 +11,7 @@ use sqlstate::SqlResult;
 use types::{PartTypes, SqlType, Volatility};
 
 use super::circuit::{Circuit, Fold, Grouping, JoinStep, Mapping, Member, Step, StepKind, SubqueryLink, TableRead};
-use super::constancy::{is_constant, is_constant_function, names_its_zone, names_object, types_within};
+use super::constancy::{is_constant, is_constant_function, names_object, types_within};
 use super::definitions::{UsedDefinitions, objects_of};
 use super::folds::{depends_on_order, fold_kind, is_folded, queries_inputs};
 use super::normal_form::normalise;
@@ -58,7 +58,6 @@ impl Circuit {
             is_approximate: false,
             is_queried: false,
             needs_version_9: false,
-            reads_time_zone: false,
         };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
@@ -73,7 +72,6 @@ impl Circuit {
             member_signatures: compiler.member_signatures,
             is_approximate: compiler.is_approximate,
             needs_version_9: compiler.needs_version_9,
-            reads_time_zone: compiler.reads_time_zone,
             row_types: compiler.row_types,
             definitions,
             slots: compiler.cx.slots,
@@ -102,7 +100,6 @@ struct Compiler<'a, 'c> {
     /// An operator above the present node computes its rows by queries.
     is_queried: bool,
     needs_version_9: bool,
-    reads_time_zone: bool,
 }
 
 impl Compiler<'_, '_> {
@@ -341,8 +338,7 @@ impl Compiler<'_, '_> {
         for part in parts {
             if part.own_volatility() != Volatility::Immutable {
                 let operands = part.children().into_iter().chain([part]).map(Expr::ty);
-                let operands = if names_its_zone(part) { Vec::new() } else { operands.collect() };
-                if !is_constant(part) || !self.follows_types(operands) {
+                if !is_constant(part) || !self.follows_types(operands.collect()) {
                     return Err(refuse_mutable(part, Deparser::new(catalog, path)));
                 }
             }
@@ -355,7 +351,6 @@ impl Compiler<'_, '_> {
     fn follows_types(&mut self, types: Vec<SqlType>) -> bool {
         let types = types_within(types, &self.catalog.definitions(self.path));
         self.needs_version_9 = true;
-        self.reads_time_zone |= types.iter().any(|ty| ty.base() == SqlType::TIMESTAMPTZ);
         self.objects.extend(types.iter().filter_map(|ty| ObjectId::of_type(ty.oid)));
         !types.into_iter().any(names_object)
     }

@@ -1,7 +1,7 @@
 //! The expressions that have one value for a row, whenever a view computes it.
 //!
 //! Those are the immutable ones, and the stable ones that depend only on settings or on the definitions of types. A view runs under
-//! fixed settings, and is computed again if such a definition changes.
+//! stored settings, and is computed again if such a definition changes.
 
 use functions::Expr;
 use types::{Definitions, FunctionId, SqlType, Volatility};
@@ -34,12 +34,6 @@ pub(super) fn is_constant_function(function: FunctionId) -> bool {
         }
         Volatility::Volatile => false,
     })
-}
-
-/// Whether this is the `date_trunc` that takes a time zone.
-pub(super) fn names_its_zone(node: &Expr) -> bool {
-    let entry = node.builtin_function().and_then(functions::by_id);
-    entry.is_some_and(|entry| entry.name == "date_trunc") && node.children().len() == 3
 }
 
 /// These types, and those of their elements, fields and bounds at any depth.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, StoredQuery, TextSearchKind};
 use functions::Expr;
-use types::{Datum, Oid};
+use types::{Datum, Oid, Volatility};
 
 use super::string_bodies::StringBodies;
 
@@ -60,7 +60,9 @@ impl UsedDefinitions {
 
 /// The objects that one node of an expression uses directly.
 pub(super) fn objects_of(catalog: &Catalog, database: Oid, node: &Expr) -> Vec<ObjectId> {
-    let mut objects = match (node, TextSearchKind::of_type(node.ty())) {
+    let kind =
+        TextSearchKind::of_type(node.ty()).or(reads_default_config(node).then_some(TextSearchKind::Configuration));
+    let mut objects = match (node, kind) {
         (Expr::Const { value: Datum::Oid(oid), .. }, Some(_)) => vec![ObjectId::TextSearch(Oid(*oid))],
         (_, Some(kind)) => {
             catalog.text_search_objects(database, kind).iter().map(|it| ObjectId::TextSearch(it.oid)).collect()
@@ -74,6 +76,14 @@ pub(super) fn objects_of(catalog: &Catalog, database: Oid, node: &Expr) -> Vec<O
         node.walk(&mut |part| objects.extend(ObjectId::of_type(part.ty().oid)));
     }
     objects
+}
+
+/// Whether the node uses `default_text_search_config`, which may name any configuration.
+fn reads_default_config(node: &Expr) -> bool {
+    let entry = node.builtin_function().and_then(functions::by_id);
+    entry.is_some_and(|it| {
+        it.volatility == Volatility::Stable && (it.name.contains("to_ts") || it.name.starts_with("ts_"))
+    })
 }
 
 /// Whether the result may show the names of fields or of enum labels, as that of `hstore(record)` does.
