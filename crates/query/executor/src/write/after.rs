@@ -7,6 +7,9 @@
 //! action on a partitioned table is one command for all partitions. If the child table has a BEFORE row trigger for the
 //! action, each parent gets its own command, unless one has taken another's key.
 //!
+//! In PostgreSQL that work is done by triggers, which fire in the order of their names like all others. The row triggers whose names
+//! sort first therefore precede it.
+//!
 //! The statement triggers of a command follow the rows that were written before it ended. They wait for the next round
 //! if an action has just written to the same table.
 
@@ -29,6 +32,9 @@ use super::plan::WritePlan;
 use super::queued_rows::QueuedRows;
 use super::trigger::{AssignedColumns, Firing, TransitionTable, TriggerNumbers};
 use crate::{Context, Spool};
+
+/// How the names of PostgreSQL's triggers for foreign keys begin.
+const FOREIGN_KEY_TRIGGERS: &str = "RI_ConstraintTrigger_";
 
 /// The AFTER queue that the parts of a statement with data-modifying CTEs share. By default each part has its own.
 #[derive(Clone, Default)]
@@ -366,8 +372,11 @@ impl AfterQueue {
         self.statements.iter_mut().for_each(|statement| statement.is_postponed = false);
         // Checks wait for the last action, unless a trigger would otherwise see rows that violate them.
         let has_triggers = !rows.is_empty() || !self.statements.is_empty();
-        let mut references = if has_triggers { self.foreign_keys.take_references() } else { Vec::new() };
         // The rarer steps are boxed, to keep the future of a plain check small.
+        if !self.foreign_keys.is_empty() && rows.iter().any(|row| row.first_after_foreign_keys() > 0) {
+            Box::pin(self.fire_before_foreign_keys(ctx, &mut rows, &mut queued_rows)).await?;
+        }
+        let mut references = if has_triggers { self.foreign_keys.take_references() } else { Vec::new() };
         if self.foreign_keys.has_actions() {
             Box::pin(self.run_referential_actions(ctx)).await?;
         }
@@ -392,6 +401,20 @@ impl AfterQueue {
             }
         }
         fire_row_events(ctx, &rows[fired..], &mut queued_rows).await
+    }
+
+    /// Fires the triggers whose names sort before those of foreign keys, and removes them from `events`.
+    async fn fire_before_foreign_keys(
+        &mut self,
+        ctx: &Context,
+        events: &mut [RowEvent],
+        rows: &mut QueuedRows,
+    ) -> SqlResult<()> {
+        self.close_transition_tables(events);
+        let early: Vec<RowEvent> = events.iter_mut().map(RowEvent::split_off_early).collect();
+        fire_row_events(ctx, &early, rows).await?;
+        rows.rewind();
+        Ok(())
     }
 
     /// Closes the transition tables that one of the events `due` reads, and gives them to all their row events.
@@ -454,6 +477,18 @@ async fn fire_claiming(
 }
 
 impl RowEvent {
+    /// The position of its first trigger that follows those of foreign keys.
+    fn first_after_foreign_keys(&self) -> usize {
+        self.triggers.partition_point(|number| self.plan.table.triggers[*number].name.as_str() < FOREIGN_KEY_TRIGGERS)
+    }
+
+    /// The same changes, with the triggers that precede those of foreign keys. This event keeps the others.
+    fn split_off_early(&mut self) -> RowEvent {
+        let count = self.first_after_foreign_keys();
+        let triggers = self.triggers.drain(..count).collect();
+        RowEvent { plan: self.plan.clone(), triggers, tables: self.tables.clone(), ..*self }
+    }
+
     fn reads_transition_table(&self) -> bool {
         let mut triggers = self.triggers.iter().map(|number| &self.plan.table.triggers[*number]);
         triggers.any(|trigger| trigger.old_table.is_some() || trigger.new_table.is_some())

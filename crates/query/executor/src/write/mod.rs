@@ -84,6 +84,7 @@ pub(crate) use plan::RewritePlan;
 pub(crate) use plan::WritePlan;
 pub use plan::WritePlans;
 pub use rewrite::copy::{CopiedBatch, CopyBatch, copy_batch, copy_table};
+pub(crate) use row_ids::insertion_order;
 pub use row_ids::row_id;
 pub use subplans::Subplans;
 pub use trigger::{TransitionTable, TriggerCall};

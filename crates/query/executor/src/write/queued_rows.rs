@@ -27,6 +27,11 @@ impl QueuedRows {
         Ok(queue.rows.row(queue.next - 1)?.to_vec())
     }
 
+    /// Makes the rows that were popped come again.
+    pub fn rewind(&mut self) {
+        self.0.iter_mut().for_each(|queue| queue.next = 0);
+    }
+
     fn queue(&mut self, width: usize) -> &mut Queue {
         let index = self.0.iter().position(|queue| queue.width == width).unwrap_or_else(|| {
             self.0.push(Queue { width, rows: Spool::default(), next: 0 });
