@@ -2,13 +2,17 @@
 //!
 //! A transaction's id is its start timestamp. Each node reports its open transactions, and those that have committed above the
 //! timestamp. It remembers a commit only if the client has asked for the transaction's id, because no other id can be compared.
+//!
+//! A transaction that is listed must not commit below the timestamp. So a commit that follows a report fetches a fresh timestamp,
+//! and the reader waits for the commits that a report finds in flight.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use env::BoxFuture;
 use env::sync::Mutex;
+use env::{BoxFuture, Env};
 use futures::future::try_join_all;
 use keyspace::{NodeId, Timestamp, TxnId};
 use prost::Message;
@@ -22,6 +26,9 @@ use crate::proto::{RunningAt, RunningTransactions};
 pub const RUNNING_FORMAT: u8 = 48;
 
 const COMMITS_MAX: usize = 1 << 16;
+
+/// How often the nodes are asked whether their commits in flight have ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The sessions of this node.
 pub trait OpenTransactions: Sync {
@@ -57,6 +64,9 @@ impl Running {
         }
         let in_flight = InFlight(self, txn.id());
         self.commits.lock().in_flight.insert(in_flight.1);
+        if self.has_missed(txn.id()) {
+            txn.require_later_commit();
+        }
         let at = txn.commit().await?;
         self.commits.lock().add(in_flight.1, at);
         Ok(at)
@@ -77,15 +87,24 @@ impl Running {
     /// Fails if a live node does not respond.
     pub fn in_cluster<'a>(
         &'a self,
+        env: &'a Env,
         sessions: &'a dyn OpenTransactions,
         cluster: Option<&'a dyn ClusterView>,
         at: Timestamp,
     ) -> BoxFuture<'a, SqlResult<BTreeSet<u64>>> {
         Box::pin(async move {
-            let mut reports = vec![self.report(sessions, at)];
-            if let Some(cluster) = cluster {
-                reports.extend(try_join_all(cluster.peers().into_iter().map(|node| ask(cluster, node, at))).await?);
-            }
+            let mut awaited: Option<BTreeSet<u64>> = None;
+            let reports = loop {
+                let mut reports = vec![self.report(sessions, at)];
+                if let Some(cluster) = cluster {
+                    reports.extend(try_join_all(cluster.peers().into_iter().map(|node| ask(cluster, node, at))).await?);
+                }
+                let in_flight: BTreeSet<u64> = reports.iter().flat_map(|it| &it.in_flight).copied().collect();
+                if awaited.get_or_insert_with(|| in_flight.clone()).is_disjoint(&in_flight) {
+                    break reports;
+                }
+                env.sleep(POLL_INTERVAL).await;
+            };
             if reports.iter().any(|report| !report.is_complete) {
                 let message = "the transactions that were in progress at the snapshot are no longer known";
                 return Err(SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, message)
@@ -105,9 +124,13 @@ impl Running {
         // Read the sessions first: a transaction enters `in_flight` before its session stops listing it, so none is missed.
         let open = sessions.open_transactions();
         let commits = self.commits.lock();
-        let later = commits.recent.iter().filter(|(_, committed)| *committed > at).map(|(txn, _)| txn);
-        let ids = open.iter().chain(&commits.in_flight).chain(later).map(|txn| txn.0);
-        RunningTransactions { ids: ids.filter(|id| *id < at.0).collect(), is_complete: commits.forgotten <= at }
+        let began_before = |txn: &TxnId| Some(txn.0).filter(|id| *id < at.0);
+        let in_flight: Vec<u64> = commits.in_flight.iter().filter_map(began_before).collect();
+        let mut ids: BTreeSet<u64> = open.iter().filter_map(began_before).chain(in_flight.iter().copied()).collect();
+        for (txn, committed) in &commits.recent {
+            if *committed > at { ids.extend(began_before(txn)) } else { _ = ids.remove(&txn.0) }
+        }
+        RunningTransactions { ids: ids.into_iter().collect(), is_complete: commits.forgotten <= at, in_flight }
     }
 }
 

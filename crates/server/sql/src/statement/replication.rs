@@ -205,7 +205,7 @@ async fn current_snapshot(cx: &StatementContext, ctx: &Context, ty: SqlType) -> 
     let (server, last, at) = (cx.server(), cx.session().cache::<LastSnapshot>(), ctx.snapshot().timestamp);
     let is_known = last.0.lock().0 == at;
     if !is_known {
-        let mut running = server.running.in_cluster(&*server.sessions, server.node.cluster(), at).await?;
+        let mut running = server.running.in_cluster(cx.env(), &*server.sessions, server.node.cluster(), at).await?;
         running.extend(server.config.txn.prepared_at(at).await?.into_iter().map(|txn| txn.0));
         let others: Vec<String> = running.iter().filter(|id| **id != ctx.txn().id().0).map(u64::to_string).collect();
         *last.0.lock() = (at, format!("{}:{}:{}", running.first().unwrap_or(&at.0), at.0, others.join(",")));
