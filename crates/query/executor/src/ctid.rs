@@ -4,17 +4,23 @@
 //! them. The numbering starts at a random point, which lets the transaction tell its own values from those of any other.
 //!
 //! A hash of the key would outlast the transaction, but a collision would delete the wrong row.
+//!
+//! The numbers say nothing about the age of rows. So `ctid`s are ordered by their hidden row ids, and a table with a primary key
+//! has no order.
 
 mod numbering;
+
+use std::cmp::Ordering;
 
 use catalog::Catalog;
 use env::sync::Mutex;
 use keyspace::{Key, table_span};
 use sqlstate::{SqlError, SqlResult};
-use types::{Datum, Oid};
+use types::{Datum, EvalContext, Oid, SqlType};
 
 use self::numbering::Numbering;
 use crate::Context;
+use crate::write::insertion_order;
 
 /// The lowest block. It lies beyond the blocks that a client computes from the size of a table.
 const BLOCK_MIN: i64 = 1 << 30;
@@ -62,12 +68,12 @@ impl Ctids {
         Ok(numbers.into_iter().map(|number| Datum::Int8(assigned.tid(number as i64))).collect())
     }
 
-    /// The primary keys that a `tid`, or an array of them, stands for. NULL and the invalid offset 0 stand for none.
+    /// The primary keys that a `tid`, its text, or an array of them stands for. NULL and the invalid offset 0 stand for none.
     ///
     /// Fails with 55000 for a value that this transaction has not assigned, or whose table has new storage since.
     pub fn resolve(&self, value: &Datum, catalog: &Catalog) -> SqlResult<Vec<Key>> {
         let (mut assigned, mut keys) = (self.0.lock(), Vec::new());
-        for tid in tids(value).filter(|tid| tid & 0xffff != 0) {
+        for tid in tids(value)?.into_iter().filter(|tid| tid & 0xffff != 0) {
             let (key, table) = assigned.row(tid)?;
             let storage = catalog.table(table).and_then(|table| table.storage());
             if !storage.is_some_and(|storage| table_span(storage).contains(&key)) {
@@ -78,29 +84,23 @@ impl Ctids {
         Ok(keys)
     }
 
-    /// The value with which to compare `ctid` in place of a bound, or of an array of them.
+    /// A number that ascends in the order in which the rows of a table were inserted. Fails with 0A000 if it has a primary key.
+    pub fn position(&self, tid: i64, catalog: &Catalog) -> SqlResult<u128> {
+        let row = self.0.lock().row(tid)?;
+        position_of(&row, catalog)
+    }
+
+    /// Compares two `ctid`s by their [positions](Ctids::position), or one with a bound.
     ///
-    /// There are no blocks, so a bound that a client has computed from the size of a table cannot select a part of it. As a
-    /// lower bound it admits all rows. As an upper bound it would lose them, and fails with 0A000. A bound that another transaction
-    /// has read fails with 55000.
-    pub fn bound(&self, value: &Datum, is_upper: bool) -> SqlResult<Datum> {
+    /// There are no blocks, so a bound that a client has computed from the size of a table cannot select a part of it. It fails
+    /// with 0A000 unless it lies outside all rows.
+    pub fn compare(&self, lesser: i64, greater: i64, catalog: &Catalog) -> SqlResult<Ordering> {
         let mut assigned = self.0.lock();
-        if assigned.is_exporting
-            && let Datum::Int8(tid) = *value
-            && tid >> 16 < BLOCK_MIN
-        {
-            return Ok(Datum::Int8(if tid <= FIRST_ROW { 0 } else { END }));
+        if !names_row(lesser) || !names_row(greater) || lesser == greater {
+            return Ok(assigned.bound(lesser, FIRST_ROW)?.cmp(&assigned.bound(greater, 0)?));
         }
-        for tid in tids(value).filter(|tid| (1..END).contains(tid)) {
-            if tid >> 16 >= BLOCK_MIN {
-                assigned.row(tid)?;
-            } else if is_upper {
-                return Err(SqlError::not_supported("reading a range of blocks by ctid")
-                    .with_detail("Rows are stored in the order of their primary key, not in blocks.")
-                    .with_hint("Divide the table into ranges of its primary key, or read it in one piece."));
-            }
-        }
-        Ok(value.clone())
+        let (lesser, greater) = (assigned.row(lesser)?, assigned.row(greater)?);
+        Ok(position_of(&lesser, catalog)?.cmp(&position_of(&greater, catalog)?))
     }
 
     /// Forgets the `ctid`s of a transaction that has ended.
@@ -130,6 +130,17 @@ impl Assigned {
         (self.first_block + number / ROWS_PER_BLOCK) << 16 | (number % ROWS_PER_BLOCK + 1)
     }
 
+    /// The value to compare in place of `tid`. As a bound it precedes all rows if it is at most `start`.
+    fn bound(&self, tid: i64, start: i64) -> SqlResult<i64> {
+        match tid {
+            _ if tid >> 16 >= BLOCK_MIN || tid <= start => Ok(tid),
+            _ if self.is_exporting => Ok(if tid <= FIRST_ROW { 0 } else { END }),
+            _ => Err(SqlError::not_supported("reading a range of blocks by ctid")
+                .with_detail("Rows are stored in the order of their primary key, not in blocks.")
+                .with_hint("Divide the table into ranges of its primary key, or read it in one piece.")),
+        }
+    }
+
     /// The primary key and the table of a row.
     fn row(&mut self, tid: i64) -> SqlResult<(Key, Oid)> {
         let offset = tid & 0xffff;
@@ -141,13 +152,34 @@ impl Assigned {
     }
 }
 
+/// Whether a `tid` is among those that transactions assign.
+fn names_row(tid: i64) -> bool {
+    (BLOCK_MIN << 16..END).contains(&tid)
+}
+
+fn position_of((key, table): &(Key, Oid), catalog: &Catalog) -> SqlResult<u128> {
+    let position = catalog.table(*table).and_then(|table| insertion_order(table, key));
+    position.ok_or_else(|| {
+        SqlError::not_supported("ordering by ctid in a table with a primary key")
+            .with_detail("Such a table does not record the order in which its rows were inserted.")
+            .with_hint("Use the primary key instead.")
+    })
+}
+
 /// The value, or the elements of an array, without NULLs.
-fn tids(value: &Datum) -> impl Iterator<Item = i64> {
+fn tids(value: &Datum) -> SqlResult<Vec<i64>> {
     let values = match value {
         Datum::Array(array) => &array.elements[..],
         single => std::slice::from_ref(single),
     };
-    values.iter().filter_map(|value| if let Datum::Int8(tid) = value { Some(*tid) } else { None })
+    let tid = |value: &Datum| match value {
+        Datum::Int8(tid) => Ok(*tid),
+        Datum::Text(text) if let Ok(Datum::Int8(tid)) = Datum::parse(text, SqlType::TID, &EvalContext::detached()) => {
+            Ok(tid)
+        }
+        _ => Err(SqlError::not_supported("comparing the text of a ctid with other text")),
+    };
+    values.iter().filter(|value| !value.is_null()).map(tid).collect()
 }
 
 fn stale(tid: i64, detail: &str) -> SqlError {

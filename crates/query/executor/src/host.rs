@@ -8,6 +8,7 @@ use std::sync::Arc;
 use catalog::{Catalog, Table, TableDescriptor, TableUse};
 use env::BoxFuture;
 use functions::{Expr, Routine};
+use keyspace::Key;
 use planner::plan::view_request::ViewRequest;
 use sqlstate::SqlResult;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
@@ -111,6 +112,9 @@ pub trait Calls {
     /// a volatile built-in function. `None` if equal calls of a routine may differ anyway, because they run as different roles.
     fn effect_count(&self, ctx: &Context) -> Option<u64>;
 
+    /// Counts a random choice in [`Calls::effect_count`].
+    fn note_random_choice(&self);
+
     /// Announces that each of `exprs` is about to be evaluated `times` times, so that sequence values can be
     /// allocated in one request.
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>);
@@ -160,6 +164,12 @@ pub trait StatementState {
 
     /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
     fn is_check_pending(&self, constraint: Oid) -> bool;
+
+    /// Tells the session's cursors that an update has taken a row from the primary key `key`, which consists of `values`.
+    fn note_changed_key(&self, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()>;
+
+    /// For reads outside the transaction.
+    fn client(&self) -> &txn::TxnClient;
 }
 
 /// Locks the tables that a statement reaches while it runs. See [`Context::lock_table`].

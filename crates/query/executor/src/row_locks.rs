@@ -3,12 +3,14 @@
 //! The statement is restarted at a new timestamp and keeps its locks (protocol rule 21). On a busy table that alone would
 //! take a long statement only one batch further per attempt, so later attempts do more ([`OnNewer`]).
 //!
-//! A recheck treats a row whose primary key has changed as deleted, whereas PostgreSQL follows it. The first attempts
-//! do not recheck, because the statement would then see two states of the database even where a restart is cheap.
+//! A recheck cannot follow a row whose primary key has changed, so the statement then restarts after all, or fails. The first
+//! attempts do not recheck, because the statement would then see two states of the database even where a restart is cheap.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use keyspace::Key;
-use txn::{Isolation, LockSpec};
+use keyspace::{Key, Span};
+use txn::{ChangesRequest, Isolation, KeyChange, LockSpec};
 use types::Row;
 
 use super::large_values::read_row;
@@ -27,8 +29,8 @@ pub enum OnNewer {
     /// Lock the remaining rows without changing them, and then restart. Only rows that qualify for the first time can cause
     /// another restart.
     LockTheRest,
-    /// Continue with the newer version if it still qualifies, like PostgreSQL's EvalPlanQual. A row whose primary key was
-    /// changed counts as deleted. This needs READ COMMITTED and a plan over one table, and is otherwise `LockTheRest`.
+    /// Continue with the newer version if it still qualifies, like PostgreSQL's EvalPlanQual. This needs READ COMMITTED, a plan
+    /// over one table and rows that have kept their primary keys, and is otherwise `LockTheRest`.
     Recheck,
 }
 
@@ -101,15 +103,18 @@ impl RowLocks {
         if must_recheck && !self.will_restart() && can_recheck(&self.input) {
             self.on_newer = OnNewer::Recheck;
         }
-        match self.on_newer {
+        if self.on_newer == OnNewer::Recheck {
             // Boxed, to keep the futures of all writes small.
-            OnNewer::Recheck => Box::pin(self.recheck(ctx, keys, lock)).await,
-            OnNewer::LockTheRest if wants_all => {
-                self.restart.get_or_insert(error);
-                Ok(keys.iter().map(|_| Locked::AsRead).collect())
+            match Box::pin(self.recheck(ctx, keys, lock)).await? {
+                Some(locked) => return Ok(locked),
+                None => self.on_newer = OnNewer::LockTheRest,
             }
-            OnNewer::LockTheRest | OnNewer::Restart => Err(error),
         }
+        if self.on_newer == OnNewer::Restart || !wants_all {
+            return Err(error);
+        }
+        self.restart.get_or_insert(error);
+        Ok(keys.iter().map(|_| Locked::AsRead).collect())
     }
 
     /// Whether the statement is going to restart. Its remaining rows must only be locked.
@@ -122,12 +127,21 @@ impl RowLocks {
         self.restart.take().map_or(Ok(()), Err)
     }
 
-    async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Vec<Locked>> {
+    /// `None` if one of the rows may have got another key.
+    async fn recheck(&self, ctx: &Context, keys: &[Key], lock: LockSpec) -> SqlResult<Option<Vec<Locked>>> {
         env::probe!("rows_were_rechecked");
         let read = ctx.txn().get(ctx.snapshot(), keys, None).await?;
         // Like a constraint check, this reads the latest version, and the transaction commits above it.
         let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
         newest.iter().flatten().for_each(|row| ctx.note_stored_row(row));
+        let gone: BTreeSet<&Key> = keys.iter().zip(&newest).filter(|(_, row)| row.is_none()).map(|it| it.0).collect();
+        if !gone.is_empty()
+            && let Some(scan) = self.input.nodes().find_map(Node::scan).filter(|scan| scan.table.row_id().is_none())
+            && may_have_new_keys(ctx, ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?.primary().span(), &gone)
+                .await?
+        {
+            return Ok(None);
+        }
         let mut locked = Vec::with_capacity(keys.len());
         for ((key, read), newest) in keys.iter().zip(read).zip(newest) {
             locked.push(match newest {
@@ -137,8 +151,30 @@ impl RowLocks {
                 Some(newest) => row_of(ctx, &self.input, key, &newest).await?.map_or(Locked::Gone, Locked::Changed),
             });
         }
-        Ok(locked)
+        Ok(Some(locked))
     }
+}
+
+/// Whether a commit since the snapshot has deleted one of the keys `gone`, and has also added a key to their table, whose rows are
+/// in `span`. That is all that a change of a primary key leaves in the store.
+async fn may_have_new_keys(ctx: &Context, span: Span, gone: &BTreeSet<&Key>) -> SqlResult<bool> {
+    let client = ctx.session()?.client();
+    let (after, at) = (ctx.snapshot().timestamp, client.timestamp().await?.at);
+    let mut next = Some(ChangesRequest { spans: vec![span], after, at, first_key_at: at, stream: 0 });
+    let (mut deletions, mut insertions) = (BTreeSet::new(), BTreeSet::new());
+    while let Some(request) = next {
+        ctx.yield_if_due().await?;
+        let page = client.changes(request).await?;
+        for KeyChange { key, at, old, new } in page.changes {
+            if old.is_none() {
+                insertions.insert(at);
+            } else if new.is_none() && gone.contains(&key) {
+                deletions.insert(at);
+            }
+        }
+        next = page.resume;
+    }
+    Ok(!deletions.is_disjoint(&insertions))
 }
 
 /// Whether every row that the plan locks can be rechecked by itself.

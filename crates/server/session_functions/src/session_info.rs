@@ -46,8 +46,11 @@ pub(crate) const REPEATABLE: &[Entry<Immediate>] = &[
         session.ctids.clone().unwrap_or_default().resolve(ctid, &session.catalog)?;
         ctid.clone()
     }),
-    immediate!("checked_ctid_bound", |session; bound: &Datum, is_upper: bool| {
-        session.ctids.clone().unwrap_or_default().bound(bound, is_upper)?
+    immediate!("compare_ctids", |session; lesser: i64, greater: i64| {
+        session.ctids.clone().unwrap_or_default().compare(lesser, greater, &session.catalog)? as i32
+    }),
+    immediate!("ctid_position", |session; ctid: i64| {
+        Datum::Uuid(session.ctids.clone().unwrap_or_default().position(ctid, &session.catalog)?.to_be_bytes())
     }),
     immediate!("require_execute", |session; routine: Oid| {
         session.principal().require(&Securable::Routine(routine), Privileges::EXECUTE).map(|()| true)

@@ -57,6 +57,8 @@ pub struct Join {
     error: DeferredError,
     /// False if opening the join has set up a hint or counted a run for its kept table, or if the right input has failed.
     is_reusable: bool,
+    /// The right input is volatile, and must not run unless the left one has a row.
+    needs_left_row: bool,
 }
 
 /// All right rows, and the filters that their keys make for the left input.
@@ -89,7 +91,12 @@ impl Join {
         let right = open_input(plan.input(1), &right_hint, &Demand::default())?;
         let is_reusable =
             left_hint.is_none() && right_hint.is_none() && !(scope.is_repeated() && plan.hashes_invariant);
-        Ok(Join { left_hint, right_hint, step, hashed, is_reusable, ..Join::over(plan, left, right, scope, demand) })
+        let needs_left_row = node.kind.drops_unmatched_right()
+            && left_hint.is_none()
+            && right_hint.is_none()
+            && node.right.nodes().any(Node::is_volatile);
+        let join = Join::over(plan, left, right, scope, demand);
+        Ok(Join { left_hint, right_hint, step, hashed, is_reusable, needs_left_row, ..join })
     }
 
     pub fn over(plan: &PlanRef, left: BoxOperator, right: BoxOperator, scope: &Scope, demand: &Demand) -> Join {
@@ -122,6 +129,7 @@ impl Join {
             probe: Probe::default(),
             error: DeferredError::default(),
             is_reusable: false,
+            needs_left_row: false,
         }
     }
 
@@ -129,6 +137,10 @@ impl Join {
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
         if !ctx.fast_paths().are_enabled() {
             self.hashed.abandon();
+        }
+        if self.needs_left_row && self.left.read_ahead(ctx).await?.is_none() {
+            self.hashed.abandon();
+            return Ok(State::Done);
         }
         let state = if self.hashed.table.is_some() { State::Hashed } else { self.read_right(ctx).await? };
         let Some(Hashed { table, filters, .. }) = self.hashed.table.as_deref() else {
@@ -170,7 +182,8 @@ impl Join {
         self.hint_right(ctx).await?;
         let (spec, is_kept) = (&self.spec, self.hashed.is_kept());
         let is_whole_input = spec.level == 0;
-        if is_whole_input && !is_kept && self.right_hint.is_none() && self.demand.rows() == usize::MAX {
+        let is_left_unread = self.right_hint.is_none() && !self.needs_left_row;
+        if is_whole_input && !is_kept && is_left_unread && self.demand.rows() == usize::MAX {
             let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));
             for (column, filter) in read_left_ahead(ctx, spec, &mut self.left, memory).await? {
                 self.right.restrict(column, &filter);

@@ -186,6 +186,7 @@ impl RewritePlan {
             let (keeps_key, mut new_key) = (change.keeps_key(), None);
             if let Some(row) = &mut new {
                 self.target.compute_generated(ctx, row).await?;
+                self.target.apply_modifiers(ctx, None, row, ColumnMask::ALL)?;
                 self.target.check_types(ctx, None, row, ColumnMask::ALL)?;
                 self.target.check_row(ctx, row, true).await?;
                 new_key = Some(self.target.row_key(row)?);

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use keyspace::{Slices, TxnId};
+use catalog::TableDescriptor;
+use keyspace::{Key, Slices, TxnId};
 use types::Datum;
 
 use super::change::Change;
@@ -14,6 +15,15 @@ const ROWS_IN_SLICES_MAX: u64 = 64;
 /// A plain row id: the start timestamp of the inserting transaction and a counter. Such rows are stored in insertion order.
 pub fn row_id(txn: TxnId, counter: u64) -> Datum {
     Datum::Uuid((u128::from(txn.0) << 64 | u128::from(counter)).to_be_bytes())
+}
+
+/// The plain form of the row id that a primary key ends with, which ascends with the time of insertion. `None` if the table has
+/// a key of its own.
+pub fn insertion_order(table: &TableDescriptor, key: &Key) -> Option<u128> {
+    let (row_id, primary) = (table.row_id()?, table.primary()?);
+    let id = key.last_chunk().filter(|_| primary.columns.iter().all(|part| part.column == row_id.id))?;
+    let id = u128::from_be_bytes(*id);
+    Some(if Slices::holds(key) { (id >> 24 << 64) | (id & 0xff_ffff) } else { id })
 }
 
 /// True if the commit must check that new hidden row ids are absent. They are unique by construction, so only checked builds do.

@@ -72,12 +72,14 @@ impl Writer {
             let plan = &*change.plan;
             if !self.is_load {
                 plan.update_row_values(ctx, row)?;
-                plan.apply_modifiers(ctx, change.old.as_ref(), row, change.touched)?;
             }
-            match &change.old {
-                _ if plan.generated.is_empty() => {}
-                Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
-                None => plan.compute_generated(ctx, row).await?,
+            plan.apply_modifiers(ctx, change.old.as_ref(), row, change.touched)?;
+            if !plan.generated.is_empty() {
+                match &change.old {
+                    Some(old) => plan.update_generated(ctx, old, row, &self.assigned).await?,
+                    None => plan.compute_generated(ctx, row).await?,
+                }
+                plan.apply_modifiers(ctx, change.old.as_ref(), row, change.touched)?;
             }
             plan.check_types(ctx, change.old.as_ref(), row, change.touched)?;
             let is_outside =
@@ -235,6 +237,7 @@ impl Writer {
                 let deleted = changes.iter().filter(|change| change.new.is_none()).count() as u64;
                 let updated = changes.len() as u64 - inserted - deleted;
                 ctx.session()?.count_writes(ctx, table, inserted, updated, deleted);
+                changes.iter().try_for_each(|change| note_changed_key(ctx, change))?;
             }
             if changes.iter().any(|change| change.old.is_some())
                 && let Some(catalog) = ctx.changed_catalog()
@@ -303,6 +306,23 @@ impl Writer {
 fn publish(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
     changes.iter().try_for_each(|change| change.plan.check_replica_identity(change.event()))?;
     note_changes(ctx, changes)
+}
+
+/// A cursor knows its row by the primary key, which an update may change.
+#[inline]
+fn note_changed_key(ctx: &Context, change: &Change) -> SqlResult<()> {
+    let Some(old) = &change.old else { return Ok(()) };
+    let plan = &change.plan;
+    let key_columns = || plan.format().primary().key.iter().map(|(_, position)| *position);
+    let is_changed = match &change.new {
+        Some(new) => key_columns().any(|at| change.touched.may_contain(at) && !old[at].is_identical(&new[at])),
+        None => change.is_move,
+    };
+    if !is_changed {
+        return Ok(());
+    }
+    let values: Vec<Datum> = key_columns().map(|at| old[at].clone()).collect();
+    ctx.session()?.note_changed_key(ctx, &plan.table, &plan.row_key(old)?, &values)
 }
 
 /// A move is an update for a foreign key to a partitioned table, which is wrong if the row leaves that table.

@@ -8,7 +8,6 @@ use functions::{Expr, ExprDefinitions};
 use types::casts::CastContext;
 use types::{Collation, Datum, SqlType};
 
-use super::ctid::{Comparand, unchecked};
 use super::domain::has_domain;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
@@ -197,7 +196,7 @@ impl Binder<'_> {
         });
         let strict = QualifiedName { schema, name: strict.name };
         let (left, right, equals) = self.equality(equals.or(equals_schema), a, b, "a row comparison", at)?;
-        self.both_evaluated_once(unchecked(left), unchecked(right), |binder, a, b| {
+        self.both_evaluated_once(left, right, |binder, a, b| {
             let decides = binder.binary(strict, a.clone(), b.clone(), at)?;
             let equal = Expr::Call { function: equals, args: vec![a, b], ty: SqlType::BOOL };
             Ok(Expr::Or(vec![decides, Expr::And(vec![equal, rest])]))
@@ -474,7 +473,7 @@ impl Binder<'_> {
             if is_short {
                 self.lift_beside(&mut item, written, &left);
             }
-            list.push(self.checked_ctid(item, Some(Comparand::Equal)));
+            list.push(item);
         }
         self.align_collations(&mut Vec::from_iter([&mut left].into_iter().chain(&mut list)), "=", at)?;
         Ok(Expr::InList { left: Box::new(left), list, equals: found.operator.function, negated })

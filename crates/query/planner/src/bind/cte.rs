@@ -197,10 +197,7 @@ impl Binder<'_> {
                 // The first reader shares the ids of the CTE, which can then be inlined without a projection.
                 return Ok(Some(match std::mem::replace(has_reader, true) {
                     false => Plan::defining(node, plan.outputs()),
-                    true => {
-                        let xmins = self.findings.xmin_positions(plan);
-                        self.findings.with_xmins_at(&xmins, self.ids.define(node, plan.result_fields().to_vec()))
-                    }
+                    true => self.ids.define(node, plan.result_fields().to_vec()),
                 }));
             }
             CteState::RecursiveTerm { fields, references, .. } => {

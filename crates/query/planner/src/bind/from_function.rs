@@ -169,6 +169,7 @@ impl Binder<'_> {
     ) -> SqlResult<TableFunction> {
         let defined = self.column_definitions(&called, written)?;
         let parses_fields = matches!(&called, Called::Function(call) if matches!(call.found.function, Function::BuiltIn(_)) && adapts_to_definition(call));
+        let is_routine = matches!(&called, Called::Function(call) if matches!(call.found.function, Function::User(_)));
         let mut name = name.to_owned();
         if let Called::Function(call) = &mut called {
             call.ty = defined.filter(|_| adapts_to_definition(call)).unwrap_or(call.ty);
@@ -180,7 +181,7 @@ impl Binder<'_> {
         }
         let (call, mut value, declaration) = self.scanned(called, written.at)?;
         if let Some(defined) = defined {
-            value = self.with_definition(value, defined)?;
+            value = self.with_definition(value, defined, is_routine, written.at)?;
         }
         let is_scalar = !value.ty().is_row();
         let composite = value.ty().is_composite().then(|| value.clone());
@@ -271,12 +272,14 @@ impl Binder<'_> {
         Ok(Some(SqlType::record_of(columns)))
     }
 
-    /// Gives a record the columns of a definition list. The types of its fields must match them.
-    fn with_definition(&self, value: Expr, defined: SqlType) -> SqlResult<Expr> {
+    /// Gives a record the columns of a definition list. The types of its fields must match them. The fields of a routine's
+    /// result also get the modifiers that they lack.
+    fn with_definition(&mut self, value: Expr, defined: SqlType, is_routine: bool, at: ast::At) -> SqlResult<Expr> {
         let (Some(given), Some(wanted)) = (value.ty().record_columns(), defined.record_columns()) else {
             return Ok(cast(value, CastMethod::InOut, defined, CastContext::Implicit));
         };
-        let mut pairs = given.iter().zip(wanted.iter()).map(|((_, given), (_, wanted))| (*given, *wanted)).enumerate();
+        let columns = given.iter().zip(wanted.iter()).map(|((_, given), (_, wanted))| (*given, *wanted)).enumerate();
+        let mut pairs = columns.clone();
         let detail = if given.len() != wanted.len() {
             let plural = if given.len() == 1 { "" } else { "s" };
             format!("Returned row contains {} attribute{plural}, but query expects {}.", given.len(), wanted.len())
@@ -284,8 +287,18 @@ impl Binder<'_> {
             let (given, wanted) = (self.type_text(given), self.type_text(wanted));
             format!("Returned type {given} at ordinal position {}, but query expects {wanted}.", index + 1)
         } else {
-            let fields = wanted.iter().enumerate().map(|(index, (_, ty))| field_of(&value, index, *ty));
-            return Ok(Expr::Row { fields: fields.collect(), ty: defined });
+            let field = |(index, (given, wanted)): (usize, (SqlType, SqlType))| {
+                if !is_routine || wanted.typmod < 0 || wanted.typmod == given.typmod {
+                    return Ok(field_of(&value, index, wanted));
+                }
+                self.coerce(
+                    field_of(&value, index, wanted.with_typmod(given.typmod)),
+                    wanted,
+                    CastContext::Assignment,
+                    at,
+                )
+            };
+            return Ok(Expr::Row { fields: columns.map(field).collect::<SqlResult<_>>()?, ty: defined });
         };
         let message = "function return row and query-specified return row do not match";
         Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message).with_detail(detail))

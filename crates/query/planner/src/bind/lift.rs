@@ -117,7 +117,11 @@ impl Binder<'_> {
 
     /// Lifts the literals of `bound` if `other`, the other operand, refers to columns.
     pub(super) fn lift_beside(&mut self, bound: &mut Expr, written: &ast::Expr, other: &Expr) {
-        if self.may_lift() && !is_row_free(other) && !self.needs_constant(other) && !self.is_age_of_xmin(other) {
+        if self.may_lift()
+            && !is_row_free(other)
+            && !self.needs_constant(other)
+            && !super::system_values::is_xid_age(other)
+        {
             self.lift(bound, written);
         }
     }

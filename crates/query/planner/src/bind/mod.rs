@@ -30,7 +30,6 @@ mod collation;
 mod columns;
 mod comparison;
 mod cte;
-mod ctid;
 mod cursor;
 mod default_collation;
 mod definition;
@@ -80,6 +79,7 @@ mod state;
 mod stored;
 mod subquery;
 mod subscript;
+mod system_values;
 mod target;
 mod text_casts;
 mod upfront;
@@ -235,6 +235,10 @@ impl<'a> Binder<'a> {
         plan.check_depth()?;
         let columns = if self.environment.variables.is_some() { &plan.result_node().ids[..] } else { &[] };
         let declarations = columns.iter().map(|id| self.output_domain(&plan, *id)).collect();
+        // A definition is checked when a statement uses it.
+        if !self.is_definition {
+            self.run(|binder| system_values::restrict_uses(&mut plan, &binder.ids))?;
+        }
         shape::normalise(&mut plan);
         self.read_indexed_literals(&mut plan);
         self.mark_constant_copies();

@@ -59,7 +59,6 @@ impl Binder<'_> {
         if found.result == SqlType::BOOL.oid {
             self.align_collations(&mut [&mut left, &mut right], name.name, at)?;
         }
-        let (left, right) = self.checked_operands(left, name.name, right, at)?;
         Ok((left, right, found))
     }
 
@@ -181,7 +180,6 @@ impl Binder<'_> {
         let mut operands = [left, array];
         self.apply_ctype(found.operator.function, &mut operands);
         let [left, array] = operands;
-        let (left, array) = self.checked_operands(left, name.name, array, at)?;
         Ok(Expr::AnyAll {
             left: Box::new(left),
             array: Box::new(array),

@@ -147,7 +147,6 @@ impl Binder<'_> {
             let message = format!("each {word} query must have the same number of columns");
             return Err(self.error_at(place(0), sqlstate::SYNTAX_ERROR, message));
         }
-        let xmins = [self.findings.xmin_positions(&left), self.findings.xmin_positions(&right)].concat();
         self.share_array_domains(&mut left, &right, at)?;
         self.share_array_domains(&mut right, &left, at)?;
         let mut types = Vec::with_capacity(left.result_fields().len());
@@ -163,14 +162,11 @@ impl Binder<'_> {
             }
             types.push(common);
         }
-        let (mut left, mut right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
-        if kind != SetKind::Union {
-            (left, right) = (self.with_checked_ctids(left), self.with_checked_ctids(right));
-        }
+        let (left, right) = (self.convert(left, &types, at)?, self.convert(right, &types, at)?);
         let named = left.result_fields().iter().zip(&types);
         let fields = named.map(|(field, ty)| Field { name: field.name.clone(), ty: *ty, origin: None }).collect();
         let node = Node::SetOperation { kind, all, left: Box::new(left), right: Box::new(right) };
-        Ok(self.findings.with_xmins_at(&xmins, self.ids.define(node, fields)))
+        Ok(self.ids.define(node, fields))
     }
 
     /// The plan with its columns converted to `types` and their collations, so that conditions on the result can move into it.

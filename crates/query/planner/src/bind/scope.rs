@@ -195,8 +195,6 @@ impl Binder<'_> {
 
     /// Adds a system column to the names of each table in scope.
     fn offer_system_column(&mut self, column: SystemColumn) {
-        self.findings.names_ctid |= column == SystemColumn::Ctid;
-        self.findings.names_xmin |= column == SystemColumn::Xmin;
         let catalog = self.catalog();
         for relation in self.scopes.levels.iter_mut().flat_map(|level| &mut level.scope.relations) {
             let Some((anchor, table)) = relation.scan.zip(relation.table.and_then(|oid| catalog.table(oid))) else {

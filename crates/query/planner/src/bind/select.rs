@@ -395,7 +395,6 @@ impl Binder<'_> {
             .collect();
         postponed.take_entries(&plan, &mut exprs, &mut fields);
         let mut plan = self.ids.project_as(plan, exprs, fields);
-        self.note_converted_xmins(&plan);
         for expr in keys.iter_mut().map(|key| &mut key.expr).chain(&mut on) {
             map_columns(expr, &mut |position| plan.ids[position]);
         }

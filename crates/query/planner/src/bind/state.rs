@@ -76,9 +76,5 @@ pub(super) struct Findings {
     pub has_differing_terms: bool,
     /// The terms of a recursive query have differed in a domain. The columns of recursive queries then have their base types.
     pub has_differing_domains: bool,
-    pub names_ctid: bool,
-    pub names_xmin: bool,
-    /// The columns of subqueries, CTEs and views that are casts of `xmin`.
-    pub converted_xmins: crate::optimise::logical::ColumnSet,
     pub equal_values: EqualValues,
 }

@@ -9,7 +9,6 @@ use types::SqlType;
 
 use super::columns::ColumnIds;
 use super::comparison::Operand;
-use super::ctid::Comparand;
 use super::literal::is_untyped;
 use super::lookup::QualifiedName;
 use super::pending::same_value;
@@ -224,7 +223,6 @@ impl Binder<'_> {
         if !matches.iter().all(is_test) || left.len() != 1 && !is_membership {
             return self.compare_inside(name, left, (inner, declarations), bindings, all, at);
         }
-        let [left_place, right_place] = Comparand::of(name.name);
         let (mut operands, mut columns) = (Vec::with_capacity(left.len()), Vec::with_capacity(left.len()));
         for ((operand, column), found) in left.into_iter().zip(inner.row_exprs()).zip(&matches) {
             let wanted = found.left.map_or_else(|| operand.ty(), SqlType::from);
@@ -232,8 +230,8 @@ impl Binder<'_> {
             let mut column = self.implicit(column, found.right.into(), at)?;
             self.align_collations(&mut [&mut operand, &mut column], name.name, at)?;
             self.check_operands(found.operator.function, [&operand, &column], at)?;
-            operands.push(self.checked_ctid(operand, left_place));
-            columns.push(self.checked_ctid_from(inner.result_fields()[columns.len()].origin, column, right_place));
+            operands.push(operand);
+            columns.push(column);
         }
         let is_converted = columns.iter().any(|column| !matches!(column, Expr::Column { .. }));
         let inner = if is_converted { self.ids.project(inner, columns) } else { inner };

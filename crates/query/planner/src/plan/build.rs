@@ -52,13 +52,18 @@ impl Plan {
         let is_protected = is_protected || matches!(self.node, Node::Barrier { .. });
         if let Node::Scan(scan) = &mut self.node {
             scan.is_protected = is_protected;
-            scan.statistics = statistics_of(&scan.table).filter(|statistics| statistics.rows > 0.0);
+            scan.statistics = statistics_of(&scan.table);
+            scan.was_empty = scan.statistics.take_if(|statistics| statistics.rows <= 0.0).is_some();
         }
         self.node.inputs_mut().into_iter().for_each(|input| deeper(|| input.attach_below(is_protected, statistics_of)));
     }
 }
 
 impl Field {
+    /// The name of a column that holds a volatile part of a condition. Unlike a column of a select list, it is computed for each row
+    /// of the relations that the condition reads, and not for each row of their joins.
+    pub(crate) const OF_CONDITION: &str = "?condition?";
+
     /// The column that `expr` computes. A plain column keeps its name and origin, which `input` looks up.
     pub(crate) fn of_expr<'f>(expr: &Expr, input: impl Fn(usize) -> &'f Field) -> Field {
         match expr {
@@ -101,6 +106,7 @@ impl Scan {
             late_columns: Vec::new(),
             lock: None,
             statistics: None,
+            was_empty: false,
             is_protected: false,
             has_policies: false,
             key_limits: Vec::new(),

@@ -292,6 +292,6 @@ fn is_total(function: FunctionId) -> bool {
         entry.volatility != Volatility::Volatile
             && (entry.leakproof
                 || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "jsonb_typeof")
-                || entry.name.starts_with("checked_ctid"))
+                || matches!(entry.name, "checked_ctid" | "compare_ctids"))
     })
 }

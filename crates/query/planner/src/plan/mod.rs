@@ -228,6 +228,8 @@ pub struct Scan {
     pub late_columns: Vec<ColumnId>,
     pub lock: Option<(LockMode, LockWait)>,
     pub statistics: Option<Arc<TableStatistics>>,
+    /// The table has no `statistics` because ANALYZE has found it empty.
+    pub was_empty: bool,
     /// Row security or a security barrier hides some of the rows, so only leakproof conditions may consult the statistics.
     pub is_protected: bool,
     /// The table's policies restrict the role that reads it. As bound, they are the filters between the scan and its barrier.

@@ -123,7 +123,7 @@ pub fn require_idle_tables(cx: &StatementContext, statement: &Ddl, catalog: &Cat
         let locked = ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
         named.extend(locked.into_iter().map(|(table, _)| table).filter(|table| below.contains(&table.oid)));
     }
-    if cx.is_nested() {
+    if cx.is_nested() || !cx.session().portals.is_empty() {
         let locked = ddl::locks_needed(statement, catalog, &cx.search_path(catalog));
         if let Some(table) =
             named.iter().chain(locked.iter().map(|(table, _)| table)).find(|table| cx.is_in_use(table.oid))

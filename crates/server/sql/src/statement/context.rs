@@ -145,11 +145,11 @@ impl StatementContext {
         self.depth > 0
     }
 
-    /// True if a statement that encloses this one is reading or writing the table, other than to check a foreign key.
+    /// True if a statement that encloses this one, or a cursor, is reading or writing the table, other than to check a foreign key.
     pub fn is_in_use(&self, table: Oid) -> bool {
         std::iter::successors(self.caller.as_deref(), |caller| caller.outer.as_deref()).any(|caller| {
             caller.trigger_table == Some(table) || caller.planned.iter().any(|planned| planned.tables.is_in_use(table))
-        })
+        }) || self.session.portals.is_in_use(table)
     }
 
     /// True if a statement that encloses this one may write to the table, or has fired one of its triggers.

@@ -1,9 +1,8 @@
 //! Cursors: portals that SQL can fetch from, also backwards.
 //!
-//! A cursor computes its remaining rows before a later write of its transaction, before DDL on its table, and at READ
-//! COMMITTED before any later query. One that locks rows or calls a volatile user function also does so before a
-//! SAVEPOINT. A data error waits for the FETCH that reaches its row, unless the cursor locks rows, calls such a
-//! function or is WITH HOLD.
+//! A cursor that locks rows or calls a volatile function computes only the rows that are fetched. Any other computes its remaining
+//! rows before a later write of its transaction, and at READ COMMITTED before any later query. A data error still waits for the
+//! FETCH that reaches its row, unless the cursor is WITH HOLD.
 
 mod current_of;
 pub mod state;
@@ -15,7 +14,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use types::Row;
 
-pub use self::current_of::fill_current_of;
+pub use self::current_of::{fill_current_of, note_changed_key};
 use self::state::{Cursor, CursorOptions, no_such_cursor};
 use super::execution::Consumer;
 use super::portal::{CursorMark, Portal, PortalChanges, Progress};
@@ -51,8 +50,7 @@ pub async fn open(cx: &StatementContext, name: &str, request: Request<'_>, optio
     let scrolls = options.scroll.unwrap_or(!described.as_ref().is_some_and(|planned| planned.locks));
     let memory = cx.server().statement_budget(&cx.state().active());
     let seen = scrolls.then(|| HeldRows::charged_to(memory.reservation()));
-    let cursor =
-        Cursor { options, declared_at: cx.started_at, fields, seen, current: None, position: 0, is_past_end: false };
+    let cursor = Cursor { seen, ..Cursor::new(options, cx.started_at, fields) };
     let depth = cx.session.block(|block| block.depth()).unwrap_or(0);
     portals.create(
         name,
@@ -135,15 +133,7 @@ async fn adopt(cx: &StatementContext, portal: &mut Portal) -> SqlResult<()> {
         portal.progress = Progress::Running(Box::new(execution));
     }
     let (options, position) = (CursorOptions { scroll: Some(false), ..CursorOptions::default() }, portal.rows_sent);
-    portal.cursor = Some(Box::new(Cursor {
-        options,
-        declared_at: cx.started_at,
-        fields,
-        seen: None,
-        current: None,
-        position,
-        is_past_end: false,
-    }));
+    portal.cursor = Some(Box::new(Cursor { position, ..Cursor::new(options, cx.started_at, fields) }));
     Ok(())
 }
 

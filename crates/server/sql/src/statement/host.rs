@@ -19,12 +19,13 @@ use executor::{
     CallMemo, Context, Host, Pace, RoutineResult, SettingsMark, Shared, SpillSpace, StoredRows, TransactionView,
 };
 use functions::{Expr, Routine, Volatility};
+use keyspace::Key;
 use monitor::proto::Progress;
 use planner::plan::view_request::ViewRequest;
 use server_views::ServerViews;
 use session_functions::Functions;
 use settings::Active;
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use system_views::VirtualContext;
 use types::{Datum, Environment, EvalContext, FunctionId, Oid, Row, SqlType};
 
@@ -227,6 +228,18 @@ impl SessionHost {
     }
 }
 
+/// Fails if a function has dropped an attribute of the type `ty`, of which it returns a set. Its rows may then have two widths.
+fn check_row_type(ty: SqlType, before: &Catalog, after: &Catalog) -> SqlResult<()> {
+    let (Some(old), Some(new)) = (before.relation_of_type(ty.oid), after.relation_of_type(ty.oid)) else {
+        return Ok(());
+    };
+    if old.visible_columns().all(|column| new.visible_columns().any(|kept| kept.id == column.id)) {
+        return Ok(());
+    }
+    Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, "returned record type does not match expected record type")
+        .with_detail(format!("An attribute of \"{}\" was dropped while the function was running.", new.name)))
+}
+
 impl Host for SessionHost {
     fn environment(&self) -> &dyn Environment {
         &self.functions
@@ -355,9 +368,11 @@ impl Calls for SessionHost {
             self.authorize_call(routine)?;
             self.note_volatility(routine.volatility);
             let cx = self.caller(ctx, None);
+            let before = ty.is_composite().then(|| cx.catalog());
             let result =
                 cx.session.dispatch.call_set(&cx, RoutineCall { routine: routine.oid, args, arg_types, ty }).await;
-            self.end_call(ctx, call, routine.oid, result)
+            let check = |rows| before.map_or(Ok(()), |it| check_row_type(ty, &it, &cx.catalog())).map(|()| rows);
+            self.end_call(ctx, call, routine.oid, result.and_then(check))
         })
     }
 
@@ -377,6 +392,10 @@ impl Calls for SessionHost {
 
     fn effect_count(&self, ctx: &Context) -> Option<u64> {
         (!self.cx().calls_as_owner()).then(|| self.change_count(ctx) + self.cx().state().volatile_operations())
+    }
+
+    fn note_random_choice(&self) {
+        self.cx().state().note_volatile_operation();
     }
 
     fn expect_evaluations(&self, exprs: &mut dyn Iterator<Item = &Expr>, times: usize, ctx: &EvalContext<'_>) {
@@ -457,6 +476,14 @@ impl StatementState for SessionHost {
 
     fn is_check_pending(&self, constraint: Oid) -> bool {
         self.cx().session.block_is(|block| block.deferred.has_pending(constraint))
+    }
+
+    fn note_changed_key(&self, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
+        super::cursor::note_changed_key(&self.cx().session.portals, ctx, table, key, values)
+    }
+
+    fn client(&self) -> &txn::TxnClient {
+        &self.functions.server.config.txn
     }
 }
 

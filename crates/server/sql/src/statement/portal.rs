@@ -1,7 +1,8 @@
 //! Portals: statements with their parameters and their progress. SQL cursors are portals too.
 //!
 //! Later statements of the transaction must not change what a portal has yet to read. Before a top-level statement
-//! writes, or moves to another timestamp, open portals are therefore read to their end into memory.
+//! writes, or moves to another timestamp, open portals are therefore read to their end into memory. A [lazy](Portal::is_lazy) one
+//! keeps its snapshot instead, like the statement around a function.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -14,7 +15,7 @@ use env::sync::Mutex;
 use gateway::providers::CursorRow;
 use settings::SessionMemory;
 use sqlstate::{SqlError, SqlResult};
-use types::Row;
+use types::{Oid, Row};
 
 use super::by_name::ByName;
 use super::cursor::state::Cursor;
@@ -85,18 +86,17 @@ impl Portal {
         self.has_plan(|planned| planned.calls_volatile_routine)
     }
 
-    /// True if a rollback to a savepoint could undo what computing its remaining rows does.
-    pub(super) fn has_effects(&self) -> bool {
-        self.may_write() || self.has_plan(|planned| planned.locks)
+    /// True if it would show that a row was computed before it is fetched.
+    pub(super) fn is_lazy(&self) -> bool {
+        self.has_plan(|planned| planned.calls_volatile_routine || planned.locks || !planned.plan.is_repeatable())
     }
 
-    /// True if the error of a row can wait until that row is fetched. A commit must compute all rows of a cursor that outlives it,
-    /// and the effects of a failed function must be rolled back.
+    /// True if the error of a row can wait until that row is fetched. A commit must compute all rows of a cursor that outlives it.
     pub(super) fn may_defer_errors(&self) -> bool {
-        !self.is_holdable() && !self.is_pinned && !self.has_effects()
+        !self.is_holdable() && !self.is_pinned
     }
 
-    fn has_plan(&self, test: fn(&Planned) -> bool) -> bool {
+    fn has_plan(&self, test: impl Fn(&Planned) -> bool) -> bool {
         let Progress::Running(execution) = &self.progress else { return false };
         execution.is_running() && execution.planned().is_some_and(|planned| test(planned))
     }
@@ -292,7 +292,7 @@ impl Portals {
         }
     }
 
-    fn for_each(&self, action: impl FnMut(&mut Portal)) {
+    pub(super) fn for_each(&self, action: impl FnMut(&mut Portal)) {
         if !self.is_empty() {
             self.change(|table| table.values_mut().for_each(action));
         }
@@ -301,6 +301,12 @@ impl Portals {
     /// False if no portal needs its transaction.
     pub(super) fn may_have_running(&self) -> bool {
         self.may_have_running.load(Relaxed)
+    }
+
+    /// True if a named portal that is lazy still reads the table.
+    pub(super) fn is_in_use(&self, table: Oid) -> bool {
+        let uses_it = |portal: &Portal| portal.has_plan(|planned| planned.tables.is_in_use(table)) && portal.is_lazy();
+        self.may_have_running() && self.names(uses_it).iter().any(|name| !name.is_empty())
     }
 
     /// The names of the portals that still need their transaction.

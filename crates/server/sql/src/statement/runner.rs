@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use env::FastPath;
 use executor::{Context, OnNewer, Scope};
+use planner::plan::Node;
 use sqlstate::{SqlError, SqlResult};
 use txn::Isolation;
 use types::Datum;
@@ -127,11 +128,14 @@ pub async fn open(
         other => other,
     };
     // Under READ COMMITTED a newer row version must not be an error. A portal cannot restart for one, so it rechecks such
-    // rows one by one. If its plan does not allow that, it locks all rows before the first is sent.
+    // rows one by one. If its plan does not allow that, it locks all rows before the first is sent, unless that would run
+    // a volatile function for them.
     let (rechecks, prefetch) = match consumer {
         Consumer::Portal { first } if planned.locks && first < usize::MAX && isolation == Isolation::ReadCommitted => {
             if executor::rechecks_all(&planned.plan) {
                 (true, first)
+            } else if planned.plan.nodes().any(Node::is_volatile) {
+                (false, first)
             } else {
                 (false, usize::MAX)
             }

@@ -122,10 +122,6 @@ pub async fn fail(session: &SessionContext) {
 pub async fn savepoint(cx: &StatementContext, name: Option<&str>) -> SqlResult<usize> {
     let session = &cx.session;
     ensure_block(session);
-    // A later statement would read these portals, and a rollback would leave their rows without their locks and writes.
-    if !cx.is_nested() && Box::pin(read_portals(cx, Portal::has_effects)).await? {
-        keep_side_effects(cx).await?;
-    }
     queue_notifications(session)?;
     let advisory = session.state.advisory.at_savepoint().await;
     let settings = session.state.settings(|settings| settings.mark());
@@ -169,7 +165,7 @@ pub fn notify(session: &SessionContext, channel: &str, payload: &str) -> SqlResu
     Ok(())
 }
 
-/// Reads open portals to their end, before a top-level statement changes what they would see.
+/// Reads the open portals that are not lazy to their end, before a top-level statement changes what they would see.
 pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
     if cx.is_nested() || !cx.session.portals.may_have_running() {
         return Ok(());
@@ -178,13 +174,14 @@ pub async fn materialize_portals(cx: &StatementContext) -> SqlResult<()> {
 }
 
 async fn detach_or_read_portals(cx: &StatementContext) -> SqlResult<()> {
+    let is_wanted = |portal: &Portal| portal.is_reading() && !portal.is_lazy();
     let mut has_detached = false;
-    for name in &cx.session.portals.running(|portal| portal.is_reading() && !portal.has_effects()) {
+    for name in &cx.session.portals.running(is_wanted) {
         let Some(mut portal) = cx.session.portals.borrow(name) else { continue };
         let Progress::Running(execution) = &mut portal.progress else { continue };
         has_detached |= cx.guard(execution.detach()).await.map_err(without_restart)?;
     }
-    if read_portals(cx, Portal::is_reading).await? || has_detached {
+    if read_portals(cx, is_wanted).await? || has_detached {
         // Their side effects are not the running statement's, and remain if it restarts.
         keep_side_effects(cx).await?;
     }

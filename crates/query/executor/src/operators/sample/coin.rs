@@ -24,7 +24,10 @@ impl Coin {
             _ => return invalid("sample percentage must be between 0 and 100"),
         };
         let seed = match &sample.seed {
-            None => ctx.shared.env.random_u64(),
+            None => {
+                ctx.session()?.note_random_choice();
+                ctx.shared.env.random_u64()
+            }
             Some(seed) => {
                 let Datum::Float8(seed) = ctx.value(seed, &[]).await? else {
                     let message = "TABLESAMPLE REPEATABLE parameter cannot be null";

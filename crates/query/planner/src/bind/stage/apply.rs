@@ -51,7 +51,7 @@ pub(in crate::bind) fn apply_subqueries<'e>(
     if subqueries.is_empty() {
         return plan;
     }
-    let mut planner = Planner { subqueries, applied, guard: Vec::new() };
+    let mut planner = Planner { subqueries, applied, guard: Vec::new(), is_row_condition: false };
     for expr in exprs {
         plan = planner.visit(plan, expr);
     }
@@ -68,7 +68,7 @@ pub(in crate::bind) fn apply_filter_subqueries(
     if subqueries.is_empty() {
         return plan;
     }
-    let mut planner = Planner { subqueries, applied, guard: Vec::new() };
+    let mut planner = Planner { subqueries, applied, guard: Vec::new(), is_row_condition: false };
     planner.conjuncts(plan, condition)
 }
 
@@ -77,6 +77,8 @@ struct Planner<'a> {
     applied: &'a mut Applied,
     /// All of these hold where evaluation reaches the expression being visited.
     guard: Vec<Expr>,
+    /// That expression is part of a term of a filter, and the term reads columns. See [`Field::OF_CONDITION`].
+    is_row_condition: bool,
 }
 
 impl Planner<'_> {
@@ -84,8 +86,22 @@ impl Planner<'_> {
     fn conjuncts(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
         match expr {
             Expr::And(terms) => terms.iter_mut().fold(plan, |plan, term| self.conjuncts(plan, term)),
-            other => self.visit(plan, other),
+            term => {
+                self.is_row_condition = self.reads_row(term);
+                self.visit(plan, term)
+            }
         }
+    }
+
+    /// Whether an expression, or a subquery in it, reads a column of the current level.
+    fn reads_row(&self, expr: &Expr) -> bool {
+        any_column(expr, &mut |index| match Placeholder::of(index) {
+            Some(Placeholder::Subquery(number)) => {
+                let subquery = &self.subqueries[number];
+                !subquery.bindings.is_empty() || subquery.operands().iter().any(|operand| self.reads_row(operand))
+            }
+            _ => true,
+        })
     }
 
     fn visit(&mut self, plan: Plan, expr: &mut Expr) -> Plan {
@@ -153,7 +169,10 @@ impl Planner<'_> {
             Some(reached) => Expr::Case { whens: vec![(reached, value)], otherwise: None, ty },
             None => value,
         };
-        let (plan, column) = self.applied.ids.extend(plan, value);
+        let (mut plan, column) = self.applied.ids.extend(plan, value);
+        if let Some(field) = plan.fields.last_mut().filter(|_| self.is_row_condition) {
+            Field::OF_CONDITION.clone_into(&mut field.name);
+        }
         *operand = column;
         plan
     }
@@ -174,7 +193,10 @@ impl Planner<'_> {
         }
         *column = self.applied.ids.allocate();
         self.applied.outputs.insert(number, Output { column: *column, guard: self.guard.clone() });
+        let runs_volatile_call = subquery.operands().iter().any(is_volatile)
+            || !subquery.bindings.is_empty() && !subquery.inner.is_repeatable();
         let name = match &kind {
+            _ if self.is_row_condition && runs_volatile_call => Field::OF_CONDITION,
             ApplyKind::Exists => "exists",
             ApplyKind::Array => "array",
             _ => subquery.inner.result_fields().first().map_or("?column?", |field| &field.name),

@@ -24,7 +24,10 @@ use crate::optimise::analysis::uniqueness::is_unique_on;
 use crate::optimise::logical::{ColumnSet, Definitions, PassContext, refers_to};
 use crate::plan::expression::conjunction;
 use crate::plan::failure::{can_fail, can_fail_by_row};
-use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, deeper};
+use crate::plan::{Apply, ApplyKind, JoinKind, Node, Plan, Scan, deeper};
+
+/// PostgreSQL uses no index to find a row among so few.
+const SMALL_TABLE_ROWS: f64 = 200.0;
 
 /// What the statement around a subquery does.
 #[derive(Clone, Copy)]
@@ -187,7 +190,18 @@ fn runs_first(input: &Plan, condition: &Expr, context: Context, cx: &mut PassCon
     };
     let mut trial = Plan::clone(rows).filtered(terms.cloned().map(with_parameters));
     push_filters(&mut trial, cx)?;
-    Ok(!is_one_row && is_searched_by(&trial, slot) || trial.nodes().any(|node| is_spared_by(node, slot)))
+    let is_key = !is_one_row && !may_be_unneeded(apply) && is_searched_by(&trial, slot);
+    Ok(is_key || trial.nodes().any(|node| is_spared_by(node, slot)))
+}
+
+/// Whether a volatile subquery is the key of so small a table that PostgreSQL reads all of it, and no row may come to need the value.
+fn may_be_unneeded(apply: &Apply) -> bool {
+    let is_small = |scan: &Scan| scan.statistics.as_ref().is_some_and(|it| it.rows <= SMALL_TABLE_ROWS);
+    let scans = || apply.outer.nodes().filter_map(Node::scan);
+    apply.inner.nodes().any(Node::is_volatile)
+        && !apply.inner.has_effects()
+        && scans().all(|scan| scan.was_empty || is_small(scan))
+        && scans().any(|scan| scan.was_empty || scan.filter.is_some())
 }
 
 /// Whether a node has an effect for each row, and a condition on the slot selects these rows.

@@ -15,10 +15,12 @@
 //! with a copy of its other side precedes the item. Only if no exact copy can be made does the join itself move.
 
 mod steps;
+mod volatile_calls;
 
 use sqlstate::SqlResult;
 
 use self::steps::{Action, Step, take_steps};
+pub use self::volatile_calls::place_volatile_calls;
 use super::pull_up::put_above;
 use super::push_filters::push_filters;
 use crate::optimise::analysis::lateral::{Risk, lateral_item, risk_of};
@@ -161,6 +163,7 @@ impl Selection<'_> {
         match &step.action {
             // PostgreSQL tests a volatile condition as soon as it has its columns, and one without columns last.
             Action::Test(condition) => !step.reads.is_empty() || !is_volatile(condition),
+            Action::Compute(..) => true,
             Action::Join(relation) => {
                 let conditions: Vec<_> = self.conditions_on(step).filter_map(Step::condition).cloned().collect();
                 matches_at_most_one(relation, &self.columns, &conditions)
@@ -213,7 +216,7 @@ impl Selection<'_> {
         let is_linked = match &step.action {
             Action::Join(_) => self.conditions_on(step).any(|it| it.reads_any(|id| self.columns.contains(id))),
             Action::Extend(plan) => matches!(plan.node, Node::Join(_)),
-            Action::Test(_) => false,
+            Action::Test(_) | Action::Compute(..) => false,
         };
         if !is_linked || !self.may_add(position) {
             return None;

@@ -7,8 +7,8 @@
 //! * A lateral item that can fail or is volatile follows all joins and conditions that do not read it.
 //! * A join, column or DISTINCT that cannot affect the result is gone.
 //!
-//! A volatile expression never moves past a node that changes the number of rows. [`crate::plan::failure`] tells which
-//! expressions and nodes must not see additional rows.
+//! A volatile item or condition runs once for each row of the relations that it reads. No other volatile expression moves past a
+//! node that changes the number of rows. [`crate::plan::failure`] tells which expressions and nodes must not see additional rows.
 
 mod barriers;
 mod cross_products;
@@ -64,6 +64,7 @@ pub const REWRITES: &[(&str, Pass)] = &[
     ("outer joins", outer_joins::reduce_outer_joins),
     ("push filters", push_filters),
     ("lateral items", lateral_items::postpone_lateral_items),
+    ("volatile calls", lateral_items::place_volatile_calls),
     ("cross products", cross_products::join_by_subqueries),
     ("implied conditions", implied_conditions::add_implied_conditions),
     ("security barriers", barriers::remove_scan_barriers),

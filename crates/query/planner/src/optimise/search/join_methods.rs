@@ -34,6 +34,9 @@ const READ_AHEAD_RATIO: f64 = 4.0;
 /// A join that discards rows is charged up to this fraction before its first one.
 const HEDGED_FRACTION: f64 = 0.001;
 
+/// The price of hashing a row whose computation has an effect, which a consumer that stops early would otherwise not cause.
+const SURPLUS_EFFECT: f64 = 1e6;
+
 /// The prices of hashing and merging a row include testing so many pairs with equal keys.
 const INCLUDED_PAIRS: f64 = 8.0;
 
@@ -243,7 +246,10 @@ impl<'j, 'm> JoinMethods<'j, 'm> {
             None => key_filtered(inner, sides.matches, || reads_ahead && keys().any(|it| takes_key_filter(it.1))),
         };
         let each = if keys().next().is_some() { PROBE } else { inner_rows * PAIR };
-        let cost = outer_cost.after(inner_cost).upfront(inner_rows * BUILD).streaming(outer_rows * each);
+        let has_effects = |relation: usize| !self.search.memo.groups[self.inputs[relation].group].is_repeatable;
+        let wastes_effects = self.goal.may_stop && inner.rows > 1.0 && sides.inner.set.iter().any(has_effects);
+        let build = if wastes_effects { SURPLUS_EFFECT } else { BUILD };
+        let cost = outer_cost.after(inner_cost).upfront(inner_rows * build).streaming(outer_rows * each);
         self.offer(sides, JoinMethod::Hash, [outer, inner], cost.streaming(self.pair_tests(sides)), paths);
     }
 

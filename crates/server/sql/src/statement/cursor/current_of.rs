@@ -1,15 +1,20 @@
 //! Fills in the key of the row that WHERE CURRENT OF refers to.
 
 use catalog::Table;
+use executor::Context;
 use functions::Expr;
+use keyspace::Key;
 use planner::bind::CurrentOf;
 use sqlstate::{SqlError, SqlResult};
-use types::Datum;
+use types::{Datum, Oid, spilled};
 
-use super::state::no_such_cursor;
+use super::state::{ChangedKeys, no_such_cursor};
 use crate::statement::StatementContext;
 use crate::statement::planning::Invocation;
-use crate::statement::portal::Portal;
+use crate::statement::portal::{Portal, Portals};
+
+/// The memory of an entry of [`ChangedKeys`], apart from its two keys.
+const ENTRY_BYTES: usize = 96;
 
 pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> SqlResult<()> {
     let Invocation { planned, slots, .. } = invocation;
@@ -22,7 +27,7 @@ pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> Sq
         let Datum::Text(name) = name.clone() else {
             return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "the cursor of WHERE CURRENT OF is null"));
         };
-        let key = cx.session.portals.with(&name, |portal| current_key(portal, &name, clause));
+        let key = cx.session.portals.with(&name, |portal| current_key(cx, portal, &name, clause));
         for (slot, value) in clause.slots.iter().zip(key.ok_or_else(|| no_such_cursor(&name))??) {
             slots[*slot] = value;
         }
@@ -30,7 +35,55 @@ pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> Sq
     Ok(())
 }
 
-fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec<Datum>> {
+/// Records in the cursors over `table` that an update has taken a row from the primary key `key`, which consists of `values`.
+pub fn note_changed_key(portals: &Portals, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
+    let mut outcome = Ok(());
+    portals.for_each(|portal| {
+        let (Some(cursor), Some(query)) = (&mut portal.cursor, &portal.described) else { return };
+        let reads_table = |source: &Table| {
+            includes(source, table) || ctx.shared.catalog.ancestors(table).iter().any(|it| it.oid == source.oid)
+        };
+        if outcome.is_ok() && query.cursor_keys.iter().any(|key| reads_table(&key.table)) {
+            let (ChangedKeys { rows, held }, values) = (&mut cursor.changed_keys, encoded(values));
+            outcome = held.get_or_insert_with(|| ctx.reservation()).grow(ENTRY_BYTES + values.len() + key.len());
+            rows.insert((values, table.oid), (ctx.snapshot().command, key.clone()));
+        }
+    });
+    Ok(outcome?)
+}
+
+fn encoded(values: &[Datum]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    spilled::put_row(&mut bytes, values.iter());
+    bytes
+}
+
+fn includes(table: &Table, other: &Table) -> bool {
+    table.oid == other.oid || table.members().contains(&other.oid)
+}
+
+/// Fails if an update that has not been rolled back has changed the key of the cursor's row.
+fn require_unchanged(cx: &StatementContext, changed: &ChangedKeys, key: &[Datum], table: &Table) -> SqlResult<()> {
+    let Some(open) = cx.session.open().filter(|_| !changed.rows.is_empty()) else { return Ok(()) };
+    let (tables, values) = match key {
+        [Datum::Record(key)]
+            if let (true, [Datum::Oid(member), own @ ..]) = (table.is_hierarchy(), &key.fields[..]) =>
+        {
+            (Oid(*member)..=Oid(*member), encoded(own))
+        }
+        _ => (Oid(0)..=Oid(u32::MAX), encoded(key)),
+    };
+    for (command, key) in changed.rows.range((values.clone(), *tables.start())..=(values, *tables.end())).map(|it| it.1)
+    {
+        if open.txn.write_since(*command, key)?.is_some() {
+            return Err(SqlError::not_supported("WHERE CURRENT OF on a row whose primary key has changed")
+                .with_hint("Make all changes of the row in one UPDATE, or name it by its new key."));
+        }
+    }
+    Ok(())
+}
+
+fn current_key(cx: &StatementContext, portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec<Datum>> {
     let invalid = |problem: &str| SqlError::new(sqlstate::INVALID_CURSOR_STATE, format!("cursor \"{name}\" {problem}"));
     if portal.is_held() {
         return Err(invalid("is held from a previous transaction"));
@@ -39,7 +92,6 @@ fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec
         return Err(invalid("is not a SELECT query"));
     };
     let table = &clause.table.name;
-    let includes = |table: &Table, other: &Table| table.oid == other.oid || table.members().contains(&other.oid);
     let mut keys = query.cursor_keys.iter().filter(|key| includes(&key.table, &clause.table));
     let source = match (keys.next(), keys.next()) {
         (Some(key), None) if key.table.is_hierarchy() || !clause.table.is_hierarchy() => key,
@@ -56,6 +108,7 @@ fn current_key(portal: &Portal, name: &str, clause: &CurrentOf) -> SqlResult<Vec
     if key.iter().any(Datum::is_null) {
         return Err(SqlError::not_supported("WHERE CURRENT OF in a partition whose primary key its parent lacks"));
     }
+    require_unchanged(cx, &cursor.changed_keys, key, &source.table)?;
     Ok(match key {
         // The key of a hierarchy is a member's OID followed by that member's key.
         [Datum::Record(key)] if source.table.is_hierarchy() && !clause.table.is_hierarchy() => match &key.fields[..] {

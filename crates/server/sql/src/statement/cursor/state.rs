@@ -1,9 +1,14 @@
 //! The options of a cursor, its position, and the rows that it remembers.
 
+use std::collections::BTreeMap;
+
+use env::Reservation;
 use executor::HeldRows;
+use keyspace::Key;
 use planner::plan::Field;
 use sqlstate::SqlError;
-use types::Row;
+use txn::CommandId;
+use types::{Oid, Row};
 
 #[derive(Clone, Copy, Default)]
 pub struct CursorOptions {
@@ -25,9 +30,33 @@ pub struct Cursor {
     pub(in crate::statement) position: u64,
     /// Whether a cursor that cannot scroll has moved past its last row.
     pub(in crate::statement) is_past_end: bool,
+    pub(super) changed_keys: ChangedKeys,
+}
+
+/// The primary keys that updates have changed since a cursor was opened. WHERE CURRENT OF cannot find those rows.
+#[derive(Default)]
+pub(super) struct ChangedKeys {
+    /// By the encoded values of the old key, and the table that had it: the command of the update, and that key.
+    pub rows: BTreeMap<(Vec<u8>, Oid), (CommandId, Key)>,
+    pub held: Option<Reservation>,
 }
 
 impl Cursor {
+    /// A cursor before its first row, which cannot scroll.
+    pub(super) fn new(options: CursorOptions, declared_at: i64, fields: Vec<Field>) -> Cursor {
+        let changed_keys = ChangedKeys::default();
+        Cursor {
+            options,
+            declared_at,
+            fields,
+            seen: None,
+            current: None,
+            position: 0,
+            is_past_end: false,
+            changed_keys,
+        }
+    }
+
     pub fn is_scrollable(&self) -> bool {
         self.seen.is_some()
     }

@@ -6,10 +6,10 @@
 use functions::Expr;
 
 use crate::optimise::analysis::lateral::lateral_item;
-use crate::optimise::logical::ColumnSet;
+use crate::optimise::logical::{ColumnSet, forwards};
 use crate::optimise::rewrites::pull_up::{input_of, put_above, take_top};
 use crate::plan::expression::{columns, conjuncts, is_volatile};
-use crate::plan::{Apply, ApplyKind, Join, JoinKind, Node, Plan, deeper};
+use crate::plan::{Apply, ApplyKind, Field, Join, JoinKind, Node, Plan, deeper};
 
 #[derive(Clone)]
 pub struct Step {
@@ -24,19 +24,27 @@ pub enum Action {
     /// An inner join with this relation. Its conditions are steps of their own.
     Join(Plan),
     Test(Expr),
+    /// Adds the column with this id.
+    Compute(usize, Field, Expr),
     /// A left, semi or anti join, a lateral item or a subquery. Its first input is a placeholder.
     Extend(Plan),
 }
 
 impl Step {
-    fn joining(relation: Plan) -> Step {
+    pub fn joining(relation: Plan) -> Step {
         Step { reads: Vec::new(), defines: relation.output_set(), action: Action::Join(relation) }
     }
 
-    fn testing(condition: Expr) -> Step {
+    pub fn testing(condition: Expr) -> Step {
         let mut reads = Vec::new();
         columns(&condition, &mut |id| reads.push(id));
         Step { action: Action::Test(condition), reads, defines: ColumnSet::default() }
+    }
+
+    fn computing(id: usize, field: Field, value: Expr) -> Step {
+        let mut reads = Vec::new();
+        columns(&value, &mut |id| reads.push(id));
+        Step { action: Action::Compute(id, field, value), reads, defines: [id].into_iter().collect() }
     }
 
     pub fn extending(plan: Plan) -> Step {
@@ -50,6 +58,10 @@ impl Step {
         match self.action {
             Action::Join(relation) => *rows = rows.take().joined(JoinKind::Inner, relation, None),
             Action::Test(condition) => *rows = rows.take().filtered([condition]),
+            Action::Compute(id, field, value) => {
+                *rows = rows.take().forwarding(|_| true).with_column(id, value);
+                *rows.fields.last_mut().expect("a column was added") = field;
+            }
             Action::Extend(plan) => put_above(rows, plan),
         }
     }
@@ -59,7 +71,7 @@ impl Step {
         match &mut self.action {
             Action::Join(relation) => Some(relation),
             Action::Extend(plan) => Some(input_of(plan, 1)),
-            Action::Test(_) => None,
+            Action::Test(_) | Action::Compute(..) => None,
         }
     }
 
@@ -78,6 +90,7 @@ impl Step {
     pub fn may_remove_rows(&self) -> bool {
         match &self.action {
             Action::Join(_) | Action::Test(_) => true,
+            Action::Compute(..) => false,
             Action::Extend(Plan { node: Node::Join(join), .. }) => join.kind != JoinKind::Left,
             Action::Extend(_) => {
                 matches!(self.lateral_item(), Some(Apply { kind: ApplyKind::Lateral { left_join: false, .. }, .. }))
@@ -89,7 +102,7 @@ impl Step {
     pub fn divides_join_graph(&self) -> bool {
         match &self.action {
             Action::Join(_) => false,
-            Action::Test(condition) => is_volatile(condition),
+            Action::Test(expr) | Action::Compute(_, _, expr) => is_volatile(expr),
             Action::Extend(plan) => matches!(plan.node, Node::Apply(_)) && self.lateral_item().is_none(),
         }
     }
@@ -105,24 +118,46 @@ pub fn take_steps(plan: &mut Plan) -> (Vec<Step>, Vec<Plan>) {
             Node::Join(Join { kind: JoinKind::Inner, left, right, .. }) if !has_lateral_item(left) => {
                 std::mem::swap(left, right)
             }
-            Node::Apply(Apply { kind: ApplyKind::Lateral { left_join: false, condition }, .. }) => {
-                add_tests(condition.take(), &mut reversed)
-            }
-            _ => {}
-        }
-        let top = take_top(plan);
-        match top.node {
-            Node::Filter { condition, .. } => add_tests(Some(condition), &mut reversed),
-            Node::Join(Join { kind: JoinKind::Inner, right, condition, .. }) => {
-                add_tests(condition, &mut reversed);
-                add_relations(*right, &mut reversed);
-            }
-            Node::InitPlan { .. } => init_plans.push(top),
-            _ => reversed.push(Step::extending(top)),
+            Node::InitPlan { .. } => init_plans.push(take_top(plan)),
+            _ => take_node(plan, &mut reversed),
         }
     }
     reversed.reverse();
     (reversed, init_plans)
+}
+
+/// Replaces the top node of a plan by its first input, and appends the steps of that node, last first.
+pub fn take_node(plan: &mut Plan, reversed: &mut Vec<Step>) {
+    if let Node::Apply(Apply { kind: ApplyKind::Lateral { left_join: false, condition }, .. }) = &mut plan.node {
+        add_tests(condition.take(), reversed);
+    }
+    let top = take_top(plan);
+    match top.node {
+        Node::Filter { condition, .. } => add_tests(Some(condition), reversed),
+        Node::Join(Join { kind: JoinKind::Inner, right, condition, .. }) => {
+            add_tests(condition, reversed);
+            add_relations(*right, reversed);
+        }
+        Node::Project { exprs, .. } => {
+            let columns = top.ids.into_iter().zip(top.fields).zip(exprs).rev();
+            let computed = columns.filter(|((id, _), value)| !forwards(value, *id));
+            reversed.extend(computed.map(|((id, field), value)| Step::computing(id, field, value)));
+        }
+        _ => reversed.push(Step::extending(top)),
+    }
+}
+
+/// Whether the top node computes a [volatile part of a condition](Field::OF_CONDITION), and nothing else that is volatile.
+pub fn computes_condition(plan: &Plan) -> bool {
+    let is_part = |field: &Field| field.name == Field::OF_CONDITION;
+    match &plan.node {
+        Node::Project { exprs, .. } => {
+            let mut volatile = plan.fields.iter().zip(exprs).filter(|(_, value)| is_volatile(value)).peekable();
+            volatile.peek().is_some() && volatile.all(|(field, _)| is_part(field))
+        }
+        Node::Apply(_) => plan.fields.iter().any(is_part),
+        _ => false,
+    }
 }
 
 /// Whether only steps are between the top of a plan and a lateral item.
@@ -130,6 +165,7 @@ fn has_lateral_item(plan: &Plan) -> bool {
     deeper(|| match &plan.node {
         Node::Apply(apply) => lateral_item(&plan.node).is_some() || has_lateral_item(&apply.outer),
         Node::Filter { input, .. } | Node::InitPlan { body: input, .. } => has_lateral_item(input),
+        Node::Project { input, .. } => computes_condition(plan) && has_lateral_item(input),
         Node::Join(join) => match join.kind {
             JoinKind::Inner => has_lateral_item(&join.left) || has_lateral_item(&join.right),
             JoinKind::Left | JoinKind::Semi | JoinKind::Anti => has_lateral_item(&join.left),
