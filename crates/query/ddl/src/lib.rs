@@ -131,8 +131,8 @@ pub fn rewrite_step<'a>(
         let mut editor = Editor::new(context);
         match step {
             RewriteStep::Check(statement) => drop(online_rewrite::dry_run(context, statement, None).await?),
-            RewriteStep::Begin { statement, job, settings } => {
-                online_rewrite::begin(&mut editor, statement, job, settings).await?
+            RewriteStep::Begin { statement, job, settings, now } => {
+                online_rewrite::begin(&mut editor, statement, job, settings, now).await?
             }
             RewriteStep::Finish { statement, job } => {
                 let sequences = online_rewrite::prepare_finish(&mut editor, job)?;

@@ -101,6 +101,8 @@ pub struct TableRewrite {
     pub uses: Vec<ObjectId>,
     /// A hash of the relations that the functions could name when the rewrite began, and of their definitions.
     pub relations_hash: Option<i64>,
+    /// The value of `now()` in `values`, in microseconds since 2000. `None` before cluster version 10.
+    pub began_at: Option<i64>,
 }
 
 impl TableRewrite {

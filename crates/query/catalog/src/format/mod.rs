@@ -155,7 +155,7 @@ record!(TableDescriptor {
     25 row_security, 26 force_row_security, 27 policies, 28 truncations, 40 inherits, 41 children, 42 had_children,
     60 rewrite, 70 colocate_with, 71 own_bound,
 } without newer_constraints);
-record!(TableRewrite { 1 job, 2 target, 3 values, 4 settings, 5 sequences, 6 uses, 7 relations_hash });
+record!(TableRewrite { 1 job, 2 target, 3 values, 4 settings, 5 sequences, 6 uses, 7 relations_hash, 8 began_at });
 codes!(ReplicaIdentity { 1 Nothing, 2 Full, 3 Index });
 record!(SequenceDescriptor {
     1 storage, 2 ty, 3 start, 4 increment, 5 min, 6 max, 7 cache, 8 cycle, 9 owned_by,

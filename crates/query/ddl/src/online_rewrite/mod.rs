@@ -19,6 +19,7 @@ mod replan;
 use std::collections::BTreeMap;
 
 use catalog::{Catalog, ColumnId, Descriptor, ObjectId, RelationKind, SearchPath, Table, TableRewrite};
+use keyspace::cluster_version::V10;
 use sqlstate::SqlResult;
 use syntax::ast::Ddl;
 use txn::LockMode;
@@ -36,8 +37,9 @@ use crate::removal::cascade;
 pub enum RewriteStep<'a> {
     /// Fails if the statement is invalid, and changes nothing.
     Check(&'a Ddl),
-    /// Makes writers maintain the new storage of each table whose rows need work. They convert rows under `settings`.
-    Begin { statement: &'a Ddl, job: u64, settings: &'a [(String, String)] },
+    /// Makes writers maintain the new storage of each table whose rows need work. They convert rows under `settings`, as
+    /// if it were `now`.
+    Begin { statement: &'a Ddl, job: u64, settings: &'a [(String, String)], now: i64 },
     /// Runs the statement, which takes over the filled storage.
     Finish { statement: &'a Ddl, job: u64 },
     /// Undoes `Begin`.
@@ -58,7 +60,13 @@ impl RewriteStep<'_> {
     }
 }
 
-pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings: &[(String, String)]) -> SqlResult<()> {
+pub async fn begin(
+    editor: &mut Editor<'_>,
+    statement: &Ddl,
+    job: u64,
+    settings: &[(String, String)],
+    now: i64,
+) -> SqlResult<()> {
     // The outcome of an earlier attempt may have been unknown.
     if !rewritten_tables(&editor.catalog, editor.database(), job).is_empty() {
         return Ok(());
@@ -69,11 +77,13 @@ pub async fn begin(editor: &mut Editor<'_>, statement: &Ddl, job: u64, settings:
     }
     let sequences: Vec<_> =
         plan.sequences.into_iter().map(|(sequence, column)| (editor.save_table(sequence).oid, column)).collect();
+    let began_at = (editor.cx.txn.cluster_version() >= V10).then_some(now);
     for PlannedRewrite { target, values } in plan.tables {
         let source = editor.table(target.oid);
         editor.effects.after_commit.extend(presplit::of_table(&editor.cx, &target, Some(&source)));
         let (settings, sequences) = (settings.to_vec(), sequences.clone());
-        let rewrite = TableRewrite { job, target, values, settings, sequences, uses: Vec::new(), relations_hash: None };
+        let rewrite =
+            TableRewrite { job, target, values, settings, sequences, uses: Vec::new(), relations_hash: None, began_at };
         plan::save(editor, rewrite)?;
     }
     // These writes keep a transaction whose snapshot lacks the job from adding a partition.

@@ -231,7 +231,11 @@ impl RewritePlan {
             if session.is_none() {
                 session = ctx.session()?.enter_rewrite(&self.source.table)?;
             }
-            let ctx = ctx.with_catalog(ctx.shared.catalog.clone());
+            let mut ctx = ctx.with_catalog(ctx.shared.catalog.clone());
+            if let Some(began_at) = self.source.table.rewrite.as_ref().and_then(|rewrite| rewrite.began_at) {
+                let shared = Arc::get_mut(&mut ctx.shared).expect("the context is new");
+                (shared.statement_time, shared.transaction_time) = (began_at, began_at);
+            }
             ctx.expect_evaluations(&mut std::iter::once(value), pending.len());
             for (row, result) in pending {
                 *result = ctx.value(value, row).await?;

@@ -120,7 +120,7 @@ async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, j
     loop {
         if tables_of(cx, job).await?.is_empty() {
             let settings = settings_for_writers(cx)?;
-            let step = RewriteStep::Begin { statement, job: job.id, settings: &settings };
+            let step = RewriteStep::Begin { statement, job: job.id, settings: &settings, now: cx.started_at() };
             CatalogStep { step, command, lease }.commit(cx).await?;
         }
         let is_constrained = tables_of(cx, job).await?.iter().any(|table| table.is_constrained());

@@ -112,7 +112,7 @@ fn begin_run(shared: &mut Shared, cx: &StatementContext, snapshot: &StatementSna
         let state = cx.session.transaction();
         let block = state.block.as_ref().expect("a transaction is part of a block");
         host.functions.own_statistics = Some(block.statistics.clone());
-        (shared.statement_time, shared.transaction_time) = (cx.started_at, block.began_at);
+        (shared.statement_time, shared.transaction_time) = cx.session.times(cx.started_at, block.began_at);
         shared.deferred = (!cx.session.is_restricted()).then(|| block.deferred.clone());
         shared.autocommit = cx.placement.is_alone && !block.explicit && state.retries.aborted.1 == 0;
         block.status()

@@ -66,7 +66,7 @@ impl Drop for PreservedLastval {
 /// Ends the conversion of rows when dropped.
 struct Conversion {
     session: Arc<SessionContext>,
-    outer: Option<u64>,
+    outer: Option<(u64, Option<i64>)>,
 }
 
 impl Drop for Conversion {
@@ -84,7 +84,7 @@ impl StatementContext {
         let hidden = self.state().settings(|settings| settings.hide_custom());
         let custom = HiddenSettings { session: self.session.clone(), hidden };
         let as_owner = self.restrict_to(table.owner);
-        let outer = self.session.converts_for.lock().replace(rewrite.job);
+        let outer = self.session.converts_for.lock().replace((rewrite.job, rewrite.began_at));
         let conversion = Conversion { session: self.session.clone(), outer };
         // The fields of a tuple are dropped in order.
         Ok(Some(Box::new((self.override_settings(&rewrite.settings)?, as_owner, custom, lastval, conversion))))
@@ -93,7 +93,7 @@ impl StatementContext {
     /// Fails if a function that converts rows for an online rewrite would change their table. The copies that are being made
     /// would undo that change.
     pub(super) fn check_conversion(&self, planned: &Planned) -> SqlResult<()> {
-        let Some(job) = *self.session.converts_for.lock() else { return Ok(()) };
+        let Some((job, _)) = *self.session.converts_for.lock() else { return Ok(()) };
         match planned.tables.iter().find(|(table, how)| *how == TableUse::Write && table.is_rewritten_by(job)) {
             Some((table, _)) => {
                 let message = format!("cannot change table \"{}\" in a function that converts its rows", table.name);

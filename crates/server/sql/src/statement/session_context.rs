@@ -46,8 +46,8 @@ pub struct SessionContext {
     /// See [`restricted`](super::restricted).
     pub(super) is_restricted: AtomicBool,
     pub(super) table_reads: Mutex<TableReads>,
-    /// The job of the online rewrite whose rows the session is converting.
-    pub(super) converts_for: Mutex<Option<u64>>,
+    /// The job of the online rewrite whose rows the session is converting, and the time at which it began.
+    pub(super) converts_for: Mutex<Option<(u64, Option<i64>)>>,
     /// A task holds the only permit while it creates, acquires or releases a replication slot for the session.
     pub(super) slot_release: Arc<Semaphore>,
     /// See [`changes::publish::SlotSession::is_drop_in_doubt`].
@@ -242,7 +242,14 @@ impl SessionContext {
         let (_, functions) = kept.get_or_insert_with(|| {
             (generation, Arc::new(Functions::new(self.server.clone(), self.state.clone(), catalog)))
         });
-        EvalScope::new(functions.clone(), began_at.unwrap_or(now), now)
+        let (statement_time, transaction_time) = self.times(now, began_at.unwrap_or(now));
+        EvalScope::new(functions.clone(), transaction_time, statement_time)
+    }
+
+    /// The times of the statement and of its transaction as functions see them. An online rewrite converts all rows as of one time.
+    pub(super) fn times(&self, statement_time: i64, transaction_time: i64) -> (i64, i64) {
+        let of_rewrite = self.converts_for.lock().and_then(|(_, began_at)| began_at);
+        of_rewrite.map_or((statement_time, transaction_time), |began_at| (began_at, began_at))
     }
 
     /// The session's one value of type `T`, which a layer above the runner keeps here.
