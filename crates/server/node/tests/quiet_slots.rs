@@ -94,4 +94,12 @@ impl Output for NoOutput {
     fn copy_out_data<'a>(&'a mut self, _: &'a [u8]) -> BoxFuture<'a, SqlResult<()>> {
         unreachable!()
     }
+
+    fn copy_out_done(&mut self) -> SqlResult<()> {
+        unreachable!()
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, SqlResult<()>> {
+        unreachable!()
+    }
 }
