@@ -65,6 +65,20 @@ async fn a_copy_has_the_content_of_its_template_and_is_independent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn values_of_type_oid_follow_their_objects_unless_they_may_be_numbers() {
+    let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
+    let objects = "CREATE TYPE e AS ENUM ('a'); CREATE TABLE o (id oid PRIMARY KEY, many oid[], image oid);
+        INSERT INTO o VALUES ('o'::regclass, ARRAY[7, 'e[]'::regtype::oid], lo_from_bytea(0, 'x'))";
+    cluster.run(objects).await;
+    cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+    cluster.run("INSERT INTO o VALUES (999999)").await;
+    assert!(cluster.fails("CREATE DATABASE mixed TEMPLATE cairn").await.starts_with("0A000"));
+    cluster.connect("root", "copy").await;
+    let follows = "SELECT many = ARRAY[7, 'e[]'::regtype::oid] AND lo_get(image) = 'x' FROM o WHERE id = 'o'::regclass";
+    assert_eq!(cluster.run(follows).await, "t");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_oid_does_not_reach_an_object_of_another_database() {
     let mut cluster = Cluster::start(1, &ExternalDir::in_memory()).await;
     let objects = "CREATE SEQUENCE s; CREATE TYPE e AS ENUM ('a'); CREATE TABLE t (id int PRIMARY KEY);
@@ -89,7 +103,7 @@ async fn an_oid_does_not_reach_an_object_of_another_database() {
         "EXISTS (SELECT FROM pg_enum WHERE enumtypid = e)",
     ];
     cluster.run(objects).await;
-    cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+    cluster.run("CREATE DATABASE copy TEMPLATE cairn KEEP_OIDS true").await;
     for (database, is_found) in [("cairn", "t"), ("copy", "f")] {
         cluster.connect("root", database).await;
         for probe in probes {

@@ -64,6 +64,6 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &DatabaseScope) -> SqlRes
     objects.extend(oids.objects());
     roles.extend(&oids.replacements);
     oids.retire_missing(&mut objects, namesakes::all_roles(oids.source));
-    let stored_oids = StoredOids::find(oids.source, &members, objects, oids.is_strict);
+    let stored_oids = StoredOids::find(&oids, &members, objects);
     Ok(Restored { omissions, roles, stored_oids, ..oids.finish(&members) })
 }

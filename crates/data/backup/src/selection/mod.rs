@@ -29,7 +29,7 @@ use sqlstate::SqlResult;
 pub(crate) use self::cluster::not_empty;
 pub(crate) use self::exclusion::{Excluded, remove_databases};
 use self::oids::Renumbering;
-pub(crate) use self::oids::{highest_oid, translate};
+pub(crate) use self::oids::{commentable, highest_oid, translate};
 use self::scope::Scope;
 pub(crate) use self::stored_oids::foreign_oids;
 
@@ -64,10 +64,11 @@ pub(crate) fn select_template(
     target: &Catalog,
     scope: &Scope,
     first_oid: u32,
+    replaces_plain_oids: bool,
 ) -> SqlResult<Restored> {
     let source = &without_rewrites(source);
     let mut oids = Renumbering::new(source, target, first_oid);
-    oids.is_same_cluster = true;
+    (oids.is_same_cluster, oids.replaces_plain_oids) = (true, replaces_plain_oids);
     let mut copy = database::select(oids, scope.database.as_ref().expect("a template is a database"))?;
     // Large objects keep their roles.
     copy.roles.clear();

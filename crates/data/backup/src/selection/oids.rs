@@ -14,7 +14,7 @@ pub(super) fn defining_object(oid: Oid) -> Oid {
 }
 
 /// The OIDs under which an object and the types that it may define can have comments.
-pub(super) fn commentable(object: Oid) -> impl Iterator<Item = Oid> {
+pub(crate) fn commentable(object: Oid) -> impl Iterator<Item = Oid> {
     use UserTypeKind::{Composite, Domain, Enum, Multirange, Range};
     let kinds = [Composite, Enum, Domain, Range, Multirange].into_iter().filter(move |_| object <= OBJECT_OID_MAX);
     let types = kinds.flat_map(move |kind| [false, true].map(|is_array| UserTypeId { kind, object, is_array }.oid()));
@@ -53,6 +53,8 @@ pub(super) struct Renumbering<'c> {
     pub is_foreign: bool,
     /// No value may keep its old OID.
     pub is_strict: bool,
+    /// Values of type `oid` are replaced like those of `regclass`.
+    pub replaces_plain_oids: bool,
     /// The cluster's roles that take the place of some roles of the backup.
     pub replacements: BTreeMap<u32, u32>,
     /// The names of the roles that [`Renumbering::identify_role`] has not found.
@@ -75,6 +77,7 @@ impl<'c> Renumbering<'c> {
             is_same_cluster: false,
             is_foreign: false,
             is_strict: false,
+            replaces_plain_oids: false,
             replacements: BTreeMap::new(),
             missing_roles: BTreeSet::new(),
             objects,

@@ -15,6 +15,7 @@ use sqlstate::SqlError;
 use types::keys::KeyForm;
 use types::{Collation, Definitions, KeyFormat, OBJECT_OID_MAX, Oid, SqlType, TypeShape};
 
+use super::oids::Renumbering;
 use crate::protocol::{KeptOids, KeyPart, OidColumns, OidKey};
 
 /// The functions `oideq` and `oidne`.
@@ -38,15 +39,12 @@ pub(crate) struct StoredOids {
 
 impl StoredOids {
     /// `objects` maps the old OIDs of whatever the rows of `members` may name to the new ones.
-    pub(super) fn find(
-        source: &Catalog,
-        members: &[Descriptor],
-        mut objects: BTreeMap<u32, u32>,
-        is_strict: bool,
-    ) -> StoredOids {
+    pub(super) fn find(oids: &Renumbering<'_>, members: &[Descriptor], mut objects: BTreeMap<u32, u32>) -> StoredOids {
+        let Renumbering { source, is_strict, replaces_plain_oids, .. } = *oids;
         objects.retain(|old, new| *old != *new);
         let finder = Finder {
             source,
+            replaces_plain_oids,
             has_text_search: objects.keys().any(|old| source.get(DescriptorKind::TextSearch, Oid(*old)).is_some()),
             has_new_roles: objects.keys().any(|old| source.role_by_oid(Oid(*old)).is_some()),
         };
@@ -112,6 +110,7 @@ fn permutation(mut objects: BTreeMap<u32, u32>) -> BTreeMap<u32, u32> {
 
 struct Finder<'c> {
     source: &'c Catalog,
+    replaces_plain_oids: bool,
     has_text_search: bool,
     has_new_roles: bool,
 }
@@ -122,6 +121,7 @@ impl Finder<'_> {
         match ty.element().unwrap_or(ty).base() {
             SqlType::REGCONFIG | SqlType::REGDICTIONARY => self.has_text_search,
             SqlType::REGROLE => self.has_new_roles,
+            SqlType::OID => self.replaces_plain_oids,
             scalar => scalar.is_reg(),
         }
     }
@@ -214,7 +214,7 @@ impl Finder<'_> {
         }
     }
 
-    /// A plain `oid` is not replaced, so it would lose a partner that is.
+    /// A value that is not replaced would lose a partner that is.
     fn check_foreign_keys(&self, table: &TableDescriptor) -> Result<(), String> {
         let is_replaced =
             |table: &TableDescriptor, id: &ColumnId| table.column(*id).is_some_and(|it| self.is_replaced(it.ty));
@@ -284,7 +284,7 @@ impl Finder<'_> {
         let ty = part.collation.map_or(ty, |oid| ty.with_collation(Collation::from_oid(oid)));
         let is_string = matches!(ty.capabilities().key, Some(KeyForm::Opaque | KeyForm::Enum | KeyForm::Text));
         let is_replaced = self.is_replaced(ty);
-        (ty.is_reg() || !is_replaced).then_some(KeyPart {
+        (ty.element().is_none() || !is_replaced).then_some(KeyPart {
             ty: if is_string { SqlType::BYTEA.oid.0 } else { ty.oid.0 },
             descending: part.descending,
             nulls_first: part.nulls_first,

@@ -49,7 +49,7 @@ pub(super) fn select(mut oids: Renumbering<'_>, scope: &TableScope) -> SqlResult
     named.extend(namesakes::roles(oids.source, oids.target));
     named.extend(namesakes::objects((oids.source, root.database), (oids.target, schema.database)));
     oids.retire_missing(&mut named, namesakes::all_objects(oids.source, root.database));
-    let stored_oids = StoredOids::find(oids.source, &members, named, oids.is_strict);
+    let stored_oids = StoredOids::find(&oids, &members, named);
     let (target, widened) = (oids.target, dependencies::widened_row_types(&oids));
     dependencies::refuse_widened_bounds(&oids, &widened)?;
     let mut restored = oids.finish(&members);

@@ -4,14 +4,16 @@
 //! The rows are copied, not linked, from `template0` and `template1`, under `STRATEGY wal_log` or `file_copy`, without
 //! fast paths, and from a branch that already has eight ancestors.
 
-use catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_OID, RelationKind};
+use catalog::{Catalog, DatabaseDescriptor, Descriptor, FIRST_USER_OID, LargeObject, RelationKind};
 use catalog_store::rows::ahead_rows;
 use catalog_store::sequence::{current_state, value_key};
 use env::{BoxFuture, FastPath};
-use keyspace::{IndexId, Span, TableId, index_span, table_span};
+use keyspace::encoding::put_uint;
+use keyspace::{IndexId, Key, Span, TableId, index_span, table_span};
 use planner::statistics::key_of;
 use sqlstate::{SqlError, SqlResult};
 use txn::{CommandId, IdKind, ScanSpec, Transaction, TxnClient};
+use types::Oid;
 
 use super::catalog_history::Source;
 use super::publish::allocate_oids;
@@ -19,7 +21,7 @@ use super::{Service, branch, statistics};
 use crate::protocol::{OidColumns, Position, RestorePlan};
 use crate::relocation::{has_oids_outside, move_storage, relocate, relocations};
 use crate::selection::scope::Scope;
-use crate::selection::{Restored, select_template};
+use crate::selection::{Restored, commentable, select_template};
 
 /// A database as one transaction sees it.
 #[derive(Clone, Copy)]
@@ -32,7 +34,7 @@ pub struct Template<'a> {
 /// Buffers the rows, the large objects and the statistics of a copy called `name`, and returns its descriptors.
 ///
 /// With `branches` it may become a branch. Its reads are not validated at commit, so the template's
-/// writers neither wait for it nor abort it.
+/// writers neither wait for it nor abort it. With `replaces_plain_oids`, values of type `oid` follow their objects.
 pub fn copy_database<'a>(
     client: &'a TxnClient,
     txn: &'a Transaction,
@@ -40,13 +42,18 @@ pub fn copy_database<'a>(
     template: Template<'a>,
     name: &'a str,
     branches: Option<&'a Service>,
+    replaces_plain_oids: bool,
 ) -> BoxFuture<'a, SqlResult<Vec<Descriptor>>> {
     Box::pin(async move {
         let _untracked = txn.untracked(&[Span::all()]);
         let Template { reader, catalog: source, database: template } = template;
         let scope = Scope::database(&template.name, Some(name))?;
-        let oid_count = select_template(source, catalog, &scope, FIRST_USER_OID)?.oid_count;
-        let mut copy = select_template(source, catalog, &scope, allocate_oids(client, oid_count).await?)?;
+        let oid_count = select_template(source, catalog, &scope, FIRST_USER_OID, false)?.oid_count;
+        let first_oid = allocate_oids(client, oid_count).await?;
+        let mut copy = select_template(source, catalog, &scope, first_oid, replaces_plain_oids)?;
+        if replaces_plain_oids && names_large_object(reader, template, &copy).await? {
+            return Err(keeps_old_oids("a database where a large object has the OID of another object"));
+        }
         if let Some(obstacle) = &copy.stored_oids.obstacle {
             return Err(keeps_old_oids(obstacle));
         }
@@ -76,6 +83,20 @@ pub fn copy_database<'a>(
     })
 }
 
+/// Whether a large object has an OID that the copy would replace, as after the restore of a dump. Large objects keep their OIDs, so
+/// a value of type `oid` is then ambiguous.
+async fn names_large_object(reader: &Transaction, template: &DatabaseDescriptor, copy: &Restored) -> SqlResult<bool> {
+    let replaced = copy.stored_oids.objects.keys().flat_map(|object| commentable(Oid(*object)));
+    let prefix = index_span(template.large_object_storage(), LargeObject::METADATA).start;
+    let metadata_key = |oid: Oid| {
+        let mut key = prefix.to_vec();
+        put_uint(&mut key, oid.0.into());
+        Key::from(key)
+    };
+    let keys: Vec<Key> = replaced.map(metadata_key).collect();
+    Ok(reader.get(reader.snapshot(), &keys, None).await?.iter().any(Option::is_some))
+}
+
 /// Fails if the transaction has written to one of the template's `storages`. Its writes need not form a consistent state with
 /// its snapshot: their checks may be pending, or may have read newer rows.
 fn require_committed_rows(reader: &Transaction, storages: &[TableId]) -> SqlResult<()> {
@@ -91,7 +112,7 @@ fn require_committed_rows(reader: &Transaction, storages: &[TableId]) -> SqlResu
 fn keeps_old_oids(obstacle: &str) -> SqlError {
     SqlError::not_supported(format!("copying the OIDs in {obstacle}"))
         .with_detail("The objects of a new database get new OIDs, and these values cannot be replaced.")
-        .with_hint("Copy the database with pg_dump.")
+        .with_hint("Copy the database with pg_dump. KEEP_OIDS true or --keep-oids copies values of type oid unchanged.")
 }
 
 async fn copy_storage(

@@ -42,10 +42,9 @@ pub async fn copy_database(
         if copy.may_branch {
             Box::pin(wait_for_writers(cx, present)).await?;
         }
-        if !copy.keeps_oids {
-            cx.guard(Box::pin(branch_oids::check(client, present))).await?;
-        }
-        let descriptors = backup::copy_database(client, txn, catalog, present, copy.name, branches).await?;
+        let replaces_oids = !copy.keeps_oids && cx.guard(Box::pin(branch_oids::name_objects(client, present))).await?;
+        let descriptors =
+            backup::copy_database(client, txn, catalog, present, copy.name, branches, replaces_oids).await?;
         // Otherwise the definitions in the branch may differ from those at its snapshot.
         hide_view_progress(client, txn, &descriptors, !txn.changes_catalog()).await?;
         return Ok(descriptors);
@@ -58,10 +57,8 @@ pub async fn copy_database(
     };
     let template = Template { reader: &reader, catalog: &then, database };
     branch_privileges::check(cx.state().role().oid, template, present).await?;
-    if !copy.keeps_oids {
-        cx.guard(Box::pin(branch_oids::check(client, template))).await?;
-    }
-    let descriptors = backup::copy_database(client, txn, catalog, template, copy.name, branches).await?;
+    let replaces_oids = !copy.keeps_oids && cx.guard(Box::pin(branch_oids::name_objects(client, template))).await?;
+    let descriptors = backup::copy_database(client, txn, catalog, template, copy.name, branches, replaces_oids).await?;
     hide_view_progress(client, txn, &descriptors, true).await?;
     pause_row_ttl(cx, txn, catalog, &descriptors).await?;
     Ok(descriptors)

@@ -1,9 +1,9 @@
-//! Refuses to copy a database whose rows name its objects by values of type `oid`.
+//! Finds out whether the rows of a database name its objects by values of type `oid`.
 //!
-//! In PostgreSQL a copy keeps the OIDs of its objects, but here they get new ones. A value of type `oid` cannot follow as a
-//! `regclass` does, because it may also be a mere number. Large objects and roles keep their OIDs.
+//! In PostgreSQL a copy keeps the OIDs of its objects, but here they get new ones, which such values must follow. They may also be
+//! mere numbers, so a column is refused if only some of its values name objects. Large objects and roles keep their OIDs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use backup::Template;
 use catalog::{Catalog, FIRST_USER_OID, Persistence, Table};
@@ -16,7 +16,7 @@ use txn::{ScanSpec, TxnClient};
 use types::{Datum, Oid, Row, SqlType, UserTypeId};
 
 /// Reads the tables that have such a column.
-pub async fn check(client: &TxnClient, template: Template<'_>) -> SqlResult<()> {
+pub async fn name_objects(client: &TxnClient, template: Template<'_>) -> SqlResult<bool> {
     let Template { reader, catalog, database } = template;
     let has_oids = |table: &Table| table.visible_columns().any(|column| holds_oids(catalog, column.ty));
     let mut tables = catalog.relations(database.oid);
@@ -24,28 +24,31 @@ pub async fn check(client: &TxnClient, template: Template<'_>) -> SqlResult<()> 
         table.stores_rows() && !matches!(table.persistence, Persistence::Temporary(_)) && has_oids(table)
     });
     if tables.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let _untracked = reader.untracked(&[Span::all()]);
     let objects = renumbered_objects(catalog, database.oid);
+    let mut is_found = false;
     for table in tables {
-        check_table(client, template, table, &objects).await?;
+        is_found |= check_table(client, template, table, &objects).await?;
     }
-    Ok(())
+    Ok(is_found)
 }
 
+/// Returns whether the table names one of `objects`.
 async fn check_table(
     client: &TxnClient,
     Template { reader, catalog, database }: Template<'_>,
     table: &Table,
     objects: &BTreeSet<Oid>,
-) -> SqlResult<()> {
-    let Some(storage) = table.storage() else { return Ok(()) };
+) -> SqlResult<bool> {
+    let Some(storage) = table.storage() else { return Ok(false) };
     let columns: Vec<_> = table.visible_columns().enumerate().filter(|(_, it)| holds_oids(catalog, it.ty)).collect();
     let large_objects = LargeObjects::of(catalog, database.oid, reader, reader.snapshot())?;
     let format = TableFormat::new(table, catalog)?;
     let layout = format.row_layout()?;
     let mut scan = reader.scan(ScanSpec::new(reader.snapshot(), index_span(storage, IndexId::PRIMARY)));
+    let (mut with_objects, mut with_numbers) = (BTreeMap::new(), BTreeSet::new());
     while !scan.has_ended() {
         for entry in scan.next_page().await? {
             let value = inline_at(client, reader.timestamp().at, &entry.key, entry.value).await?;
@@ -56,19 +59,24 @@ async fn check_table(
             for (position, column) in &columns {
                 for oid in oids_in(&row[*position]) {
                     if objects.contains(&defining_object(oid)) && large_objects.find(oid).await?.is_none() {
-                        return Err(refusal(&table.name, &column.name, oid));
+                        with_objects.insert(&column.name, oid);
+                    } else if oid.0 >= FIRST_USER_OID && catalog.role_by_oid(oid).is_none() {
+                        with_numbers.insert(&column.name);
                     }
                 }
             }
         }
         txn::yield_now().await;
     }
-    Ok(())
+    match with_objects.iter().find(|(column, _)| with_numbers.contains(*column)) {
+        Some((column, oid)) => Err(refusal(&table.name, column, *oid)),
+        None => Ok(!with_objects.is_empty()),
+    }
 }
 
 fn refusal(table: &str, column: &str, oid: Oid) -> SqlError {
     SqlError::not_supported(format!("copying the OIDs in column \"{column}\" of \"{table}\""))
-        .with_detail(format!("The value {} names an object that gets another OID in the new database.", oid.0))
+        .with_detail(format!("The value {} names an object that gets another OID, but other values name none.", oid.0))
         .with_hint(
             "Change the column to regclass or a similar type, whose values follow their objects. Or copy the values \
              unchanged, with KEEP_OIDS true or --keep-oids.",
