@@ -62,6 +62,7 @@ impl Core {
 
     /// The keys that are locked implicitly are known only to the write buffer (rule 50).
     async fn check_inserts(&self, checked_at: Timestamp, now: Timestamp) -> TxnResult<()> {
+        self.state.lock().buffer.sort_backlog()?;
         let mut next = Some(Key::MIN);
         while let Some(start) = next {
             let (rest, mut page) = (Span::new(start, Key::MAX), Batch::new(PAGE_BYTES));
