@@ -512,12 +512,14 @@ async fn a_view_follows_all_that_a_body_in_a_string_may_use() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn array_nulls_does_not_matter() {
+async fn a_view_keeps_the_array_nulls_of_its_creator() {
     let (_cluster, client) = start(1, "SELECT 1").await;
     let function = "DROP MATERIALIZED VIEW v; UPDATE t SET s = '{null}';
         CREATE FUNCTION head(text) RETURNS text IMMUTABLE RETURN ($1::text[])[1]";
     execute(&client, &[function, "SET array_nulls = off", &format!("{CREATE} SELECT count(head(s)) FROM t")]).await;
-    assert_eq!(run(&client, "TABLE v").await, "0");
+    assert_eq!(run(&client, "TABLE v").await, "2");
+    execute(&client, &["SET array_nulls = on", "UPDATE t SET s = '{NULL}'", REFRESH]).await;
+    assert_eq!(run(&client, "TABLE v").await, "2");
 }
 
 #[tokio::test(start_paused = true)]
