@@ -14,23 +14,25 @@ use crate::{Conflict, Transaction, TxnError, TxnResult};
 const PAGE_BYTES: usize = 256 << 10;
 
 impl Transaction {
-    /// Fails with `Serialization` if another transaction has written a key whose lock this one has lost.
+    /// Fails with `Serialization` if another transaction has written a key whose explicit lock this one has lost.
     pub async fn check_locked_rows(&self) -> TxnResult<()> {
         let core = self.core();
-        let (has_locks, inserts_checked_at) = {
-            let state = core.state.lock();
-            let has_locks = state.locks.counting(&Key::MIN).next().is_some();
-            (has_locks, state.inserts.checked_at.filter(|_| state.inserts.implicit > 0))
-        };
-        if core.is_speculative() || !has_locks && inserts_checked_at.is_none() {
+        if core.is_speculative() || core.state.lock().locks.counting(&Key::MIN).next().is_none() {
             return Ok(());
         }
-        let now = core.client.fresh().await?.at;
-        core.check_explicit_locks(now).await?;
-        match inserts_checked_at {
-            Some(checked_at) => core.check_inserts(checked_at, now).await,
-            None => Ok(()),
-        }
+        core.check_explicit_locks(core.client.fresh().await?.at).await
+    }
+
+    /// The same for the keys that it has inserted under implicit locks. It also fails for a duplicate that was committed between the
+    /// read of its key and the lock.
+    pub async fn check_implicit_inserts(&self) -> TxnResult<()> {
+        let core = self.core();
+        let checked_at = {
+            let inserts = &core.state.lock().inserts;
+            inserts.checked_at.filter(|_| inserts.implicit > 0)
+        };
+        let Some(checked_at) = checked_at else { return Ok(()) };
+        core.check_inserts(checked_at, core.client.fresh().await?.at).await
     }
 }
 

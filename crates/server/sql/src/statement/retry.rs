@@ -204,7 +204,12 @@ pub async fn unless_lock_was_lost(cx: &StatementContext, error: SqlError) -> Sql
     // The errors of a proxy reach no client.
     let is_final = error.0.retry == Retry::No && !error.kind().is_interruption() && !cx.state().is_proxy();
     let Some(open) = cx.session.open().filter(|open| is_final && open.txn.is_writer()) else { return error };
-    cx.guard(open.txn.check_locked_rows()).await.err().unwrap_or(error)
+    let mut checked = cx.guard(open.txn.check_locked_rows()).await;
+    // A large insert reports the duplicates that were there before its locks.
+    if checked.is_ok() && error.state() != sqlstate::UNIQUE_VIOLATION {
+        checked = cx.guard(open.txn.check_implicit_inserts()).await;
+    }
+    checked.err().unwrap_or(error)
 }
 
 /// Aborts the transaction, keeps the client's block if it has one, and backs off.
