@@ -438,6 +438,7 @@ impl Fake {
             RangeBody::SkipLocked(wanted) => store.lock_available(wanted),
             RangeBody::Sequence(sequence) => store.allocate(sequence),
             RangeBody::Export(export) => store.export(&spans, export),
+            RangeBody::Changes(changes) => store.changes(&spans, changes),
             RangeBody::Ingest(ingest) => Ok(store.ingest(ingest)),
             // The coordinator then prewrites the keys one by one.
             RangeBody::PrewriteRun(_) => Ok(RangeReply::RunPrewritten(RunOutcome::Declined)),

@@ -1,6 +1,7 @@
 //! Versions, intents and records of all ranges, and the rules by which requests change them. Everything here happens
 //! at once, under one mutex: what has to wait says so and is evaluated again when something has changed.
 
+mod changes;
 mod export;
 mod sequence;
 mod skip_locked;
