@@ -5,7 +5,7 @@ use sql::session::Session;
 
 use crate::support::{Answer, block_on, commit_later, must, run, two_sessions};
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 enum Way {
     Simple,
     /// Execute with this row limit. asyncpg's `fetchval` sends 1.
@@ -14,6 +14,9 @@ enum Way {
     Within(&'static str),
 }
 
+/// The cursor is never fetched, so its query runs at the commit.
+const UNFETCHED: Way = Way::Within("DECLARE c CURSOR WITH HOLD FOR {}");
+
 const WAYS: [Way; 11] = [
     Way::Simple,
     Way::Execute(0),
@@ -21,8 +24,7 @@ const WAYS: [Way; 11] = [
     Way::Execute(2),
     Way::Within("PREPARE p AS {}; EXECUTE p; DEALLOCATE p"),
     Way::Within("DECLARE c CURSOR FOR {}; FETCH c"),
-    // The cursor is never fetched, so its query runs before the next statement that writes, or at the commit.
-    Way::Within("DECLARE c CURSOR WITH HOLD FOR {}"),
+    UNFETCHED,
     Way::Within("EXPLAIN ANALYZE {}"),
     Way::Within("COPY ({}) TO STDOUT"),
     Way::Within("CREATE TABLE made AS {}"),
@@ -72,7 +74,8 @@ fn an_advisory_lock_survives_a_restart_of_the_next_statement() {
         assert_eq!(n, ["2"]);
         let while_open = ask(&mut two, "SELECT pg_try_advisory_xact_lock(7)").await;
         ask(&mut one, "COMMIT").await;
-        while_open == ["f"] && ask(&mut two, "SELECT pg_try_advisory_xact_lock(7)").await == ["t"]
+        let is_free = if way == UNFETCHED { "t" } else { "f" };
+        while_open == [is_free] && ask(&mut two, "SELECT pg_try_advisory_xact_lock(7)").await == ["t"]
     });
     assert!(failed.is_empty(), "{failed:?}");
 }
