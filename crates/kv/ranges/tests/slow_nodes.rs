@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use keyspace::{NodeId, SYSTEM_RANGE, Span};
 use rpc::KvError;
-use rpc::range::{AdminRequest, LockMode, LockWait, ReplicaRole};
+use rpc::range::{AdminRequest, LockMode, LockWait, RangeBody, RangeRequest, ReplicaRole};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, others, replica, until, with_leader};
+use crate::cluster::{CLIENT, Cluster, others, replica, until, with_leader};
 
 const STALLED: &[&str] = &["writes_are_stalled"];
 const SECOND: Duration = Duration::from_secs(1);
@@ -58,7 +58,11 @@ async fn a_stalled_leader_leaves_although_it_has_not_applied_the_promotion_of_it
     let postponed = async { tokio::join!(client.put("a", "2"), client.admin("a", add(ReplicaRole::Voter))) };
     assert!(timeout(SECOND, postponed).await.is_err(), "the write and the promotion are postponed");
 
-    client.admin("a", AdminRequest::TransferLeader { to: NodeId(4) }).await.unwrap();
+    // Like placement, the test uses the leader's epoch, which is older than that of the followers.
+    let (descriptor, _) = cluster.store(leader).lookup(&"a".into()).unwrap();
+    let body = RangeBody::Admin(AdminRequest::TransferLeader { to: NodeId(4) });
+    let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body };
+    cluster.store(leader).handle(CLIENT, request).await.unwrap();
     until("an election", || (1..=4).any(|node| node != leader && cluster.elected(node, 2).is_some())).await;
     client.put("b", "1").await.unwrap();
 }
