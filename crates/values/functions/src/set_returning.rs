@@ -30,6 +30,7 @@ const FUNCTIONS: SetTable = &[
     ("generate_series_timestamp", series_timestamp),
     ("generate_series_timestamptz", series_timestamp),
     ("generate_series_timestamptz_at_zone", series_timestamp),
+    ("generate_series_timestamptz_at_zone_18", series_timestamp_18),
     ("array_unnest", unnest),
     ("generate_subscripts", subscripts),
     ("generate_subscripts_nodir", subscripts),
@@ -164,6 +165,15 @@ fn series_numeric(_: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
 }
 
 fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
+    let zone = if args.len() > 3 { scalar::zone(text(args, 3)?)? } else { call.ctx.settings.time_zone.clone() };
+    series_in_zone(args, zone)
+}
+
+fn series_timestamp_18(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
+    series_in_zone(args, scalar::zone_18(text(args, 3)?, call.ctx)?)
+}
+
+fn series_in_zone(args: &[&Datum], zone: TimeZone) -> SqlResult<Rows> {
     let (start, stop, zoned) = match args {
         [Datum::Timestamp(start), Datum::Timestamp(stop), ..] => (*start, *stop, false),
         [Datum::TimestampTz(start), Datum::TimestampTz(stop), ..] => (*start, *stop, true),
@@ -178,7 +188,6 @@ fn series_timestamp(call: &Call<'_>, args: &[&Datum]) -> SqlResult<Rows> {
     if !step.is_finite() {
         return Err(SqlError::invalid_parameter("step size cannot be infinite"));
     }
-    let zone = if args.len() > 3 { scalar::zone(text(args, 3)?)? } else { call.ctx.settings.time_zone.clone() };
     let mut next = Some(start);
     Ok(Box::new(std::iter::from_fn(move || {
         let current = next.take().filter(|current| if direction > 0 { *current <= stop } else { *current >= stop })?;

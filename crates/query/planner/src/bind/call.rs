@@ -352,7 +352,7 @@ impl Binder<'_> {
             self.findings.calls_volatile_routine |= entry.source.starts_with("be_lo") && !only_reads;
         }
         if let Function::BuiltIn(entry) = &mut found.function {
-            *entry = self.variant(entry, &args);
+            *entry = self.variant(entry, &args)?;
             self.apply_ctype(entry.id, &mut args);
         }
         Ok(FunctionCall { ty: self.result_type(&found, &args), found, args })

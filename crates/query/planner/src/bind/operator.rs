@@ -96,7 +96,7 @@ impl Binder<'_> {
             Function::BuiltIn(entry) if !entry.returns_set => {
                 self.declare_populated_row(entry.id, &mut args);
                 self.apply_ctype(entry.id, &mut args);
-                let function = self.variant(entry, &args).id;
+                let function = self.variant(entry, &args)?.id;
                 self.with_text_cast(Expr::Call { function, args, ty: found.result.into() }, at)
             }
             function => self.call_function(function, args, at),

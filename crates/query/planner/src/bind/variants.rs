@@ -4,10 +4,13 @@
 
 use catalog::ServerVersion;
 use functions::{Expr, FunctionEntry};
+use sqlstate::{SqlError, SqlResult};
+use types::datetime::Abbreviation;
 use types::datetime::fields::is_quarter;
 use types::{Datum, FunctionId, Jsonb, SqlType, procs};
 
 use super::Binder;
+use super::scope::Clause;
 use crate::plan::expression::is_row_free;
 
 /// `jsonb_eq` in `pg_proc`.
@@ -19,9 +22,38 @@ impl Binder<'_> {
     }
 
     /// The function to call with these arguments: the one that was named, or its [variant](procs::variant_of).
-    pub(super) fn variant(&self, named: &'static FunctionEntry, args: &[Expr]) -> &'static FunctionEntry {
+    pub(super) fn variant(&self, named: &'static FunctionEntry, args: &[Expr]) -> SqlResult<&'static FunctionEntry> {
         let variant = procs::variant_of(named.id).filter(|_| self.is_version_18() && !extracts_unchanged_field(args));
-        variant.and_then(procs::by_id).unwrap_or(named)
+        let Some(variant) = variant.and_then(procs::by_id) else { return Ok(named) };
+        let is_needed = !variant.source.ends_with(procs::ZONE_VARIANT) || self.reads_session_zone(named, args)?;
+        Ok(if is_needed { variant } else { named })
+    }
+
+    /// Whether the session's zone may change the meaning of a call's zone argument. Other calls keep the original function, which
+    /// indexes have. Fails if the result is stored, because it would then depend on the session that writes the row.
+    fn reads_session_zone(&self, named: &FunctionEntry, args: &[Expr]) -> SqlResult<bool> {
+        let context = self.environment.index_context.or(self.environment.session);
+        let session_zone = context.map(|it| &it.settings.time_zone);
+        if session_zone.is_some_and(|zone| zone.name() == "UTC") {
+            return Ok(false);
+        }
+        let is_stored = self.scopes.levels.last().is_some_and(|level| match level.clause {
+            Clause::Generated | Clause::IndexKey | Clause::IndexPredicate | Clause::PartitionKey => true,
+            // The target of ON CONFLICT, which must match an index.
+            Clause::Check => !self.is_definition,
+            _ => false,
+        });
+        let argument = if named.name == "timezone" { args.first() } else { args.last() };
+        let Some(Expr::Const { value: Datum::Text(name), .. }) = argument else { return Ok(!is_stored) };
+        let abbreviation = Abbreviation::find(&name.to_ascii_lowercase()).filter(|it| !it.is_universal());
+        let differs = abbreviation.is_some_and(|it| session_zone.map_or(!is_stored, |zone| it.differs_in(zone)));
+        if differs && is_stored {
+            let message = format!("time zone abbreviation \"{name}\" depends on the session's time zone");
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Use the full name of the time zone in an index, a generated column or a partition key."));
+        }
+        // A cached plan may get other literals for a call without columns.
+        Ok(differs || !is_stored && self.environment.lifts_literals && args.iter().all(is_row_free))
     }
 
     /// Prepares the operand of a cast. At version 18 a JSON null becomes NULL, where version 15 fails.

@@ -115,6 +115,12 @@ const TIMESTAMPS: Table = &[
     scalar!("timestamptz_trunc_zone", |unit: &str, t: TimestampTz, name: &str| {
         if is_finite_timestamp(t.0) { trunc_timestamptz(unit, t.0, &zone(name)?).map(TimestampTz) } else { Ok(t) }
     }),
+    scalar!("timestamptz_trunc_zone_18", |call; unit: &str, t: TimestampTz, name: &str| {
+        match is_finite_timestamp(t.0) {
+            true => trunc_timestamptz(unit, t.0, &zone_18(name, call.ctx)?).map(TimestampTz),
+            false => Ok(t),
+        }
+    }),
     scalar!("interval_trunc", |unit: &str, i: &Interval| trunc_interval(unit, i)),
     scalar!("timestamp_bin", |stride: &Interval, t: Timestamp, origin: Timestamp| date_bin(stride, t.0, origin.0)
         .map(Timestamp)),
@@ -162,6 +168,15 @@ pub(crate) fn zone(name: &str) -> SqlResult<TimeZone> {
         Some(abbreviation) => Ok(abbreviation.zone()),
         None => TimeZone::named(name),
     }
+}
+
+/// [`zone`] at version 18, where the meaning of an abbreviation in the session's zone takes precedence.
+pub(crate) fn zone_18(name: &str, ctx: &EvalContext<'_>) -> SqlResult<TimeZone> {
+    session_abbreviation(name, ctx).map_or_else(|| zone(name), Ok)
+}
+
+fn session_abbreviation(name: &str, ctx: &EvalContext<'_>) -> Option<TimeZone> {
+    Abbreviation::find(&name.to_ascii_lowercase())?.in_zone(&ctx.settings.time_zone)
 }
 
 /// Seconds east of UTC.
@@ -213,6 +228,15 @@ const ZONES: Table = &[
     scalar!("timestamp_izone", |call; i: &Interval, t: Timestamp| out_of_zone(t.0, || interval_zone(i, call.ctx))),
     scalar!("timetz_zone", |call; name: &str, time: TimeTz| timetz_in(time, &zone(name)?, call.ctx)),
     scalar!("timetz_izone", |call; i: &Interval, time: TimeTz| timetz_in(time, &interval_zone(i, call.ctx)?, call.ctx)),
+    scalar!("timestamptz_pl_interval_at_zone_18", |call; t: TimestampTz, i: &Interval, name: &str| {
+        timestamptz_plus_interval(t.0, i, &zone_18(name, call.ctx)?).map(TimestampTz)
+    }),
+    scalar!("timestamptz_mi_interval_at_zone_18", |call; t: TimestampTz, i: &Interval, name: &str| {
+        timestamptz_plus_interval(t.0, &i.checked_neg()?, &zone_18(name, call.ctx)?).map(TimestampTz)
+    }),
+    scalar!("timestamptz_zone_18", |call; name: &str, t: TimestampTz| into_zone(t.0, || zone_18(name, call.ctx))),
+    scalar!("timestamp_zone_18", |call; name: &str, t: Timestamp| out_of_zone(t.0, || zone_18(name, call.ctx))),
+    scalar!("timetz_zone_18", |call; name: &str, time: TimeTz| timetz_in(time, &zone_18(name, call.ctx)?, call.ctx)),
 ];
 
 const INTERVALS: Table = &[
@@ -338,6 +362,10 @@ const MAKE: Table = &[
     }),
     scalar!("make_timestamptz_at_timezone", |y: i32, mo: i32, d: i32, h: i32, mi: i32, s: f64, name: &str| {
         out_of_zone(make_timestamp(y, mo, d, h, mi, s)?, || zone_or_offset(name))
+    }),
+    scalar!("make_timestamptz_at_timezone_18", |call; y: i32, mo: i32, d: i32, h: i32, mi: i32, s: f64, name: &str| {
+        let resolve = || session_abbreviation(name, call.ctx).map_or_else(|| zone_or_offset(name), Ok);
+        out_of_zone(make_timestamp(y, mo, d, h, mi, s)?, resolve)
     }),
     scalar!("make_interval", |y: i32, mo: i32, w: i32, d: i32, h: i32, mi: i32, s: f64| make_interval(
         [y, mo, w, d, h, mi],

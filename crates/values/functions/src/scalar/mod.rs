@@ -47,7 +47,7 @@ pub(crate) use cast::cast;
 pub use cast::{apply_typmod, satisfies_typmod};
 pub use collation::{check_collation, indeterminate_collation, uses_ctype};
 pub(crate) use compose::as_text;
-pub(crate) use datetime::zone;
+pub(crate) use datetime::{zone, zone_18};
 pub(crate) use json::elements_of;
 pub use json_build::write_json;
 pub(crate) use json_build::{duplicate_key, jsonb_of, key_of, null_key};

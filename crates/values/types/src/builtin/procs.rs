@@ -130,8 +130,8 @@ const ADDED: &str = include_str!("../../data/added_functions.tsv");
 
 /// The functions whose results have changed since PostgreSQL 15, each with the source of its *variant* for version 18. Only the
 /// binder chooses a variant, so a stored expression keeps its meaning in every session. Positions give the ids, so the list only grows
-/// at its end.
-const VARIANTS: [(u32, &str); 17] = [
+/// at its end. A source that ends with [`ZONE_VARIANT`] reads abbreviations in the session's time zone, so its variant is stable.
+const VARIANTS: [(u32, &str); 25] = [
     (1172, "interval_part_18"),
     (1738, "numeric_power_18"),
     (1739, "numeric_power_18"),
@@ -149,8 +149,19 @@ const VARIANTS: [(u32, &str); 17] = [
     (4206, "ts_headline_json_18"),
     (4207, "ts_headline_json_18"),
     (4208, "ts_headline_json_18"),
+    (1159, "timestamptz_zone_18"),
+    (1284, "timestamptz_trunc_zone_18"),
+    (2037, "timetz_zone_18"),
+    (2069, "timestamp_zone_18"),
+    (3463, "make_timestamptz_at_timezone_18"),
+    (6222, "timestamptz_pl_interval_at_zone_18"),
+    (6273, "timestamptz_mi_interval_at_zone_18"),
+    (6274, "generate_series_timestamptz_at_zone_18"),
 ];
 const FIRST_VARIANT: u32 = 9970;
+
+/// The suffix of the sources of the variants that take the name of a time zone.
+pub const ZONE_VARIANT: &str = "zone_18";
 
 static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
     let mut entries = read_with_extensions(
@@ -168,7 +179,8 @@ static FUNCTIONS: LazyLock<Functions> = LazyLock::new(|| {
     entries.sort_by_key(|entry| (entry.name, entry.id));
     for ((original, source), id) in VARIANTS.into_iter().zip((FIRST_VARIANT..).map(FunctionId)) {
         let original = entries.iter().find(|entry| entry.id.0 == original).expect("PostgreSQL 15 has the function");
-        entries.push(FunctionEntry { id, source, ..original.clone() });
+        let volatility = if source.ends_with(ZONE_VARIANT) { Volatility::Stable } else { original.volatility };
+        entries.push(FunctionEntry { id, source, volatility, ..original.clone() });
     }
     let most = entries.iter().map(|entry| entry.id.0).max().unwrap_or(0);
     let mut by_id = vec![u16::MAX; most as usize + 1];

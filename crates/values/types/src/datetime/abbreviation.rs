@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::TimeZone;
+use super::{DAY, TimeZone};
 use crate::table::{Rows, StaticMap};
 
 #[derive(Clone, Copy, Debug)]
@@ -46,8 +46,24 @@ impl Abbreviation {
 
     /// At version 18, the meaning that the session's zone gives the abbreviation takes precedence, as `IST` does in India.
     pub fn in_session_zone(self, settings: &crate::Settings) -> Option<TimeZone> {
-        let is_universal = matches!(self.name, "UTC" | "GMT" | "Z");
-        if settings.is_version_18 && !is_universal { settings.time_zone.own_abbreviation(self.name) } else { None }
+        if settings.is_version_18 { self.in_zone(&settings.time_zone) } else { None }
+    }
+
+    /// The meaning that `zone` gives the abbreviation, if the zone has ever used it.
+    pub fn in_zone(self, zone: &TimeZone) -> Option<TimeZone> {
+        if self.is_universal() { None } else { zone.own_abbreviation(self.name) }
+    }
+
+    /// True if no zone can give the abbreviation another meaning.
+    pub fn is_universal(self) -> bool {
+        matches!(self.name, "UTC" | "GMT" | "Z")
+    }
+
+    /// True if `zone` gives the abbreviation another offset than the default set does, in some year from 1900 to 2050.
+    pub fn differs_in(self, zone: &TimeZone) -> bool {
+        let Some(own) = self.in_zone(zone) else { return false };
+        let default = self.zone();
+        (-100..=50_i64).map(|year| year * 365 * DAY).any(|utc| own.offset_at(utc) != default.offset_at(utc))
     }
 
     fn changing_zone(self) -> Option<TimeZone> {

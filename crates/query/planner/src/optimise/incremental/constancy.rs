@@ -30,7 +30,7 @@ pub(super) fn is_constant_function(function: FunctionId) -> bool {
         // `timetz AT TIME ZONE` uses the offset that the zone has today.
         Volatility::Stable => {
             (entry.name == "format" || CONSTANT_FUNCTIONS.iter().any(|start| entry.name.starts_with(start)))
-                && entry.source != "timetz_zone"
+                && !entry.source.starts_with("timetz_zone")
         }
         Volatility::Volatile => false,
     })
