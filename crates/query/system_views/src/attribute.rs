@@ -53,8 +53,11 @@ impl Attributes<'_> {
             let parents = self.catalog.parents_with_column(table, &column.name);
             let is_local = parents == 0 || !column.inherited && table.partition_of.is_none();
             let is_flagged = !column.not_null && cx.shows_not_null(table, column);
-            let flagged = is_flagged.then(|| ColumnDescriptor { not_null: true, ..column.clone() });
-            self.add(owner, flagged.as_ref().unwrap_or(column), parents, is_local, acl(column));
+            let identity = cx.identity_of(table, column);
+            let not_null = column.not_null || is_flagged;
+            let differs = is_flagged || identity != column.identity;
+            let shown = differs.then(|| ColumnDescriptor { not_null, identity, ..column.clone() });
+            self.add(owner, shown.as_ref().unwrap_or(column), parents, is_local, acl(column));
         }
     }
 

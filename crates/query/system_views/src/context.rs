@@ -36,6 +36,14 @@ impl<'a> VirtualContext<'a> {
         self.path.version >= ServerVersion::V18
     }
 
+    /// The identity of a column. At version 18, a partition has that of its partitioned table.
+    pub(crate) fn identity_of(&self, table: &TableDescriptor, column: &ColumnDescriptor) -> Option<catalog::Identity> {
+        if column.identity.is_some() || !self.is_version_18() {
+            return column.identity;
+        }
+        self.catalog.with_inherited_identity(table, column)?.identity
+    }
+
     /// The descriptor with the columns that the session sees in a relation.
     pub(crate) fn layout(&self, table: &'a Table) -> &'a Table {
         builtin::layout_in(self.path.version, table)

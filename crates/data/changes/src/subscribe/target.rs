@@ -73,7 +73,8 @@ impl Target {
                 .type_identity(table.database, column.ty.oid)
                 .filter(|_| column.ty.oid.is_extension_type() && column.ty.element().is_none())
                 .map(|(schema, _)| escape_identifier(catalog.schema_name(schema))),
-            is_fixed: column.identity == Some(Identity::Always),
+            is_fixed: catalog.with_inherited_identity(table, column).map_or(column.identity, |it| it.identity)
+                == Some(Identity::Always),
         });
         let own =
             table.visible_columns().filter(|it| it.generated.is_none() && !local.iter().any(|local| local.id == it.id));

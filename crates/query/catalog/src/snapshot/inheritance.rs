@@ -52,6 +52,20 @@ impl Catalog {
         closure(self.parent_tables(table), &|table| self.parent_tables(table))
     }
 
+    /// A column of a partition as version 18 treats it, if that differs: with the identity of its partitioned table.
+    pub fn with_inherited_identity(
+        &self,
+        table: &TableDescriptor,
+        column: &ColumnDescriptor,
+    ) -> Option<ColumnDescriptor> {
+        if table.partition_of.is_none() || !column.not_null || column.identity.is_some() {
+            return None;
+        }
+        let mut above = self.ancestors(table).into_iter().filter_map(|ancestor| ancestor.column_named(&column.name));
+        let source = above.find(|it| it.identity.is_some())?;
+        Some(ColumnDescriptor { identity: source.identity, default: source.default.clone(), ..column.clone() })
+    }
+
     /// The number of parents that have a column (`attinhcount`).
     pub fn parents_with_column(&self, table: &TableDescriptor, name: &str) -> usize {
         self.parent_tables(table).into_iter().filter(|parent| parent.column_named(name).is_some()).count()

@@ -20,7 +20,7 @@ pub(super) fn columns(cx: &VirtualContext<'_>, selection: &Selection<'_>) -> Vec
 
 fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column: &ColumnDescriptor) -> Row {
     let text = || default_text(cx.deparser(), table, column);
-    let sequence = sequence_of(cx, column);
+    let (identity, sequence) = (cx.identity_of(table, column), sequence_of(cx, column));
     let domain = column.domain.and_then(|oid| cx.catalog.user_type(oid));
     let definition = domain.and_then(|domain| domain.domain());
     let shown = definition.map_or(column.declared_type(), |domain| domain.base);
@@ -32,7 +32,7 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column
         table_name: &table.name,
         column_name: &column.name,
         ordinal_position: i32::from(column.attnum),
-        column_default: (column.identity.is_none() && column.generated.is_none()).then(text).flatten(),
+        column_default: (identity.is_none() && column.generated.is_none()).then(text).flatten(),
         is_nullable: yes_or_no(!cx.shows_not_null(table, column) && !definition.is_some_and(|domain| domain.not_null)),
         data_type: ty.name,
         character_maximum_length: size.characters,
@@ -53,8 +53,8 @@ fn one(cx: &VirtualContext<'_>, selection: &Selection<'_>, table: &Table, column
         udt_name: ty.udt_name,
         dtd_identifier: column.attnum.to_string(),
         is_self_referencing: "NO",
-        is_identity: yes_or_no(column.identity.is_some()),
-        identity_generation: column.identity.map(|identity| match identity {
+        is_identity: yes_or_no(identity.is_some()),
+        identity_generation: identity.map(|identity| match identity {
             Identity::Always => "ALWAYS",
             Identity::ByDefault => "BY DEFAULT",
         }),

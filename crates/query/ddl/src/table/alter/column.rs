@@ -104,7 +104,17 @@ impl Alteration {
         let id = column.id;
         let is = |what: &str| format!("column \"{name}\" of relation \"{}\" {what}", self.original.name);
         let wrong_state = |what: &str| SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, is(what));
+        let is_version_18 = editor.path.version >= catalog::ServerVersion::V18;
+        let is_partition = table.partition_of.is_some();
+        let inherits_identity = is_version_18 && editor.catalog.with_inherited_identity(&table, &column).is_some();
         match change {
+            ColumnChange::SetDefault(_) if inherits_identity => {
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, is("is an identity column")));
+            }
+            ColumnChange::AddIdentity { .. } if is_version_18 && is_partition => {
+                let message = "cannot add identity to a column of a partition";
+                return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+            }
             ColumnChange::SetDefault(_) | ColumnChange::DropDefault | ColumnChange::DropNotNull
                 if column.identity.is_some() =>
             {

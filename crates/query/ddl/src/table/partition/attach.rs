@@ -85,6 +85,14 @@ pub async fn attach(
     }
     check_persistence(parent, &table, "attach")?;
     check_columns(parent, &table)?;
+    if editor.path.version >= catalog::ServerVersion::V18
+        && let Some(column) = table.visible_columns().find(|column| column.identity.is_some())
+    {
+        let message =
+            format!("table \"{}\" being attached contains an identity column \"{}\"", table.name, column.name);
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_detail("The new partition may not contain an identity column."));
+    }
     inheritance::check_child(editor, parent, &table)?;
     link(editor, parent.oid, table.oid, bound).await
 }

@@ -114,7 +114,10 @@ impl Binder<'_> {
         let destination = self.updated_column(target, left)?;
         if matches!(written.kind, ExprKind::Default) {
             // Unlike INSERT, UPDATE does not fall back from a view's default to the table's.
-            let column = target.relation().column_named(left.column.as_str()).expect("it was resolved above");
+            let column = match target.views.is_empty() {
+                true => destination.column.descriptor,
+                false => target.relation().column_named(left.column.as_str()).expect("it was resolved above"),
+            };
             return self.assign_default(destination, column, written.at, assignments);
         }
         self.check_updatable(destination)?;

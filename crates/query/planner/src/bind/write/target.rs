@@ -28,6 +28,8 @@ pub(super) struct Target {
     pub at: ast::At,
     /// The ids of the existing table row, once the statement has one.
     pub old_row: Vec<usize>,
+    /// At version 18, the columns of a partition that have the identity of its partitioned table. They replace those of `table`.
+    pub inherited_identities: Vec<ColumnDescriptor>,
 }
 
 /// How UPDATE, DELETE or MERGE names its target.
@@ -59,7 +61,12 @@ impl Target {
             position = view.base_columns[position].ok_or_else(|| view.read_only_column(position, event))?;
         }
         let descriptor = self.table.visible_columns().nth(position).expect("a view shows columns of its relation");
-        Ok(TargetColumn { position, descriptor })
+        Ok(self.table_column(position, descriptor))
+    }
+
+    fn table_column<'t>(&'t self, position: usize, own: &'t ColumnDescriptor) -> TargetColumn<'t> {
+        let descriptor = self.inherited_identities.iter().find(|it| it.id == own.id).unwrap_or(own);
+        TargetColumn { position, descriptor }
     }
 
     /// The column whose default applies to a position in the table row. A view's default overrides those below it.
@@ -79,7 +86,7 @@ impl Target {
     }
 
     pub fn columns(&self) -> impl Iterator<Item = TargetColumn<'_>> {
-        self.table.visible_columns().enumerate().map(|(position, descriptor)| TargetColumn { position, descriptor })
+        self.table.visible_columns().enumerate().map(move |(position, own)| self.table_column(position, own))
     }
 
     /// The fields of a table row.
@@ -117,7 +124,16 @@ impl Binder<'_> {
     pub(super) fn named_target(&mut self, name: &ast::ObjectName, event: TriggerEvent) -> SqlResult<Target> {
         let table = self.resolve_table(name)?;
         let mentions = vec![self.findings.needs.mention(&table, self.expansion.role, Privileges::NONE)];
-        Ok(Target { table, views: Vec::new(), event, mentions, name: name.clone(), at: name.at(), old_row: Vec::new() })
+        Ok(Target {
+            table,
+            views: Vec::new(),
+            event,
+            mentions,
+            name: name.clone(),
+            at: name.at(),
+            old_row: Vec::new(),
+            inherited_identities: Vec::new(),
+        })
     }
 
     /// Follows automatically updatable views to the relation that receives the rows.
@@ -128,6 +144,11 @@ impl Binder<'_> {
             self.uses(&target.table, TableUse::Write);
             let is_view = matches!(target.table.kind, RelationKind::View { .. });
             if !is_view || !self.environment.expands_target_views || has_instead_of_trigger(&target.table, event) {
+                if self.is_version_18() {
+                    let (catalog, table) = (self.catalog(), &target.table);
+                    let columns = table.visible_columns().filter_map(|it| catalog.with_inherited_identity(table, it));
+                    target.inherited_identities = columns.collect();
+                }
                 return Ok(target);
             }
             let (view, base) = self.updatable_view(&target.table, event, &target.views)?;
