@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use catalog::{CheckDescriptor, ColumnDescriptor, Table, TableDescriptor};
+use catalog::{CheckDescriptor, ColumnDescriptor, ColumnId, Table, TableDescriptor};
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use crate::Editor;
-use crate::relation::{checks, columns};
+use crate::relation::{checks, columns, not_null};
 
 /// A table and its descendants. Each comes after all of its parents that are in the list.
 pub fn tree(editor: &Editor<'_>, root: &Table) -> Vec<Table> {
@@ -67,9 +67,16 @@ pub fn keep_orphans(editor: &Editor<'_>, table: &mut TableDescriptor) {
     for column in &mut table.columns {
         column.inherited &= parents.iter().any(|parent| parent.column_named(&column.name).is_some());
     }
+    let required: Vec<ColumnId> = table
+        .visible_columns()
+        .filter(|column| parents.iter().any(|parent| not_null::is_flagged(parent, &column.name)))
+        .map(|column| column.id)
+        .collect();
     for check in &mut table.checks {
-        check.inherited &=
-            parents.iter().any(|parent| parent.check_named(&check.name).is_some_and(|it| !it.no_inherit));
+        // A not-null constraint is inherited by its column, under any name.
+        let is_required = check.not_null_column().is_some_and(|id| required.contains(&id));
+        check.inherited &= is_required
+            || parents.iter().any(|parent| parent.check_named(&check.name).is_some_and(|it| !it.no_inherit));
     }
 }
 

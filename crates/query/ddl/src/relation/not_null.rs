@@ -61,6 +61,52 @@ pub async fn add_of_column(
     Ok(())
 }
 
+/// Which name a constraint gets from [`declare_own`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum OwnName {
+    /// The name under which the table lists it, which may be that of a parent's constraint.
+    Listed,
+    /// A name that is made of those of the table and the column.
+    Generated,
+}
+
+/// Records at version 18 that a table declares the NOT NULL of a column itself, although a parent passes one on. The constraint
+/// is stored, because an implied one counts as inherited, and is dropped with that of the parent.
+pub async fn declare_own(
+    editor: &Editor<'_>,
+    table: &mut TableDescriptor,
+    column: &str,
+    naming: OwnName,
+) -> SqlResult<()> {
+    let Some(id) = table.column_named(column).filter(|it| it.not_null).map(|it| it.id) else { return Ok(()) };
+    if editor.path.version < ServerVersion::V18 {
+        return Ok(());
+    }
+    if let Some(check) = table.checks.iter_mut().find(|check| check.not_null_column() == Some(id)) {
+        check.inherited = false;
+        return Ok(());
+    }
+    let listed = editor.catalog.not_null_constraints(table).into_iter().find(|it| it.column.id == id).map(|it| it.name);
+    let text = match listed.filter(|_| naming == OwnName::Listed) {
+        Some(text) => text,
+        None => names::choose_constraint(&editor.catalog, table, Some(column), "not_null"),
+    };
+    let name = Name::new(text, 0);
+    add(editor, table, column, CheckSpec { name: Some(&name), no_inherit: false, validated: true, not_enforced: false })
+        .await
+}
+
+/// True if the table keeps the NOT NULL of a column when its parents drop theirs.
+pub fn is_own(editor: &Editor<'_>, table: &TableDescriptor, column: &str) -> bool {
+    let stored = table.column_named(column).and_then(|it| on_column(table, it.id));
+    editor.path.version >= ServerVersion::V18 && stored.is_some_and(|check| !check.inherited)
+}
+
+/// True if the table has a column of this name that is flagged NOT NULL.
+pub fn is_flagged(table: &TableDescriptor, column: &str) -> bool {
+    table.column_named(column).is_some_and(|it| it.not_null)
+}
+
 pub fn on_column(table: &TableDescriptor, column: ColumnId) -> Option<&CheckDescriptor> {
     table.checks.iter().find(|check| check.not_null_column() == Some(column))
 }

@@ -4,7 +4,8 @@ use catalog::{Persistence, RelationKind, Table, TableDescriptor};
 use keyspace::IndexId;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
-    ColumnConstraint, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement, TableStorage,
+    ColumnConstraint, ColumnConstraintKind, CreateTable, Name, TableConstraint, TableConstraintKind, TableElement,
+    TableStorage,
 };
 
 use crate::editor::creation::Destination;
@@ -39,6 +40,11 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateTable) -> SqlResult<
         scheme::set_key(editor, &mut table, clause)?;
     }
     add_constraints(editor, &mut table, create, &sources).await?;
+    let all_parents: Vec<Table> =
+        table.inherits.iter().map(|oid| editor.table(*oid)).chain(parent.iter().cloned()).collect();
+    for (column, naming) in own_not_nulls(&table, create, &sources, &all_parents) {
+        not_null::declare_own(editor, &mut table, &column, naming).await?;
+    }
     options::colocation::check_keys(editor, &table, &create.storage.options)?;
     let table = finish(editor, table);
     for source in &sources {
@@ -131,6 +137,35 @@ fn constraints_of(create: &CreateTable) -> Vec<Constraints<'_>> {
         TableElement::Like { .. } => None,
     });
     inherited.map(|column| Constraints::Column(&column.name, &column.constraints)).chain(own).collect()
+}
+
+/// The columns that are NOT NULL both in a parent and by the statement itself.
+fn own_not_nulls(
+    table: &TableDescriptor,
+    create: &CreateTable,
+    sources: &[LikeSource<'_>],
+    parents: &[Table],
+) -> Vec<(String, not_null::OwnName)> {
+    let (all, mut found) = (constraints_of(create), Vec::new());
+    let implies_not_null = |it: &ColumnConstraint| {
+        matches!(it.kind, ColumnConstraintKind::NotNull { .. } | ColumnConstraintKind::Identity { .. })
+    };
+    for own in table.visible_columns().filter(|it| parents.iter().any(|parent| not_null::is_flagged(parent, &it.name)))
+    {
+        let is_written = all.iter().any(|constraints| match *constraints {
+            Constraints::Column(name, list) => name.text == own.name && list.iter().any(implies_not_null),
+            Constraints::Table(constraint) => {
+                matches!(&constraint.kind, TableConstraintKind::NotNull { column, .. } if column.text == own.name)
+            }
+        });
+        let mut keys = table.indexes.iter().filter(|index| index.primary);
+        if sources.iter().any(|source| source.forbids_null(&own.name)) {
+            found.push((own.name.clone(), not_null::OwnName::Listed));
+        } else if is_written || keys.any(|key| key.columns.iter().any(|part| part.column == own.id)) {
+            found.push((own.name.clone(), not_null::OwnName::Generated));
+        }
+    }
+    found
 }
 
 /// Foreign keys come last, because they can reference the table's own keys.

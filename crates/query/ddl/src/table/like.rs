@@ -28,6 +28,11 @@ impl<'a> LikeSource<'a> {
         Ok(LikeSource { source, options })
     }
 
+    /// True if the source has a column of this name that is NOT NULL.
+    pub fn forbids_null(&self, column: &str) -> bool {
+        self.source.column_named(column).is_some_and(|it| it.not_null)
+    }
+
     /// The last option that names a property decides.
     fn includes(&self, property: &str) -> bool {
         let last = self.options.iter().rfind(|option| option.property == property || option.property == "all");

@@ -7,7 +7,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{ColumnConstraintKind, CreateTable, ObjectName, TableElement};
 
 use crate::relation::columns::ColumnType;
-use crate::relation::{columns, inheritance, partitions};
+use crate::relation::{columns, inheritance, not_null, partitions};
 use crate::{Editor, options};
 
 /// Gives a new table its parents and their columns. Returns the columns that inherit different defaults, and so have none.
@@ -76,7 +76,7 @@ pub fn check_resolved(table: &TableDescriptor, create: &CreateTable, ambiguous: 
 }
 
 /// `ALTER TABLE … INHERIT`
-pub fn add(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlResult<()> {
+pub async fn add(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlResult<()> {
     check_not_partitioned(table)?;
     let parent = parent_named(editor, table, name)?;
     inheritance::check_child(editor, &parent, table)?;
@@ -85,6 +85,12 @@ pub fn add(editor: &mut Editor<'_>, table: &Table, name: &ObjectName) -> SqlResu
         editor.rely_on(ObjectId::Relation(ancestor).descriptor());
     }
     let mut changed = TableDescriptor::clone(table);
+    let required: Vec<String> = parent.visible_columns().filter(|it| it.not_null).map(|it| it.name.clone()).collect();
+    for column in required {
+        if !editor.catalog.parent_tables(table).into_iter().any(|other| not_null::is_flagged(other, &column)) {
+            not_null::declare_own(editor, &mut changed, &column, not_null::OwnName::Listed).await?;
+        }
+    }
     changed.inherits.push(parent.oid);
     editor.save_table(changed);
     inheritance::add_child(editor, parent.oid, table);

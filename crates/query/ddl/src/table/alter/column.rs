@@ -11,7 +11,7 @@ use crate::editor::lookup;
 use crate::relation::columns::ColumnType;
 use crate::relation::{columns, generated, inheritance, not_null, partitions, row_type, whole_row};
 use crate::removal::cascade;
-use crate::table::alter::alteration::Alteration;
+use crate::table::alter::alteration::{Alteration, Scope};
 use crate::user_type::composite;
 use crate::{Editor, options, sequence};
 
@@ -131,7 +131,12 @@ impl Alteration {
                 columns::set_default(editor, columns::column_mut(&mut table, id), default)?
             }
             ColumnChange::DropDefault => columns::column_mut(&mut table, id).default = None,
-            ColumnChange::SetNotNull => columns::column_mut(&mut table, id).not_null = true,
+            ColumnChange::SetNotNull => {
+                columns::column_mut(&mut table, id).not_null = true;
+                if self.scope != Scope::Child && parent_forbids_null(editor, &table, name.as_str()) {
+                    not_null::declare_own(editor, &mut table, name.as_str(), not_null::OwnName::Listed).await?;
+                }
+            }
             ColumnChange::DropNotNull => {
                 drop_not_null(editor, &mut table, &column)?;
                 let table = editor.save_table(table);

@@ -14,7 +14,7 @@ use crate::relation::index::{define, spec};
 use crate::relation::{checks, foreign_keys, inheritance, not_null, partitions, rewrite};
 use crate::removal::cascade;
 use crate::table::alter::alteration::{Alteration, Scope};
-use crate::table::alter::column::drop_not_null;
+use crate::table::alter::column::{drop_not_null, parent_forbids_null};
 use crate::{Editor, names};
 
 impl Alteration {
@@ -32,6 +32,9 @@ impl Alteration {
             TableConstraintKind::NotNull { column, no_inherit } => {
                 not_null::add(editor, &mut table, column.as_str(), CheckSpec::of(constraint, *no_inherit, false))
                     .await?;
+                if parent_forbids_null(editor, &table, column.as_str()) {
+                    not_null::declare_own(editor, &mut table, column.as_str(), not_null::OwnName::Listed).await?;
+                }
             }
             TableConstraintKind::ForeignKey { columns, references } => {
                 foreign_keys::add(

@@ -37,6 +37,11 @@ impl Alteration {
             {
                 false
             }
+            AlterTableAction::AlterColumn { name, change: ColumnChange::DropNotNull }
+                if not_null::is_own(editor, &table, name.as_str()) =>
+            {
+                false
+            }
             AlterTableAction::AlterColumn { name, .. } => table.column_named(name.as_str()).is_some(),
             _ if table.partition_of.is_none() => false,
             AlterTableAction::SetTriggerState { triggers: TriggerSelection::Named(name), .. } => {
@@ -90,6 +95,9 @@ impl Alteration {
             let is_new_key = new_key.is_some_and(|key| key.columns.iter().any(|part| part.column == wanted.id));
             columns::column_mut(table, id).not_null |=
                 wanted.not_null && old.is_some_and(|old| !old.not_null || is_new_key);
+            if before.is_some() && wanted.not_null && had_own_not_null(editor, table, &wanted.name) {
+                not_null::declare_own(editor, table, &wanted.name, not_null::OwnName::Generated).await?;
+            }
         }
         for id in partitions::add_missing_columns(editor, table, parent)? {
             let column = columns::column_mut(table, id);
@@ -135,6 +143,16 @@ fn parent_before<'a>(editor: &Editor<'a>, parent: &TableDescriptor, table: &Tabl
     let before = editor.cx.catalog;
     let was_child = before.table(table.oid)?.parents().any(|oid| oid == parent.oid);
     before.table(parent.oid).filter(|_| was_child)
+}
+
+/// Whether the column was NOT NULL before the statement, although no parent passed that on.
+fn had_own_not_null(editor: &Editor<'_>, table: &TableDescriptor, column: &str) -> bool {
+    let before = editor.cx.catalog;
+    let Some(old) = before.table(table.oid).filter(|old| not_null::is_flagged(old, column)) else { return false };
+    !before.parent_tables(old).into_iter().any(|parent| {
+        let is_passed_on = |id| not_null::on_column(parent, id).is_some_and(|check| !check.no_inherit);
+        parent.column_named(column).is_some_and(|it| it.not_null || is_passed_on(it.id))
+    })
 }
 
 /// Whether the table has a column only from parents that have dropped it. They may have added another of that name.

@@ -345,7 +345,7 @@ impl Alteration {
                 let Some(inherit) = change.inherit else { return Ok(()) };
                 constraint::set_inherit(editor, &table, name, inherit).await
             }
-            AlterTableAction::Inherit(parent) => parents::add(editor, &table, parent),
+            AlterTableAction::Inherit(parent) => parents::add(editor, &table, parent).await,
             AlterTableAction::NoInherit(parent) => parents::remove(editor, &table, parent),
             AlterTableAction::OwnerTo(role) => ownership::of_relation(editor, &table, roles::find(editor, role)?.oid),
             AlterTableAction::SetTriggerState { triggers, state } => {

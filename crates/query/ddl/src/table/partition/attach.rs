@@ -9,7 +9,7 @@ use types::Oid;
 
 use crate::editor::kinds;
 use crate::relation::partitions::add_missing_columns;
-use crate::relation::{columns, generated, inheritance, partitions, proof, rewrite};
+use crate::relation::{columns, generated, inheritance, not_null, partitions, proof, rewrite};
 use crate::removal::cascade;
 use crate::table::derived_keys;
 use crate::table::partition::bound;
@@ -94,6 +94,16 @@ pub async fn attach(
             .with_detail("The new partition may not contain an identity column."));
     }
     inheritance::check_child(editor, parent, &table)?;
+    // The not-null constraints that the parent has too become inherited ones.
+    let mut changed = TableDescriptor::clone(&table);
+    for check in &mut changed.checks {
+        if check.not_null_column().is_some_and(|id| not_null::is_flagged(parent, table.column_name(id))) {
+            check.inherited = true;
+        }
+    }
+    if changed != *table {
+        editor.save_table(changed);
+    }
     link(editor, parent.oid, table.oid, bound).await
 }
 
