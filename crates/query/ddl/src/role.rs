@@ -183,6 +183,7 @@ fn set_for_all(editor: &mut Editor<'_>, database: Option<&Name>, variable: &SetV
 
 pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> {
     require_create_role(editor, "permission denied to drop role")?;
+    let mut dropped = Vec::new();
     for name in &drop.names {
         let name = &name.name.text;
         let Some(role) = editor.catalog.role(name).cloned() else {
@@ -207,6 +208,11 @@ pub fn drop_roles(editor: &mut Editor<'_>, drop: &DropObjects) -> SqlResult<()> 
         forget_member_of(editor, role.oid);
         forget_settings_of(editor, role.oid);
         remove::descriptor(editor, (DescriptorKind::Role, role.oid));
+        dropped.push(role);
+    }
+    // This check comes last, because the statement may also drop the member or the group.
+    for role in &dropped {
+        owned::check_no_granted_memberships(editor, role)?;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use catalog::{
-    Acl, AclItem, Catalog, Descriptor, DescriptorKind, ObjectId, RelationKind, RoleDescriptor, RoleUse,
+    Acl, AclItem, Catalog, Descriptor, DescriptorKind, Membership, ObjectId, RelationKind, RoleDescriptor, RoleUse,
     SequenceDescriptor, builtin,
 };
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult};
@@ -13,6 +13,7 @@ use types::Oid;
 use super::acl::{self, AclEdit};
 use super::defaults;
 use super::grant::class_name;
+use super::role_powers::follow_18;
 use super::{large_object, ownership};
 use crate::Editor;
 use crate::editor::current_role::name_of_role;
@@ -94,8 +95,41 @@ pub async fn drop(editor: &mut Editor<'_>, roles: &[RoleName], behavior: DropBeh
             }
         }
     }
+    if follow_18(editor) {
+        roles.iter().for_each(|role| revoke_granted_memberships(editor, *role));
+    }
     Box::pin(leave_large_objects(editor, &roles)).await?;
     cascade::drop_all(editor, &objects, behavior)
+}
+
+/// Whether a membership depends on the admin option of `grantor`. Any other counts as granted by `root`.
+fn is_granted_by(membership: &Membership, grantor: &RoleDescriptor) -> bool {
+    membership.grantor == grantor.oid && grantor.member_of.iter().any(|it| it.role == membership.role && it.admin)
+}
+
+fn revoke_granted_memberships(editor: &mut Editor<'_>, grantor: Oid) {
+    let Some(grantor) = editor.catalog.role_by_oid(grantor).map(|role| RoleDescriptor::clone(role)) else { return };
+    let depends = |membership: &Membership| is_granted_by(membership, &grantor);
+    let members = editor.catalog.roles().into_iter().filter(|role| role.member_of.iter().any(depends));
+    for mut member in members.map(|role| RoleDescriptor::clone(role)).collect::<Vec<_>>() {
+        member.member_of.retain(|membership| !depends(membership));
+        editor.save(member);
+    }
+}
+
+/// At version 18, fails with 2BP01 if a membership remains that a dropped role has granted.
+pub fn check_no_granted_memberships(editor: &Editor<'_>, dropped: &RoleDescriptor) -> SqlResult<()> {
+    if !follow_18(editor) {
+        return Ok(());
+    }
+    let mut lines = Vec::new();
+    for member in editor.catalog.roles() {
+        for membership in member.member_of.iter().filter(|it| is_granted_by(it, dropped)) {
+            let group = name_of_role(&editor.catalog, membership.role);
+            lines.push(format!("privileges for membership of role {} in role {group}", member.name));
+        }
+    }
+    if lines.is_empty() { Ok(()) } else { Err(has_dependents(dropped, &lines)) }
 }
 
 async fn leave_large_objects(editor: &Editor<'_>, roles: &[Oid]) -> SqlResult<()> {
