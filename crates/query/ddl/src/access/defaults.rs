@@ -8,6 +8,7 @@ use types::Oid;
 use super::acl::AclEdit;
 use super::grant::{Change, class_name};
 use super::grant_target;
+use super::role_powers::follow_18;
 use crate::Editor;
 use crate::editor::roles;
 
@@ -38,6 +39,9 @@ pub async fn alter(
     for name in if roles.is_empty() { &[RoleName::CurrentUser][..] } else { roles } {
         let role = roles::find(editor, name)?.oid;
         if !editor.principal().has_privileges_of(role) {
+            if follow_18(editor) {
+                return Err(SqlError::permission_denied("permission denied to change default privileges"));
+            }
             editor.current_role().require_member(role)?;
         }
         editor.rely_on((DescriptorKind::Role, role));
