@@ -27,8 +27,9 @@ pub fn add(
                 if inherited == Some(!is_virtual) {
                     return conflict("of different kind");
                 }
-                // A scan of the parent would read the NULL that is stored.
-                if *is_virtual && inherited.is_none() && editor.catalog.parents_with_column(table, name.as_str()) > 0 {
+                // A scan of the parent would read the NULL that a virtual column stores. Version 18 refuses a stored one too.
+                let must_match = *is_virtual || editor.path.version >= catalog::ServerVersion::V18;
+                if must_match && inherited.is_none() && editor.catalog.parents_with_column(table, name.as_str()) > 0 {
                     return invalid(format!("child column \"{name}\" specifies generation expression"));
                 }
                 let column = columns::column_mut(table, id);

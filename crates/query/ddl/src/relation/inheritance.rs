@@ -118,7 +118,8 @@ pub fn check_child(editor: &Editor<'_>, parent: &TableDescriptor, table: &TableD
         if wanted.not_null && !column.not_null {
             return Err(mismatch(format!("column \"{name}\" in child table must be marked NOT NULL")));
         }
-        if !parent.stores_rows() && column.generated.is_some() && wanted.generated.is_none() {
+        let must_match = !parent.stores_rows() || editor.path.version >= catalog::ServerVersion::V18;
+        if must_match && column.generated.is_some() && wanted.generated.is_none() {
             return Err(mismatch(format!("column \"{name}\" in child table must not be a generated column")));
         }
     }
