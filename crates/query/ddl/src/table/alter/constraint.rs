@@ -115,6 +115,10 @@ impl Alteration {
             return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist")));
         };
         check_usable(table, &table.indexes[position])?;
+        if primary && table.indexes[position].nulls_not_distinct && editor.path.version >= catalog::ServerVersion::V18 {
+            let message = "primary keys cannot use NULLS NOT DISTINCT indexes";
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
         let to = constraint.name.as_ref().unwrap_or(name).as_str();
         checks::check_constraint_name(table, to)?;
         if to != name.as_str() {
