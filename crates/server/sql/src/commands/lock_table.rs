@@ -98,7 +98,13 @@ fn tables_named(
                 }
             }
             let tables = bound.tables.own().iter().flat_map(|(table, _)| catalog.partition_tree(table));
-            Ok(tables.filter(|table| table.is_table() && permitted.contains(&table.oid)).cloned().collect())
+            let tables: Vec<Table> =
+                tables.filter(|table| table.is_table() && permitted.contains(&table.oid)).cloned().collect();
+            // A view has no lock of its own, so the statement would block no session.
+            if tables.is_empty() && !locks::is_weak(mode) {
+                return Err(SqlError::not_supported("this lock mode on a view that reads no table"));
+            }
+            Ok(tables)
         }
         RelationKind::Virtual => Ok(Vec::new()),
         _ => Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table or view", relation.name))),
