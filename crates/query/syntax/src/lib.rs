@@ -33,7 +33,7 @@ use self::lexer::TokenKind;
 pub use self::normalize::{leading_keywords, normalize, statement_id};
 pub use self::position::position;
 pub use self::redact::{QUOTED_BYTES_MAX, abridge, is_sensitive, redact};
-pub use self::words::{names, names_no_table, without_unknown_names};
+pub use self::words::{names, names_no_table, names_the_caller, without_unknown_names};
 
 /// One statement of a source text.
 #[derive(Clone, Debug)]

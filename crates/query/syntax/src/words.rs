@@ -63,3 +63,12 @@ pub fn names_no_table(body: &str) -> bool {
     let reads = |token: &Token| matches!(token.kind, TokenKind::Keyword(From | Table | Execute | Fetch));
     crate::lexer::tokens(body).is_ok_and(|tokens| !tokens.iter().any(reads))
 }
+
+/// True if a text has one of the keywords or built-in functions with which a query finds out for which user it runs.
+pub fn names_the_caller(source: &str) -> bool {
+    use Kw::{CurrentRole, CurrentUser, SessionUser, User};
+    let is_role =
+        |token: &Token| matches!(token.kind, TokenKind::Keyword(CurrentRole | CurrentUser | SessionUser | User));
+    let asks = |name: &String| ["current_setting", "pg_has_role", "system_user"].contains(&name.as_str());
+    readable_tokens(source).iter().any(is_role) || names(source).iter().any(asks)
+}

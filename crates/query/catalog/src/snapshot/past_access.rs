@@ -1,12 +1,12 @@
 //! Refuses the reads of an old snapshot that [today's privileges](super::current_privileges) cannot decide.
 //!
-//! * A policy may look the role up in a table of members. AS OF SYSTEM TIME it would find the members of that time, so the removal
-//!   of one could be bypassed.
+//! * A policy, a view or a SECURITY DEFINER routine may look the role up in a table of members. AS OF SYSTEM TIME it would find the
+//!   members of that time, so the removal of one could be bypassed.
 //! * A role may have joined a group after data was removed. The group's grants must not open that data to it.
 
 use std::collections::BTreeSet;
 
-use sqlstate::SqlResult;
+use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
 use super::{Catalog, NameMatch, Principal, Requirement, SearchPath};
@@ -14,9 +14,10 @@ use crate::descriptor::*;
 
 impl Catalog {
     /// Fails with 42501 if a statement with these requirements may not run AS OF SYSTEM TIME, because the contents of other rows
-    /// decide which rows it sees.
-    pub fn authorize_past(&self, path: &SearchPath, requirements: &[Requirement]) -> SqlResult<()> {
+    /// decide which rows it sees. `caller` is the current role outside all SECURITY DEFINER routines.
+    pub fn authorize_past(&self, path: &SearchPath, caller: Oid, requirements: &[Requirement]) -> SqlResult<()> {
         let Some(current) = path.role else { return Ok(()) };
+        self.authorize_borrowed_rights(&self.principal(path.database, caller), current, requirements)?;
         for requirement in requirements {
             let Securable::Relation(oid) = requirement.object else { continue };
             let Some(table) = self.table(oid).filter(|it| self.has_row_security(it) || it.is_security_barrier()) else {
@@ -31,13 +32,44 @@ impl Catalog {
             if policies.filter_map(|policy| policy.using.as_ref()).any(|condition| self.consults_rows(condition, 0))
                 || guard.is_some_and(|query| self.consults_rows(query, 1))
             {
-                return Err(principal
-                    .denied(&requirement.object)
-                    .with_detail("The contents of a table decide which of its rows the role may see, and those may have changed since.")
-                    .with_hint("Read it without AS OF SYSTEM TIME, or with with_max_staleness()."));
+                return Err(decided_by_rows(&principal, oid));
             }
         }
         Ok(())
+    }
+
+    /// Checks the tables that `caller` reads with the rights of a routine's or a view's owner, and could not read whole by itself.
+    fn authorize_borrowed_rights(
+        &self,
+        caller: &Principal<'_>,
+        current: Oid,
+        requirements: &[Requirement],
+    ) -> SqlResult<()> {
+        let (mut borrowed, mut views) = (BTreeSet::new(), Vec::new());
+        let mut hidden = None;
+        for requirement in requirements {
+            let Securable::Relation(oid) = requirement.object else { continue };
+            let Some(relation) = self.table(oid) else { continue };
+            if let (RelationKind::View { .. }, Some(query)) = (&relation.kind, relation.query()) {
+                views.push(query);
+            } else if requirement.role.unwrap_or(current) != caller.role {
+                borrowed.insert(oid);
+                let is_restricted = caller.restricting_versions(relation).into_iter().flatten().next().is_some();
+                if is_restricted || requirement.check_privileges(caller).is_err() {
+                    hidden = Some(oid);
+                }
+            }
+        }
+        let depends_on_caller =
+            |view: &&StoredQuery| syntax::names_the_caller(&view.text) || !self.routines_used_by(view).is_empty();
+        let joins_members = borrowed.len() > 1 && views.iter().any(depends_on_caller);
+        let calls_reader = views.iter().any(|view| self.consults_rows(view, usize::MAX));
+        match hidden {
+            Some(table) if current != caller.role || joins_members || calls_reader => {
+                Err(decided_by_rows(caller, table))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// True if the text names more relations than `allowed`, or calls a routine that may read one.
@@ -69,6 +101,15 @@ impl Catalog {
         };
         query.depends_on.iter().filter_map(routine).map(|it| &**it).collect()
     }
+}
+
+fn decided_by_rows(principal: &Principal<'_>, relation: Oid) -> SqlError {
+    principal
+        .denied(&Securable::Relation(relation))
+        .with_detail(
+            "The contents of a table decide which of its rows the role may see, and those may have changed since.",
+        )
+        .with_hint("Read it without AS OF SYSTEM TIME, or with with_max_staleness().")
 }
 
 /// The relations in its FROM clauses. The table of a policy is not among them.

@@ -51,7 +51,7 @@ impl Requirement {
         }
     }
 
-    fn check_privileges(&self, principal: &Principal<'_>) -> SqlResult<()> {
+    pub(super) fn check_privileges(&self, principal: &Principal<'_>) -> SqlResult<()> {
         let table = match self.object {
             Securable::Relation(oid) => principal.catalog.table(oid),
             _ => None,

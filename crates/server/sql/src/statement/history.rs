@@ -69,7 +69,8 @@ pub fn authorize(cx: &StatementContext, planned: &Planned, snapshot: &StatementS
     if !txn.is_historic() || cx.session.transaction().stale.is_some_and(|it| it.timestamp.at == txn.timestamp().at) {
         return Ok(());
     }
-    snapshot.catalog.authorize_past(&cx.search_path(&snapshot.catalog), &planned.relations)
+    let caller = cx.state().outer_role().oid;
+    snapshot.catalog.authorize_past(&cx.search_path(&snapshot.catalog), caller, &planned.relations)
 }
 
 /// Makes the block, if there is one, read at this timestamp.
