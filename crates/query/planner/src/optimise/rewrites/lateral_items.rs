@@ -88,7 +88,7 @@ fn reorder(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
             cx.check_cancelled()?;
             let (later, mut columns) = (steps.split_off(position + 1), plan.output_set());
             steps[..position].iter().for_each(|step| _ = columns.insert_all(&step.defines));
-            let (early, late) = divide(later, columns, risk, cx);
+            let (early, late) = divide(later, columns, risk, Uncopyable::Precedes, cx);
             steps.splice(position..position, early);
             steps.extend(late);
         }
@@ -98,11 +98,26 @@ fn reorder(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     Ok(())
 }
 
+/// Where a join goes that can repeat the rows of a call, if no semi join can stand in for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Uncopyable {
+    /// The call runs for each match.
+    Precedes,
+    /// The call also runs for rows without a match.
+    Follows,
+}
+
 /// Divides the steps behind an item, whose input has `columns`, into those that will precede it and those that will follow it.
-fn divide(steps: Vec<Step>, columns: ColumnSet, risk: Risk, cx: &mut PassContext<'_>) -> (Vec<Step>, Vec<Step>) {
+fn divide(
+    steps: Vec<Step>,
+    columns: ColumnSet,
+    risk: Risk,
+    uncopyable: Uncopyable,
+    cx: &mut PassContext<'_>,
+) -> (Vec<Step>, Vec<Step>) {
     let mut selection = Selection { steps: &steps, is_chosen: vec![false; steps.len()], columns };
     selection.grow(steps.len(), |selection, step| selection.repeats_no_row(step, risk));
-    let semi_joins = if risk == Risk::Harmless { Vec::new() } else { selection.add_repeating_joins(cx) };
+    let semi_joins = if risk == Risk::Harmless { Vec::new() } else { selection.add_repeating_joins(uncopyable, cx) };
     let mut moved = selection.essential(semi_joins.iter().flat_map(|step| &step.reads).copied().collect());
     if risk == Risk::Harmless && !moved.iter().any(|position| steps[*position].divides_join_graph()) {
         moved.clear();
@@ -179,7 +194,7 @@ impl Selection<'_> {
     }
 
     /// Considers the joins that can repeat rows. Returns the semi joins that stand in for some of them, and adds the others.
-    fn add_repeating_joins(&mut self, cx: &mut PassContext<'_>) -> Vec<Step> {
+    fn add_repeating_joins(&mut self, uncopyable: Uncopyable, cx: &mut PassContext<'_>) -> Vec<Step> {
         let steps = self.steps;
         // A later item has done the same with the joins behind it, and a volatile subquery must not see more rows.
         let is_end = |position: &usize| match &steps[*position].action {
@@ -203,7 +218,8 @@ impl Selection<'_> {
                     semi_joins.push(semi_join);
                     copied.extend(added);
                 }
-                None => *self = joined,
+                None if uncopyable == Uncopyable::Precedes => *self = joined,
+                None => {}
             }
         }
         semi_joins

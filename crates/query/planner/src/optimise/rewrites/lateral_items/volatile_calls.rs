@@ -14,7 +14,7 @@ use functions::Expr;
 use sqlstate::SqlResult;
 
 use super::steps::{Action, Step, computes_condition, take_node};
-use super::{divide, semi_join};
+use super::{Uncopyable, divide, semi_join};
 use crate::optimise::analysis::lateral::{Risk, lateral_item};
 use crate::optimise::analysis::sargs::conditions_of;
 use crate::optimise::analysis::sides::{Side, side_of};
@@ -62,14 +62,21 @@ fn place_call(plan: &mut Plan, cx: &mut PassContext<'_>) -> SqlResult<()> {
     let Some(nodes) = nodes_of_call(plan) else { return Ok(()) };
     let mut reversed = Vec::new();
     (0..nodes).for_each(|_| take_node(plan, &mut reversed));
-    let (call, rest, read) = separate_call(reversed);
+    let is_item = reversed.iter().any(|step| step.lateral_item().is_some());
+    let read = columns_of_call(&reversed, is_item);
     let (mut joins, has_rows) = (Vec::new(), read.overlaps(&plan.output_set()));
-    while has_rows && take_unread_join(plan, read.clone(), &mut joins) {
+    while has_rows && take_unread_step(plan, read.clone(), &mut joins) {
         cx.check_cancelled()?;
     }
     joins.reverse();
     let columns = plan.output_set();
-    let (mut early, late) = divide(joins, columns.clone(), Risk::Volatile, cx);
+    let (call, mut rest) = separate_call(reversed, is_item, columns.clone());
+    if !is_item {
+        joins.append(&mut rest);
+    }
+    // PostgreSQL tests a condition in the scan of its relation, so no join may repeat it.
+    let uncopyable = if is_item { Uncopyable::Precedes } else { Uncopyable::Follows };
+    let (mut early, late) = divide(joins, columns.clone(), Risk::Volatile, uncopyable, cx);
     // A cross product with an empty relation needs no call either.
     let is_tested =
         |join: &Step| late.iter().any(|it| it.condition().is_some() && it.reads_any(|id| join.defines.contains(id)));
@@ -122,7 +129,7 @@ fn raise_volatile_terms(plan: &mut Plan) {
 /// The number of nodes at the top of a plan that form a volatile item, or a volatile condition with its subqueries. `None` if
 /// there is no such call, or no join below it.
 fn nodes_of_call(plan: &Plan) -> Option<usize> {
-    let below = std::iter::successors(Some(plan), |plan| plan.node.input_list().first().copied()).skip(1);
+    let below = first_inputs(plan);
     let (is_call, nodes) = match &plan.node {
         Node::Filter { condition, .. } => {
             let parts: Vec<&Plan> = below.clone().take_while(|it| computes_condition(it) || is_value(it)).collect();
@@ -131,8 +138,16 @@ fn nodes_of_call(plan: &Plan) -> Option<usize> {
         }
         node => (!lateral_item(node)?.inner.is_repeatable() && !node.is_volatile(), 1),
     };
-    let mut input = below.skip(nodes - 1).take_while(|plan| is_transparent(plan));
-    (is_call && input.any(|plan| is_join(&plan.node))).then_some(nodes)
+    (is_call && leads_to_join(below.skip(nodes - 1))).then_some(nodes)
+}
+
+/// The first input of a plan, the first input of that one, and so on.
+fn first_inputs(plan: &Plan) -> impl Iterator<Item = &Plan> + Clone {
+    std::iter::successors(Some(plan), |plan| plan.node.input_list().first().copied()).skip(1)
+}
+
+fn leads_to_join<'p>(path: impl Iterator<Item = &'p Plan>) -> bool {
+    path.take_while(|plan| is_transparent(plan)).any(|plan| is_join(&plan.node))
 }
 
 /// Whether the node is a join, or one with a function such as `unnest` whose rows nothing filters.
@@ -163,12 +178,41 @@ fn is_transparent(plan: &Plan) -> bool {
     }
 }
 
-/// Divides steps, which come last first, into those of the call and the others. Also returns the columns that the former read.
-fn separate_call(reversed: Vec<Step>) -> (Vec<Step>, Vec<Step>, ColumnSet) {
-    let is_item = reversed.iter().any(|step| step.lateral_item().is_some());
+/// The columns that a volatile item needs, or the volatile terms of a condition. The steps come last first.
+fn columns_of_call(reversed: &[Step], is_item: bool) -> ColumnSet {
+    let (mut results, mut is_part) = (ColumnSet::default(), vec![false; reversed.len()]);
+    for (step, is_part) in reversed.iter().zip(&mut is_part).rev() {
+        *is_part = match &step.action {
+            _ if is_item => step.lateral_item().is_some(),
+            _ if step.reads_any(|id| results.contains(id)) => true,
+            Action::Test(expr) | Action::Compute(_, _, expr) => is_volatile(expr),
+            Action::Join(plan) | Action::Extend(plan) => computes_condition(plan),
+        };
+        if *is_part {
+            results.insert_all(&step.defines);
+        }
+    }
+    let mut read = ColumnSet::default();
+    for (step, is_part) in reversed.iter().zip(is_part) {
+        if is_part || read.overlaps(&step.defines) {
+            read.extend(step.reads.iter().copied());
+        }
+    }
+    read
+}
+
+/// Divides steps, which come last first, into those of the call and the others. The terms of a condition stay with the call, in
+/// their order, if they can be computed from the `known` columns.
+fn separate_call(reversed: Vec<Step>, is_item: bool, mut known: ColumnSet) -> (Vec<Step>, Vec<Step>) {
+    for step in reversed.iter().rev() {
+        if !step.reads_any(|id| !known.contains(id)) {
+            known.insert_all(&step.defines);
+        }
+    }
     let (mut call, mut rest, mut read) = (Vec::new(), Vec::new(), ColumnSet::default());
     for step in reversed {
-        let is_test = !is_item && step.condition().is_some() && !step.reads.is_empty();
+        let is_computable = !step.reads.is_empty() && !step.reads_any(|id| !known.contains(id));
+        let is_test = !is_item && step.condition().is_some() && is_computable;
         if is_test || step.lateral_item().is_some() || read.overlaps(&step.defines) {
             read.extend(step.reads.iter().copied());
             call.push(step);
@@ -178,11 +222,12 @@ fn separate_call(reversed: Vec<Step>) -> (Vec<Step>, Vec<Step>, ColumnSet) {
     }
     call.reverse();
     rest.reverse();
-    (call, rest, read)
+    (call, rest)
 }
 
-/// Removes one join with a relation of which nothing above it reads a column, and appends its steps, last first.
-fn take_unread_join(plan: &mut Plan, mut read: ColumnSet, reversed: &mut Vec<Step>) -> bool {
+/// Removes one join with a relation of which nothing above it reads a column, or a test or a subquery that may be all that reads
+/// such a relation. Appends its steps, last first.
+fn take_unread_step(plan: &mut Plan, mut read: ColumnSet, reversed: &mut Vec<Step>) -> bool {
     if !is_transparent(plan) {
         return false;
     }
@@ -200,10 +245,17 @@ fn take_unread_join(plan: &mut Plan, mut read: ColumnSet, reversed: &mut Vec<Ste
             return true;
         }
     }
-    if lateral_item(&plan.node).is_some_and(|item| is_join(&plan.node) && !read.overlaps(&item.inner.output_set())) {
+    let is_unread = match &plan.node {
+        node if let Some(item) = lateral_item(node) => is_join(node) && !read.overlaps(&item.inner.output_set()),
+        _ if !leads_to_join(first_inputs(plan)) => false,
+        Node::Join(join) => matches!(join.kind, JoinKind::Semi | JoinKind::Anti) && join.right.is_repeatable(),
+        Node::Apply(_) => !plan.ids.iter().any(|id| read.contains(*id)),
+        node => matches!(node, Node::Filter { .. }),
+    };
+    if is_unread {
         take_node(plan, reversed);
         return true;
     }
     plan.node.column_refs(&mut |id| _ = read.insert(id));
-    (0..inputs).any(|index| deeper(|| take_unread_join(input_of(plan, index), read.clone(), reversed)))
+    (0..inputs).any(|index| deeper(|| take_unread_step(input_of(plan, index), read.clone(), reversed)))
 }
