@@ -84,7 +84,12 @@ impl Values {
                 self.test_equality(left, std::slice::from_mut(array))
             }
             Expr::NullIf { left, right, .. } => self.equate(left, std::slice::from_mut(right)),
+            Expr::Call { function, .. } if is_transaction_id(*function) => Ok(Origin::TransactionId),
             Expr::Call { function, args, .. } => self.call(function, args),
+            // Only this cast hashes a transaction id as `xmin` does.
+            Expr::Cast { arg, ty, .. } if ty.base() == SqlType::XID && arg.ty().base() == SqlType::XID8 => {
+                self.of(arg).map(|origin| if origin.is_other() { Origin::Other } else { origin })
+            }
             Expr::Cast { ty, .. } if keeps_identity(*ty) => self.of_operands(expr),
             Expr::Collate { .. }
             | Expr::CheckDomain { .. }
@@ -130,12 +135,14 @@ impl Values {
         if !(is_ordering && operands.has_ctid() && args[0].ty().base() == SqlType::TID) {
             return operands.through(functions::by_id(*function).map(|entry| entry.name));
         }
-        if symbol.starts_with('>') {
+        // A strict comparison is the negation of the opposite one, because a bound at the first row must include that row.
+        if matches!(symbol, ">=" | "<") {
             args.reverse();
         }
         let order = Expr::Call { function: COMPARE_CTIDS, args: std::mem::take(args), ty: SqlType::INT4 };
-        *function = if symbol.ends_with('=') { INT4_LE } else { INT4_LT };
-        *args = vec![order, constant(Datum::Int4(0), SqlType::INT4)];
+        let zero = constant(Datum::Int4(0), SqlType::INT4);
+        (*function, *args) =
+            if symbol.ends_with('=') { (INT4_LE, vec![order, zero]) } else { (INT4_LT, vec![zero, order]) };
         Ok(Origin::Other)
     }
 
@@ -162,9 +169,7 @@ fn check_comparand(operand: &mut Expr, origin: &Origin, other: &Origin) -> SqlRe
     let ty = operand.ty();
     let scalar = ty.element().unwrap_or(ty).base();
     if !other.has_ctid() {
-        // Only the cast to `xid` hashes a transaction id as `xmin` does.
-        let is_unhashed = scalar != SqlType::XID && operand.any(&mut is_transaction_id);
-        return if is_unhashed { Err(other.refusal()) } else { Ok(()) };
+        return if origin.has_transaction_id() { Err(other.refusal()) } else { Ok(()) };
     }
     if scalar == SqlType::TID || scalar.is_string() && !origin.has_ctid() {
         *operand = Expr::Call { function: CHECKED_CTID, args: vec![take(operand)], ty };
@@ -201,9 +206,8 @@ fn keeps_identity(ty: SqlType) -> bool {
         || matches!(scalar, T::TID | T::XID | T::XID8 | T::OID | T::INT4 | T::INT8 | T::NUMERIC | T::JSON | T::JSONB)
 }
 
-fn is_transaction_id(expr: &Expr) -> bool {
-    let entry = expr.builtin_function().and_then(functions::by_id);
-    entry.is_some_and(|entry| entry.source.starts_with("pg_current_xact_id"))
+fn is_transaction_id(function: FunctionId) -> bool {
+    functions::by_id(function).is_some_and(|entry| entry.source.starts_with("pg_current_xact_id"))
 }
 
 fn take(expr: &mut Expr) -> Expr {

@@ -5,9 +5,10 @@ use sqlstate::{SqlError, SqlResult};
 /// The built-in functions that only collect, select or print their arguments.
 #[rustfmt::skip]
 const CARRYING: &[&str] = &[
-    "textcat", "anytextcat", "textanycat", "concat", "concat_ws", "format", "md5", "quote_literal", "quote_nullable",
+    "textcat", "anytextcat", "textanycat", "concat", "concat_ws", "format", "md5", "sha256", "quote_literal", "quote_nullable",
     "array_append", "array_prepend", "array_cat", "array_to_string", "unnest",
-    "to_json", "to_jsonb", "row_to_json", "array_to_json", "jsonb_concat",
+    "to_json", "to_jsonb", "row_to_json", "array_to_json", "jsonb_concat", "jsonb_delete",
+    "json_strip_nulls", "jsonb_strip_nulls", "json_object_field", "jsonb_object_field", "json_object_field_text", "jsonb_object_field_text",
     "json_build_object", "jsonb_build_object", "json_build_array", "jsonb_build_array",
     "any_value", "array_agg", "string_agg", "json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg",
     "lag", "lead", "first_value", "last_value", "nth_value",
@@ -27,6 +28,8 @@ pub enum Origin {
     FromCtid,
     /// `xmin`, or a value that is computed from it.
     Xmin,
+    /// A transaction id, or a value that is computed from one. It has all uses but the comparison with `xmin`, which is its hash.
+    TransactionId,
     /// A row whose fields are known.
     Row(Vec<Origin>),
 }
@@ -36,8 +39,9 @@ impl Origin {
     pub fn of_parts(parts: impl IntoIterator<Item = Origin>) -> Origin {
         parts.into_iter().fold(Origin::Other, |whole, part| match part {
             _ if whole.has_ctid() || part.has_ctid() => Origin::FromCtid,
-            _ if part.is_other() => whole,
-            _ => Origin::Xmin,
+            _ if !whole.is_other() || !part.is_other() => Origin::Xmin,
+            _ if part.has_transaction_id() => Origin::TransactionId,
+            _ => whole,
         })
     }
 
@@ -50,7 +54,14 @@ impl Origin {
     pub fn is_other(&self) -> bool {
         match self {
             Origin::Row(fields) => fields.iter().all(Origin::is_other),
-            origin => *origin == Origin::Other,
+            origin => matches!(origin, Origin::Other | Origin::TransactionId),
+        }
+    }
+
+    pub fn has_transaction_id(&self) -> bool {
+        match self {
+            Origin::Row(fields) => fields.iter().any(Origin::has_transaction_id),
+            origin => *origin == Origin::TransactionId,
         }
     }
 
@@ -64,7 +75,7 @@ impl Origin {
     /// The origin of the result, if this is that of the arguments of `function`. A user-defined function has no name here.
     pub fn through(self, function: Option<&str>) -> SqlResult<Origin> {
         match function {
-            _ if self.is_other() => Ok(Origin::Other),
+            _ if self.is_other() => Ok(Origin::of_parts([self])),
             Some(name) if CARRYING.contains(&name) => Ok(self),
             Some(name) if INDIFFERENT.contains(&name) => Ok(Origin::Other),
             _ => Err(self.refusal()),
