@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use keyspace::{Key, Span};
-use txn::{ChangesRequest, Isolation, KeyChange, LockSpec};
+use txn::{ChangesRequest, Isolation, KeyChange, LockSpec, LockWait};
 use types::Row;
 
 use super::large_values::read_row;
@@ -135,7 +135,9 @@ impl RowLocks {
         let newest = ctx.txn().get_latest(ctx.snapshot(), keys, Some(lock)).await?;
         newest.iter().flatten().for_each(|row| ctx.note_stored_row(row));
         let gone: BTreeSet<&Key> = keys.iter().zip(&newest).filter(|(_, row)| row.is_none()).map(|it| it.0).collect();
+        // SKIP LOCKED may skip a row that another transaction has just changed.
         if !gone.is_empty()
+            && lock.wait != LockWait::SkipLocked
             && let Some(scan) = self.input.nodes().find_map(Node::scan).filter(|scan| scan.table.row_id().is_none())
             && may_have_new_keys(ctx, ctx.shared.formats.get(&scan.table, &ctx.shared.catalog)?.primary().span(), &gone)
                 .await?

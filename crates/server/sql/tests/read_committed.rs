@@ -186,6 +186,17 @@ async fn a_cursor_rechecks_rows_that_have_changed_since_it_was_opened() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cursor_skips_a_job_that_another_worker_has_replaced() {
+    let server = server(Vec::new()).await;
+    let (mut one, mut two) = (session(&server).await, session(&server).await);
+    ask(&mut one, "CREATE TABLE job (id int PRIMARY KEY); INSERT INTO job VALUES (1), (2), (3)").await;
+    let open = "BEGIN; DECLARE c CURSOR FOR SELECT id FROM job ORDER BY id + 0 FOR UPDATE SKIP LOCKED; FETCH c";
+    assert_eq!(ask(&mut one, open).await, ["1"]);
+    ask(&mut two, "DELETE FROM job WHERE id = 2; INSERT INTO job VALUES (4)").await;
+    assert_eq!(ask(&mut one, "FETCH ALL c").await, ["3"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cursor_over_a_join_locks_its_rows_when_it_is_opened() {
     let server = server(Vec::new()).await;
     let (mut one, mut two) = (session(&server).await, session(&server).await);
