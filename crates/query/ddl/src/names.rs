@@ -68,6 +68,7 @@ pub fn of_expression(key: &Expr, table: &TableDescriptor) -> String {
             return ty.entry().filter(|_| *explicit && inner == "expr").map_or(inner, |entry| entry.name.to_owned());
         }
         Expr::Collate { arg, .. } | Expr::Subscript { array: arg, .. } => return of_expression(arg, table),
+        _ if let Some(document) = key.below_json_null_test() => return of_expression(document, table),
         _ if let Some((form, _)) = functions::sql_json::Form::of(key) => form.construct.name(),
         Expr::Call { function, .. } if types::operators::by_function(*function).is_none() => {
             return types::BuiltIn
