@@ -123,7 +123,7 @@ impl Offset {
             .run()
     }
 
-    /// Refuses a path whose bends are so tight for the radius that a style other than round has no definite result. The strips beside
+    /// Refuses a path with several bends that are so tight for the radius that a style other than round has no definite result. The strips beside
     /// its edges then fan out beyond a flat end, and the shape of a corner depends on which vertices are simplified away.
     fn check_detail(&self, path: &[Coord]) -> SqlResult<()> {
         let mut path = path.to_vec();
@@ -140,7 +140,7 @@ impl Offset {
             has_flat_ends && is_near_end && 2.0 * reach > edge
                 || edge < FINE_EDGE * self.radius && FINE_EDGE * reach > edge
         };
-        if is_angular && path.windows(3).any(is_too_tight) {
+        if is_angular && path.windows(3).filter(|three| is_too_tight(three)).count() > 1 {
             return Err(SqlError::not_supported(
                 "a buffer that is not round and is much wider than the bends of its path",
             )

@@ -7,6 +7,8 @@ use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::{Coord, Geometry, Kind, Shape};
 
 use super::figure::{Edge, Figure, Role};
+use super::measure;
+use super::polygons::{self, FillRule, Operation, check_finite};
 use super::segment::{Meeting, key};
 
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +20,9 @@ pub struct Fault {
 const SELF_INTERSECTION: &str = "Self-intersection";
 const RING_SELF_INTERSECTION: &str = "Ring Self-intersection";
 const DISCONNECTED_INTERIOR: &str = "Interior is disconnected";
+
+/// The relative difference between two areas that rounding explains.
+const AREA_TOLERANCE: f64 = 1e-7;
 
 /// Fails if the overlay of two geometries depends on the inside of a polygon that has no definite one.
 pub fn check_overlay(a: &Geometry, b: &Geometry) -> SqlResult<()> {
@@ -39,19 +44,27 @@ pub fn check_members(geometry: &Geometry) -> SqlResult<()> {
     geometry.shape().leaves().try_for_each(check_inside)
 }
 
-/// Rings that only touch leave no doubt about the inside.
+/// Rings that only touch leave no doubt about the inside. Neither do shared edges and spikes.
 fn check_inside(shape: &Shape) -> SqlResult<()> {
     match shape {
         Shape::Multi(Kind::GeometryCollection, members) => members.iter().try_for_each(check_inside),
         _ if shape.dimension() < 2 => Ok(()),
         _ => match fault(shape).filter(|it| ![RING_SELF_INTERSECTION, DISCONNECTED_INTERIOR].contains(&it.reason)) {
-            Some(Fault { reason, at }) => {
+            Some(Fault { reason, at }) if !covers_its_area(shape)? => {
                 let message = format!("TopologyException: Input geom is invalid: {reason} at {} {}", at.x, at.y);
                 Err(SqlError::of_extension(message).with_hint("Repair the polygon with ST_MakeValid."))
             }
-            None => Ok(()),
+            _ => Ok(()),
         },
     }
+}
+
+/// Whether the rings enclose each place at most once, and only in the direction of a shell.
+fn covers_its_area(shape: &Shape) -> SqlResult<bool> {
+    check_finite(shape.coords())?;
+    let area = |shape: &Shape| measure::area(shape, |ring| measure::signed_area(ring).abs());
+    let filled = area(&polygons::multi(Operation::filling(polygons::rings_of(shape), FillRule::EvenOdd).run()?));
+    Ok((filled - area(shape)).abs() <= filled * AREA_TOLERANCE)
 }
 
 pub fn fault(shape: &Shape) -> Option<Fault> {
