@@ -45,7 +45,7 @@ impl Catalog {
         current: Oid,
         requirements: &[Requirement],
     ) -> SqlResult<()> {
-        let (mut borrowed, mut views) = (BTreeSet::new(), Vec::new());
+        let (mut borrowed, mut views) = (BTreeSet::new(), Vec::<&StoredQuery>::new());
         let mut hidden = None;
         for requirement in requirements {
             let Securable::Relation(oid) = requirement.object else { continue };
