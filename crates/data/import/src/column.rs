@@ -3,7 +3,7 @@
 use crate::date::{self, DateOrder};
 use crate::error::shown;
 use crate::number::{self, DecimalMark, PERCENT, Percent};
-use crate::{Cell, Loss, Origin, Shape, json, json_lines, narrowing};
+use crate::{BaseType, Cell, Loss, Origin, Shape, json, json_lines, narrowing};
 
 /// The types whose spellings an import knows. The server reads the values of all others, which count as text here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +24,23 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// The kind of a type other than an array, by its name in `pg_type`.
+    pub fn of_type(name: &str) -> Kind {
+        match name {
+            "bool" => Kind::Boolean,
+            "int2" | "int4" | "int8" => Kind::Integer,
+            "numeric" | "float4" | "float8" => Kind::Numeric,
+            "money" => Kind::Money,
+            "date" => Kind::Date,
+            "timestamp" => Kind::Timestamp,
+            "timestamptz" => Kind::TimestampTz,
+            "interval" => Kind::Interval,
+            "json" | "jsonb" => Kind::Json,
+            "bytea" => Kind::Binary,
+            _ => Kind::Text,
+        }
+    }
+
     /// The type of a new column.
     pub fn sql_type(self) -> &'static str {
         match self {
@@ -69,12 +86,20 @@ pub struct TableColumn {
     pub shape: Shape,
     /// Its type is `timetz` or `timestamptz`, or contains one of those.
     pub has_zone: bool,
-    /// The digits that it keeps after the decimal point of a number or of the seconds, if its type limits them.
-    pub scale: Option<usize>,
+    /// Its declared type, as SQL.
+    pub sql_type: String,
+    pub base: BaseType,
     pub has_default: bool,
     /// The sequence that its default takes values from, as SQL.
     pub sequence: Option<String>,
-    pub is_generated: bool,
+    /// The expression of a generated column, as SQL.
+    pub generation: Option<String>,
+}
+
+impl TableColumn {
+    pub(crate) fn is_generated(&self) -> bool {
+        self.generation.is_some()
+    }
 }
 
 /// A heading in lower case, with underscores for spaces and punctuation. Names are matched in this form.
@@ -93,7 +118,7 @@ pub struct Column {
     pub(crate) shape: Shape,
     /// Its values have times with a zone, but are not parsed as dates.
     pub(crate) has_zone: bool,
-    pub(crate) scale: Option<usize>,
+    pub(crate) base: BaseType,
     pub(crate) has_default: bool,
     /// The position of its cell in a record.
     pub(crate) position: usize,
@@ -109,7 +134,7 @@ impl Column {
     pub(crate) fn value(&self, mut cell: Cell, accepted: &[Loss]) -> Result<Option<String>, String> {
         cell.problem.take().map_or(Ok(()), Err)?;
         let value = self.convert(cell)?;
-        value.iter().try_for_each(|value| narrowing::check(value, self.kind, self.scale, accepted))?;
+        value.iter().try_for_each(|value| narrowing::check(value, self.kind, &self.base, accepted))?;
         Ok(value)
     }
 

@@ -176,6 +176,11 @@ pub(crate) fn scale_of_seconds(text: &str) -> usize {
     split_clock(text).0.split_once('.').map_or(0, |(_, fraction)| fraction.trim_end_matches('0').len())
 }
 
+/// True if a date precedes the time.
+pub(crate) fn has_date(text: &str) -> bool {
+    text.contains(':') && split_time(text).0.contains(|letter: char| letter.is_ascii_digit())
+}
+
 /// True for a time other than midnight.
 pub(crate) fn has_time_of_day(text: &str) -> bool {
     let (clock, rest) = split_clock(text);

@@ -35,6 +35,28 @@ const STATEMENTS: &[&str] = &[
     "REPLACE INTO ",
 ];
 
+/// How other statements begin. A heading may begin like them too, so they must also end like a statement.
+const COMMANDS: &[&str] = &[
+    "ALTER ",
+    "ANALYZE ",
+    "CALL ",
+    "COMMENT ON ",
+    "COPY ",
+    "CREATE ",
+    "DELETE ",
+    "DO ",
+    "DROP ",
+    "GRANT ",
+    "INSERT ",
+    "MERGE ",
+    "RESET ",
+    "REVOKE ",
+    "SELECT ",
+    "TRUNCATE ",
+    "UPDATE ",
+    "WITH ",
+];
+
 /// Syntax that only one of the systems has.
 const ONLY_IN_MYSQL: &[&str] = &["AUTO_INCREMENT", "ENGINE=", "ENGINE = ", "FOREIGN_KEY_CHECKS", "SQL_MODE", "USE `"];
 const ONLY_IN_SQLITE: &[&str] = &[" AUTOINCREMENT", "WITHOUT ROWID"];
@@ -50,7 +72,7 @@ impl Dialect {
             _ if opens_with(OF_MYSQL) => return Ok(Some(Dialect::MySql)),
             _ if opens_with(OF_SQLITE) => return Ok(Some(Dialect::Sqlite)),
             _ if opens_with(OF_POSTGRESQL) => "it is a dump of PostgreSQL; load it with psql",
-            _ if !is_named_sql && !opens_with(STATEMENTS) => return Ok(None),
+            _ if !is_named_sql && !opens_with(STATEMENTS) && !opening().any(is_statement) => return Ok(None),
             (true, false) => return Ok(Some(Dialect::MySql)),
             (false, true) => return Ok(Some(Dialect::Sqlite)),
             _ => "it is SQL of an unknown system; choose with --dialect mysql or --dialect sqlite, or run it with psql",
@@ -63,11 +85,24 @@ fn begins_with(text: &str, marks: &[&str]) -> bool {
     marks.iter().any(|mark| text.starts_with(mark))
 }
 
-/// What follows the comment or the setting at the start of the text.
+/// True if the text begins with a statement, or with a comment that is longer than the text. In a table, the first line has
+/// separators, and a value directly follows a semicolon.
+fn is_statement(text: &str) -> bool {
+    if text.starts_with("/*") {
+        return !text.contains("*/");
+    }
+    let Some((statement, rest)) = text.split_once(';') else { return false };
+    let may_be_header = statement.split_once(['\r', '\n']).is_some_and(|(first, _)| first.contains([',', '\t', '|']));
+    (begins_with(text, COMMANDS) || begins_with(text, SETTINGS))
+        && !may_be_header
+        && rest.chars().next().is_none_or(char::is_whitespace)
+}
+
+/// What follows the comment, the command of psql or the setting at the start of the text.
 fn after_preamble(text: &str) -> Option<&str> {
     let end = match () {
         () if text.starts_with("/*") => "*/",
-        () if begins_with(text, &["--", "#"]) => "\n",
+        () if begins_with(text, &["--", "#", "\\"]) => "\n",
         () if text.starts_with(';') || begins_with(text, SETTINGS) => ";",
         () => return None,
     };

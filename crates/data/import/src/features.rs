@@ -92,7 +92,7 @@ impl Features {
 }
 
 fn spatial_columns(table: Option<&[TableColumn]>) -> Vec<&TableColumn> {
-    table.into_iter().flatten().filter(|column| column.shape == Shape::Spatial && !column.is_generated).collect()
+    table.into_iter().flatten().filter(|column| column.shape == Shape::Spatial && !column.is_generated()).collect()
 }
 
 fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {

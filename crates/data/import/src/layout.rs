@@ -238,7 +238,7 @@ fn commonest_width(records: &[Record]) -> (usize, usize) {
 
 fn positional_names(count: usize, table: Option<&[TableColumn]>) -> Vec<String> {
     // COPY and MySQL leave out the generated columns, while a query has them.
-    let is_given = |column: &&TableColumn| !column.is_generated || table.is_some_and(|all| count >= all.len());
+    let is_given = |column: &&TableColumn| !column.is_generated() || table.is_some_and(|all| count >= all.len());
     let name = |position: usize| match table {
         Some(table) => {
             table.iter().filter(is_given).nth(position).map(|column| column.name.clone()).unwrap_or_default()

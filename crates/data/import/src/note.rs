@@ -7,25 +7,28 @@ use crate::Error;
 pub enum Loss {
     /// A number or a time has more digits than are kept.
     Rounding,
-    /// A `date` column drops the time of a value, or a `timestamp` column its zone.
+    /// A column drops a part of a value, such as its time or its zone.
     Truncation,
     /// The stored result of a formula may be a placeholder.
     StaleFormulas,
+    /// The formats of a sheet give the numbers of one column different units.
+    MixedUnits,
     /// Parquet files with different columns become one table.
     MixedFiles,
     /// The folders of Parquet files are named after values, but not after their column.
     FolderNames,
-    /// A generated column of a dump gets other values, or none.
+    /// A generated column gets other values, or none.
     GeneratedColumns,
     /// A constraint, default, trigger or event of a dump is left out, which no later statement would reveal.
     MissingRules,
 }
 
 impl Loss {
-    pub const ALL: [Loss; 7] = [
+    pub const ALL: [Loss; 8] = [
         Loss::Rounding,
         Loss::Truncation,
         Loss::StaleFormulas,
+        Loss::MixedUnits,
         Loss::MixedFiles,
         Loss::FolderNames,
         Loss::GeneratedColumns,
@@ -38,6 +41,7 @@ impl Loss {
             Loss::Rounding => "rounding",
             Loss::Truncation => "truncation",
             Loss::StaleFormulas => "stale-formulas",
+            Loss::MixedUnits => "mixed-units",
             Loss::MixedFiles => "mixed-files",
             Loss::FolderNames => "folder-names",
             Loss::GeneratedColumns => "generated-columns",

@@ -137,16 +137,13 @@ pub(crate) fn hundredth(number: &str) -> Option<String> {
     (!number.contains(['e', 'E'])).then(|| format!("{sign}{whole}.{moved}{fraction}"))
 }
 
-/// How many digits a number in PostgreSQL's spelling needs after its point.
-pub(crate) fn scale(number: &str) -> usize {
+/// How many digits a number in PostgreSQL's spelling needs after its point: -2 for 1200. `None` for zero.
+pub(crate) fn scale(number: &str) -> Option<i64> {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let fraction = mantissa.split_once('.').map_or("", |(_, fraction)| fraction);
     let zeros = mantissa.bytes().rev().filter(|byte| *byte != b'.').take_while(|byte| *byte == b'0').count();
-    if !mantissa.contains(|digit| matches!(digit, '1'..='9')) {
-        return 0;
-    }
     let digits = (fraction.len() as i64 - zeros as i64).saturating_sub(exponent.parse().unwrap_or(0));
-    usize::try_from(digits).unwrap_or(0)
+    mantissa.contains(|digit| matches!(digit, '1'..='9')).then_some(digits)
 }
 
 /// The digits of a whole number that a spreadsheet has written as `12.0`.

@@ -19,6 +19,8 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub columns: Vec<Column>,
+    /// The generated columns for which the file has values. Those are not loaded, and must equal what the table computes.
+    pub generated: Vec<Column>,
     /// What was assumed, or left out by a flag, for the user.
     pub notes: Vec<String>,
     source: Source,
@@ -37,6 +39,8 @@ pub struct Row {
     pub values: Vec<Option<String>>,
     /// The positions of the values that the row lacks, and for which the column's default applies.
     pub defaults: Vec<usize>,
+    /// In the order of [`Plan::generated`].
+    pub generated: Vec<Option<String>>,
 }
 
 impl Plan {
@@ -56,9 +60,17 @@ impl Plan {
         if let Format::Parquet { notes: of_files, .. } = &format {
             notes.extend_from_slice(of_files);
         }
-        let (columns, totals) = Default::default();
-        let mut plan =
-            Plan { columns, notes, source: source.clone(), encoding, format, options: options.clone(), totals };
+        let (columns, generated, totals) = Default::default();
+        let mut plan = Plan {
+            columns,
+            generated,
+            notes,
+            source: source.clone(),
+            encoding,
+            format,
+            options: options.clone(),
+            totals,
+        };
         let is_empty_array =
             matches!(plan.format, Format::JsonArray(_)) && json_array::opening(source.lines(encoding)?)? == b"[]";
         if table.is_some() && (is_empty_array || source.is_empty_json_lines()) {
@@ -72,7 +84,7 @@ impl Plan {
             _ => plan.profile()?,
         };
         let targets = Fields::new(plan.format.headings()).targets(&profiles, options, table, &mut plan.notes)?;
-        if targets.is_empty() {
+        if targets.iter().all(|target| target.existing.is_some_and(TableColumn::is_generated)) {
             return Err(Error::Unreadable("it has no column to load".to_owned()));
         }
         plan.columns = targets.into_iter().map(|target| plan.column(target, &profiles)).collect();
@@ -90,6 +102,9 @@ impl Plan {
                 column.sql_type = column.kind.sql_type().to_owned();
             }
         }
+        let is_generated =
+            |column: &Column| table.into_iter().flatten().any(|it| it.name == column.name && it.is_generated());
+        (plan.generated, plan.columns) = std::mem::take(&mut plan.columns).into_iter().partition(is_generated);
         Ok(plan)
     }
 
@@ -187,7 +202,7 @@ impl Plan {
             kind,
             shape: existing.filter(|_| !is_literal).map_or_else(|| kind.shape(), |column| column.shape.clone()),
             has_zone: !is_literal && !kind.is_date() && existing.is_some_and(|column| column.has_zone),
-            scale: existing.and_then(|column| column.scale),
+            base: existing.map(|column| column.base.clone()).unwrap_or_default(),
             has_default: existing.is_some_and(|column| column.has_default),
             position,
             mark: DecimalMark::Point,
@@ -252,6 +267,14 @@ impl Rows<'_> {
                 Err(problem) => return Err(BadRow { line, column: Some(column.name.clone()), problem, raw }),
             }
         }
-        Ok(Row { line, raw, values, defaults })
+        let mut generated = Vec::new();
+        for column in &self.plan.generated {
+            let cell = cells.get_mut(column.position).map(std::mem::take).filter(|cell| !cell.is_blank());
+            match column.convert(cell.unwrap_or_default()) {
+                Ok(value) => generated.push(value),
+                Err(problem) => return Err(BadRow { line, column: Some(column.name.clone()), problem, raw }),
+            }
+        }
+        Ok(Row { line, raw, values, defaults, generated })
     }
 }

@@ -106,7 +106,7 @@ pub(crate) struct Profile {
     /// The numbers with a currency or a percent sign. They reveal the mark, but make a new column text.
     pub with_unit: Tally,
     /// The most digits after the point that a percentage needs as a fraction, and the first that needs them.
-    pub percent_scales: [(usize, Tally); 2],
+    pub percent_scales: [(i64, Tally); 2],
     /// The times with an offset such as `GMT+1`.
     pub named_offsets: Tally,
 }
@@ -206,7 +206,7 @@ impl Profile {
     fn note_percent_scales(&mut self, readings: &[Option<String>; 2], text: &str, line: u64) {
         for (largest, reading) in self.percent_scales.iter_mut().zip(readings) {
             let fraction = reading.as_deref().filter(|_| text.contains(number::PERCENT)).and_then(number::hundredth);
-            let scale = fraction.as_deref().map_or(0, number::scale);
+            let scale = fraction.as_deref().and_then(number::scale).unwrap_or(0);
             if scale > largest.0 {
                 *largest = (scale, Tally { count: 1, first: Some((line, text.to_owned())) });
             }

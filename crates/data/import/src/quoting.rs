@@ -24,11 +24,18 @@ pub(crate) fn has_escape(text: &str) -> bool {
     text.match_indices('\\').any(|(at, _)| text[at + 1..].starts_with(['\\', 'b', 'f', 'n', 'r', 't', 'v']))
 }
 
-const WORDS_FOR_TOTALS: [&str; 10] = [
+const WORDS_FOR_TOTALS: [&str; 17] = [
     "total",
     "totals",
     "subtotal",
     "subtotals",
+    "totale",
+    "totales",
+    "totali",
+    "totalt",
+    "totaux",
+    "totaal",
+    "subtotaal",
     "sum",
     "summe",
     "gesamt",

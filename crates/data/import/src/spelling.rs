@@ -9,7 +9,7 @@ use crate::error::shown;
 use crate::layout::Layout;
 use crate::number::{self, PERCENT};
 use crate::profile::{Profile, Tally};
-use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, Options, Origin, date};
+use crate::{Cell, Column, DateOrder, DecimalMark, Error, Kind, NO_SEPARATOR, Options, Origin, date};
 
 const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
@@ -85,7 +85,7 @@ impl<'a> Spelling<'a> {
     fn check_percent_scale(&self, column: &Column, profile: &Profile) -> Result<(), Error> {
         let (needed, values) = &profile.percent_scales[column.mark as usize];
         let is_fraction = column.unit.as_deref() == Some(PERCENT) && self.options.percent.is_none();
-        if is_fraction && column.scale.is_some_and(|scale| scale < *needed) {
+        if is_fraction && column.base.scale().is_some_and(|scale| scale.max(0) < *needed) {
             return Err(refusal(values, column, PERCENT_FLAGS));
         }
         Ok(())
@@ -96,7 +96,7 @@ impl<'a> Spelling<'a> {
         let has_no_commas = profile.marks.only[DecimalMark::Comma as usize] == 0;
         let of_currency = profile.unit().filter(|unit| number::has_decimal_point(unit) && has_no_commas);
         let found = || self.mark(profile, column.kind == Kind::Integer).or(of_currency.map(|_| DecimalMark::Point));
-        let Some(mark) = flag.or_else(found) else {
+        let Some(mark) = flag.or_else(|| found().filter(|_| !self.may_group_with_points(profile, is_new))) else {
             return Err(refusal(ambiguous, column, "--decimal-mark point, --decimal-mark comma or --text"));
         };
         // `1,3` may be a list: if the writer had a type for numbers and has not used it, or if nothing speaks for decimal commas.
@@ -118,6 +118,16 @@ impl<'a> Spelling<'a> {
             is_unusual.then_some(&profile.with_comma),
         ];
         Ok(examples.into_iter().flatten().find_map(|values| was_read(values, column, "--decimal-mark and --text")))
+    }
+
+    /// True for `1.000` beside `750` in a file of one column, which has no separator to reveal its custom. An export of
+    /// floating-point numbers looks similar, but has no trailing zeros.
+    fn may_group_with_points(&self, profile: &Profile, is_new: bool) -> bool {
+        let ambiguous = &profile.maybe_grouped[DecimalMark::Comma as usize];
+        self.separator == Some(NO_SEPARATOR)
+            && profile.marks.only == [0, 0]
+            && profile.numbers.count > ambiguous.count
+            && ambiguous.first.as_ref().is_some_and(|(_, text)| is_new || text.ends_with('0'))
     }
 
     /// Programs that write decimal commas rarely use such a format.

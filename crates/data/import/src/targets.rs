@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::error::shown;
+use crate::narrowing::NAME_BYTES_MAX;
 use crate::profile::Profile;
-use crate::{Error, Header, Options, TableColumn, identifier};
-
-/// The server truncates longer names.
-const NAME_BYTES_MAX: usize = 63;
+use crate::{Error, Header, Loss, Options, TableColumn, identifier};
 
 const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
 
@@ -114,7 +112,7 @@ impl Fields {
             }
             return Ok(targets);
         };
-        self.match_columns(targets, profiles, table, options.header, notes)
+        self.match_columns(targets, profiles, table, options, notes)
     }
 
     fn match_columns<'a>(
@@ -122,20 +120,22 @@ impl Fields {
         fields: Vec<Target<'a>>,
         profiles: &[Profile],
         table: &'a [TableColumn],
-        header: Header,
+        options: &Options,
         notes: &mut Vec<String>,
     ) -> Result<Vec<Target<'a>>, Error> {
         let (mut targets, mut unknown) = (Vec::<Target<'a>>::new(), Vec::new());
         for field in fields {
             let (heading, number) = (&self.headings[field.position], field.position + 1);
+            let is_compared =
+                profiles[field.position].filled > 0 && !options.accepted.contains(&Loss::GeneratedColumns);
             match self.column_in(table, field.position) {
-                _ if heading.is_empty() && header == Header::Absent => {
+                _ if heading.is_empty() && options.header == Header::Absent => {
                     return Err(Error::Unreadable(format!(
                         "field {number} has values, but the table has fewer columns"
                     )));
                 }
                 None => unknown.push(field.position),
-                Some(column) if column.is_generated => {
+                Some(column) if column.is_generated() && !is_compared => {
                     notes.push(format!("left out the generated column {}", column.name))
                 }
                 Some(column) if let Some(other) = targets.iter().find(|target| target.name == column.name) => {
@@ -147,7 +147,8 @@ impl Fields {
                 Some(column) => targets.push(Target { name: column.name.clone(), existing: Some(column), ..field }),
             }
         }
-        let is_unfilled = |it: &&TableColumn| !it.is_generated && !targets.iter().any(|target| target.name == it.name);
+        let is_unfilled =
+            |it: &&TableColumn| !it.is_generated() && !targets.iter().any(|target| target.name == it.name);
         let unfilled: Vec<&TableColumn> = table.iter().filter(is_unfilled).collect();
         self.check_unknown(unknown, profiles, &unfilled, notes)?;
         let without_default = names_of(unfilled.iter().filter(|column| !column.has_default));

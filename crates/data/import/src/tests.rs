@@ -3,7 +3,8 @@
 use std::io::Write;
 
 use crate::{
-    DateOrder, DecimalMark, Header, Kind, Loss, Options, Percent, Plan, Quoting, Shape, Source, TableColumn, Treatment,
+    BaseType, DateOrder, DecimalMark, Header, Kind, Loss, Options, Percent, Plan, Quoting, Shape, Source, TableColumn,
+    Treatment,
 };
 
 const CLEAN: &str = "no,guest,paid,arrived\n7,Åse Brønn,1250.75,2025-02-17\n8,\"Roy, Amélie\",-3.50,2025-03-04\n";
@@ -22,10 +23,11 @@ pub fn column(name: &str, kind: Kind) -> TableColumn {
         kind,
         shape: kind.shape(),
         has_zone: false,
-        scale: None,
+        sql_type: kind.sql_type().to_owned(),
+        base: BaseType::default(),
         has_default: false,
         sequence: None,
-        is_generated: false,
+        generation: None,
     }
 }
 
@@ -96,6 +98,8 @@ fn encodings_and_compression_are_found() {
     assert_eq!(read_with(&cyrillic, &options, None), "city text\nКазань");
     assert!(read(encoding_rs::WINDOWS_1250.encode("city\nWrocław\n").0).contains("--encoding"));
     for text in ["£5", "Müller Straße", "José Peña", "Hélène à Besançon", "São João do Pará", "Åsa Sjöström"]
+        .into_iter()
+        .chain(["Muñoz Logroño", "Hélène Genève Irène Sète", "Niccolò Forlì", "it’s “good”", "Camões", "Café £5"])
     {
         assert_eq!(read(encoding_rs::WINDOWS_1252.encode(&format!("a\n{text}\n")).0), format!("a text\n{text}"));
     }
@@ -105,9 +109,9 @@ fn encodings_and_compression_are_found() {
 fn text_that_fits_another_code_page_needs_a_flag() {
     use encoding_rs::{WINDOWS_1250, WINDOWS_1252, WINDOWS_1254, WINDOWS_1257};
     for (encoding, texts) in [
-        (WINDOWS_1250, &["Dvořák", "Plzeň", "Třebíč", "Němec a Müller", "Gdańsk", "Győr", "Bucureşti"][..]),
+        (WINDOWS_1250, &["Dvořák", "Dvořák z Plzně", "Němec a Müller", "Gdańsk", "Győr", "Bucureşti"][..]),
         (WINDOWS_1254, &["Yılmaz", "Iğdır", "Şişli", "İzmir"]),
-        (WINDOWS_1257, &["Kėdainiai", "Rīga"]),
+        (WINDOWS_1257, &["Šiauliai ir Panevėžys", "Rīga"]),
         (WINDOWS_1252, &["Hélène"]),
     ] {
         for text in texts {
@@ -116,6 +120,10 @@ fn text_that_fits_another_code_page_needs_a_flag() {
             let options = Options { encoding: Some(encoding.name().to_owned()), ..Options::default() };
             assert_eq!(read_with(&bytes, &options, None), format!("a text\n{text}"));
         }
+    }
+    // These are in the code pages of DOS and Mac OS.
+    for bytes in [&b"M\x81ller"[..], b"J\x84ger K\x94ln", b"Mu\xa4oz", b"J\x8ager K\x9aln", b"Montr\x8eal"] {
+        assert!(read([b"a\n", bytes, b"\n"].concat()).contains("--encoding"), "{bytes:?}");
     }
     let unmarked: Vec<u8> = CLEAN.encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert!(read(&unmarked).ends_with("--encoding utf-16le"));
@@ -174,6 +182,7 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
         ("a,b;c\nx,y;z\n", "--separator", Options { separator: Some(';'), ..none() }, "x,y|z"),
         ("x,1\ny,2\n", "--no-header", Options { header: Header::Absent, ..none() }, "x|1\ny|2"),
         ("land,2024\nx,1\n", "--header", Options { header: Header::OnLine(1), ..none() }, "x|1"),
+        ("a\n1.000\n2.500\n750\n", "--decimal-mark", comma(), "1000\n2500\n750"),
         ("a\n1.250.000\n", "--text", Options { text_columns: vec!["A".into()], ..none() }, "1.250.000"),
         ("a,b\nx,1.250\ny,\"0,5\"\n", "--decimal-mark", comma(), "x|1250\ny|0.5"),
         ("a\n1.250\n2.500\n\"1.000,5\"\n", "--decimal-mark", comma(), "1250\n2500\n1000.5"),
@@ -211,6 +220,26 @@ fn an_ambiguous_file_names_the_flag_that_decides() {
     ] {
         assert!(read(text).contains(flag), "{text}: {}", read(text));
         assert_eq!(read_with(text.as_bytes(), &options, None).split_once('\n').unwrap().1, expected);
+    }
+}
+
+#[test]
+fn totals_are_found_by_their_sums() {
+    let skip = Options { totals: Some(Treatment::Skip), ..Options::default() };
+    for (rows, totals) in [
+        ("a,b,c\nx,2024,10\ny,2024,20\n", "North Total,2024,30"),
+        ("a,b,c\nx,10,2\ny,20,4\n", "Total sales,30,3"),
+        ("a,b\nx,$10.00\ny,$20.00\n", "Total due,$30.00"),
+        ("a;b\nx;10\ny;20\n", "Totaal;30"),
+        ("a;b\nx;10\ny;25\nz;7\n", "Razem;42"),
+        ("a,b\nx,10\ny,25\n", ",35"),
+    ] {
+        let text = format!("{rows}{totals}\n");
+        assert!(read(&text).contains("--totals"), "{text}");
+        assert_eq!(read_with(text.as_bytes(), &skip, None), read(rows));
+    }
+    for rows in ["x,1\ny,2\n,3", "x,10\ny,20\nz,30", "x,10\ny,25\n,35\nz,1", "x,10\nTotal Oil,20"] {
+        assert!(read(format!("a,b\n{rows}\n")).starts_with("a text|b bigint"), "{rows}");
     }
 }
 
@@ -404,7 +433,7 @@ fn a_written_header_is_not_taken_for_a_dump() {
 
 #[test]
 fn a_file_without_a_header_may_lack_the_generated_columns() {
-    let generated = TableColumn { is_generated: true, ..column("g", Kind::Integer) };
+    let generated = TableColumn { generation: Some("0".to_owned()), ..column("g", Kind::Integer) };
     let table = [generated, column("a", Kind::Integer), column("b", Kind::Integer)];
     let options = Options { header: Header::Absent, ..Options::default() };
     for file in ["1,2\n", "0,1,2\n"] {
@@ -424,7 +453,21 @@ fn a_script_is_never_taken_for_a_table() {
             assert_eq!(dialect(&script), Ok(crate::Contents::Dump(system)), "{script}");
         }
     }
-    for table in ["Set name;Year\nA;1\n", "Use case,Create table\n", "# Guests\nname\n"] {
+    for script in [
+        "-- seed\nSET search_path = app;\nCREATE EXTENSION citext;\nCREATE TABLE a (id int);\n",
+        "BEGIN; CREATE TYPE mood AS ENUM ('a', 'b');",
+        "\\set ON_ERROR_STOP on\nupdate t\nset n = 1;\n",
+        &format!("/*{}*/ CREATE TABLE a (id int);", " licence\n".repeat(9000)),
+    ] {
+        assert!(dialect(script).unwrap_err().contains("--dialect"), "{script}");
+    }
+    for table in [
+        "Update time,sql\n1,\"BEGIN;\nDROP TABLE t;\n\"\n",
+        "Set name;Year;\nA;1;\n",
+        "Set name;Year\nA;1\n",
+        "Use case,Create table\n",
+        "# Guests\nname\n",
+    ] {
         assert_eq!(dialect(table), Ok(crate::Contents::Text), "{table}");
     }
     let mut file = tempfile::Builder::new().suffix(".SQL").tempfile().unwrap();
@@ -482,20 +525,40 @@ fn only_titles_are_skipped_above_the_names_of_a_table() {
 
 #[test]
 fn a_value_is_rounded_or_truncated_only_if_that_is_accepted() {
-    for (kind, scale, value, loss) in [
-        (Kind::TimestampTz, None, "17.02.2025 10:00:00.1234567Z", Some(Loss::Rounding)),
-        (Kind::TimestampTz, None, "2025-02-17 10:00:00.123456000+01", None),
-        (Kind::Timestamp, Some(0), "2025-02-17 10:00:00.5", Some(Loss::Rounding)),
-        (Kind::Timestamp, None, "2025-02-17 10:00-05:00", Some(Loss::Truncation)),
-        (Kind::Timestamp, None, "2025-02-17 10:00 Europe/Berlin", Some(Loss::Truncation)),
-        (Kind::Timestamp, None, "Mon Feb 17 10:00:00 +0000 2025", None),
-        (Kind::Date, None, "2025-02-17 00:01", Some(Loss::Truncation)),
-        (Kind::Date, None, "2/17/2025 12:00:00 AM", None),
-        (Kind::Numeric, Some(2), "1.5e-2", Some(Loss::Rounding)),
-        (Kind::Numeric, Some(2), "1.25750E2", None),
-        (Kind::Money, None, "0.125", Some(Loss::Rounding)),
+    let numeric = |scale: i32| Some(((9 << 16) | (scale & 0x7ff)) + 4);
+    let (day, long_name) = (Some(0x8_ffff), "n".repeat(64));
+    for (name, modifier, value, loss) in [
+        ("timestamptz", None, "17.02.2025 10:00:00.1234567Z", Some(Loss::Rounding)),
+        ("timestamptz", None, "2025-02-17 10:00:00.123456000+01", None),
+        ("timestamp", Some(0), "2025-02-17 10:00:00.5", Some(Loss::Rounding)),
+        ("timestamp", None, "2025-02-17 10:00-05:00", Some(Loss::Truncation)),
+        ("timestamp", None, "2025-02-17 10:00 Europe/Berlin", Some(Loss::Truncation)),
+        ("timestamp", None, "Mon Feb 17 10:00:00 +0000 2025", None),
+        ("date", None, "2025-02-17 00:01", Some(Loss::Truncation)),
+        ("date", None, "2/17/2025 12:00:00 AM", None),
+        ("numeric", numeric(2), "1.5e-2", Some(Loss::Rounding)),
+        ("numeric", numeric(2), "1.25750E2", None),
+        ("numeric", numeric(-2), "1250", Some(Loss::Rounding)),
+        ("numeric", numeric(-2), "1200", None),
+        ("_numeric", numeric(1), "{1.25}", Some(Loss::Rounding)),
+        ("_numeric", numeric(1), "{1.20}", None),
+        ("money", None, "0.125", Some(Loss::Rounding)),
+        ("float4", None, "123456789", Some(Loss::Rounding)),
+        ("float4", None, "19.99", None),
+        ("float4", None, "0.10000000149011612", None),
+        ("float8", None, "9007199254740993", Some(Loss::Rounding)),
+        ("time", None, "2025-02-17 10:00", Some(Loss::Truncation)),
+        ("time", None, "10:00+02", Some(Loss::Truncation)),
+        ("time", Some(0), "10:00:00.5", Some(Loss::Rounding)),
+        ("time", None, "10:00:00.5 PM", None),
+        ("interval", day, "1 day 3 hours", Some(Loss::Truncation)),
+        ("interval", day, "1.5 days", Some(Loss::Truncation)),
+        ("interval", day, "P1DT5M", Some(Loss::Truncation)),
+        ("interval", day, "2 mons 1 day 00:00:00", None),
+        ("name", None, long_name.as_str(), Some(Loss::Truncation)),
     ] {
-        let (file, table) = (format!("v\n{value}\n"), [TableColumn { scale, ..column("v", kind) }]);
+        let base = BaseType { name: name.to_owned(), modifier };
+        let (file, table) = (format!("v\n{value}\n"), [TableColumn { base, ..column("v", Kind::of_type(name)) }]);
         let read = |accepted| read_with(file.as_bytes(), &Options { accepted, ..Options::default() }, Some(&table));
         assert!(read(Vec::from_iter(loss)).starts_with("v "), "{value}: {}", read(Vec::from_iter(loss)));
         assert!(loss.is_none_or(|loss| read(Vec::new()).contains(loss.name())), "{value}");

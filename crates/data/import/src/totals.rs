@@ -10,6 +10,9 @@ const FOOTER_ROWS_MAX: usize = 20;
 /// Half a cent, for totals that were rounded.
 const TOLERANCE: f64 = 0.005;
 
+/// A smaller number is often the sum of those above it by chance, as in 1, 2, 3.
+const UNNAMED_SUM_MIN: f64 = 10.0;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Totals {
     /// The lines of those that have data below them.
@@ -27,6 +30,8 @@ pub(crate) struct TotalsFinder {
     /// Of all rows, and of those since the previous totals.
     overall: Sums,
     of_group: Sums,
+    /// The line of the latest row, if only its numbers suggest totals. That counts only at the end of the file.
+    unnamed: Option<u64>,
 }
 
 impl TotalsFinder {
@@ -44,15 +49,18 @@ impl TotalsFinder {
     }
 
     pub fn finish(self) -> Totals {
-        Totals { inner: self.inner, last: self.held.first().map(|totals| totals.line), has_footer: self.held.len() > 1 }
+        let last = self.held.first().map(|totals| totals.line).or(self.unnamed);
+        Totals { inner: self.inner, last, has_footer: self.held.len() > 1 }
     }
 
-    /// A label such as `North Total` may be a name, so it counts only if the numbers of its row are the sums of those above.
+    /// A label such as `North Total` may be a name, so it counts only if its row has a sum of the numbers above.
     fn is_totals(&mut self, record: &Record, layout: &Layout) -> bool {
         let amounts: Vec<Amount> = record.cells.iter().map(amount).collect();
         let is_label = |cell: &Cell| !layout.is_deliberate(cell) && quoting::mentions_totals(&cell.text);
+        let has_sum = |sums: &Sums| sums.are_all(&amounts, 1) || sums.has_one(&amounts);
         let is_totals = layout.looks_like_totals(record)
-            || record.cells.iter().any(is_label) && (self.of_group.are(&amounts) || self.overall.are(&amounts));
+            || record.cells.iter().any(is_label) && (has_sum(&self.of_group) || has_sum(&self.overall));
+        self.unnamed = self.is_unnamed_totals(record, &amounts, layout).then_some(record.line);
         if is_totals {
             self.of_group = Sums::default();
         } else {
@@ -60,6 +68,19 @@ impl TotalsFinder {
             self.overall.add(&amounts);
         }
         is_totals
+    }
+
+    /// A row with a label that is no known word for totals needs more evidence than one with an empty field in its place.
+    fn is_unnamed_totals(&self, record: &Record, amounts: &[Amount], layout: &Layout) -> bool {
+        let texts = || record.cells.iter().zip(amounts).filter(|(_, amount)| **amount == [None; 2]).map(|it| it.0);
+        amounts.iter().flatten().flatten().any(|amount| amount.abs() >= UNNAMED_SUM_MIN)
+            && texts().next().is_some()
+            && !texts().any(|cell| layout.is_deliberate(cell))
+            && if texts().all(Cell::is_blank) {
+                self.overall.has_one(amounts)
+            } else {
+                self.overall.are_all(amounts, 3)
+            }
     }
 }
 
@@ -70,29 +91,47 @@ fn amount(cell: &Cell) -> Amount {
     let text = cell.text.trim();
     match text.parse::<i64>() {
         Ok(integer) => [Some(integer as f64); 2],
-        Err(_) => number::readings(text).map(|reading| reading?.parse().ok()),
+        Err(_) => {
+            let without_unit = number::split_unit(text).map(|(_, amount)| amount);
+            number::readings(without_unit.as_deref().unwrap_or(text)).map(|reading| reading?.parse().ok())
+        }
     }
 }
 
-/// The sum of each column under each decimal mark.
+/// For each column: its sum under each decimal mark, and how many of its numbers are not zero.
 #[derive(Default)]
-struct Sums(Vec<[f64; 2]>);
+struct Sums(Vec<([f64; 2], u64)>);
 
 impl Sums {
     fn add(&mut self, amounts: &[Amount]) {
-        self.0.resize(self.0.len().max(amounts.len()), [0.0; 2]);
-        for (sums, amount) in self.0.iter_mut().zip(amounts).filter(|(_, amount)| **amount != [None; 2]) {
+        self.0.resize(self.0.len().max(amounts.len()), ([0.0; 2], 0));
+        for ((sums, count), amount) in self.0.iter_mut().zip(amounts).filter(|(_, amount)| is_nonzero(amount)) {
             // The sum for a decimal separator becomes NaN if a number of the column is invalid with that separator.
             sums.iter_mut().zip(amount).for_each(|(sum, number)| *sum += number.unwrap_or(f64::NAN));
+            *count += 1;
         }
     }
 
-    /// True if the row has numbers, and each is the sum of its column.
-    fn are(&self, amounts: &[Amount]) -> bool {
-        let numbers = || self.0.iter().zip(amounts).filter(|(_, amount)| amount.iter().flatten().any(|it| *it != 0.0));
+    /// For each number of the row other than zero: how many numbers of its column it is the sum of, or else 0.
+    fn terms(&self, amounts: &[Amount]) -> impl Iterator<Item = u64> {
         let is_sum = |(sum, amount): (&f64, &Option<f64>)| amount.is_some_and(|it| (it - sum).abs() <= TOLERANCE);
-        numbers().next().is_some() && numbers().all(|(sums, amount)| sums.iter().zip(amount).any(is_sum))
+        let numbers = self.0.iter().zip(amounts).filter(|(_, amount)| is_nonzero(amount));
+        numbers.map(move |((sums, count), amount)| if sums.iter().zip(amount).any(is_sum) { *count } else { 0 })
     }
+
+    /// True if the row has numbers, and each is the sum of at least `terms` numbers.
+    fn are_all(&self, amounts: &[Amount], terms: u64) -> bool {
+        self.terms(amounts).min().is_some_and(|fewest| fewest >= terms)
+    }
+
+    /// True if one number of the row is the sum of several. The others may be years or averages.
+    fn has_one(&self, amounts: &[Amount]) -> bool {
+        self.terms(amounts).any(|terms| terms > 1)
+    }
+}
+
+fn is_nonzero(amount: &Amount) -> bool {
+    amount.iter().flatten().any(|number| *number != 0.0)
 }
 
 /// True if the record is mostly empty, or has none of the numbers that the totals would add up.

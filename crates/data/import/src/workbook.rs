@@ -118,6 +118,7 @@ fn needs_recalculation(source: &Source) -> Result<bool, Error> {
 fn read_formulas(workbook: &mut Workbook, sheet: &str) -> Result<Formulas, Error> {
     let (mut cells, mut formulas) = (workbook.worksheet_cells_reader(sheet).map_err(damaged)?, Formulas::default());
     while let Some(cell) = cells.next_cell_with_formula().map_err(damaged)? {
+        formulas.add_heading(cell.pos, &cell.value);
         cell.formula.iter().try_for_each(|formula| formulas.add(cell.pos, formula, &cell.value))?;
     }
     Ok(formulas)
@@ -132,6 +133,8 @@ struct Decoder {
     merged: BTreeMap<Position, u32>,
     /// The first cell and the last row of the merged ranges that reach the current row, by column index.
     spanning: BTreeMap<usize, (SheetCell, u32)>,
+    /// The first unit in the formats of each column.
+    units: BTreeMap<u32, String>,
     /// The first note of each kind in each column.
     notes: BTreeMap<(u32, &'static str), String>,
 }
@@ -226,9 +229,18 @@ impl Decoder {
         let doubt = || format!("{text} may be rounded, as a spreadsheet keeps only 15 digits");
         let is_long = number.abs() >= EXACT_INTEGER_MAX;
         let problem = is_long.then(|| Loss::Rounding.problem(&self.options.accepted, doubt)).flatten();
+        let problem = problem.or(self.check_unit(&text, format, position));
         let width = if is_integer && number >= 0.0 { number_format::padded_width(format, number) } else { 0 };
         let is_typed = width <= text.len() && number.is_finite();
         SheetCell { is_typed, problem, ..string(format!("{text:0>width$}")) }
+    }
+
+    /// The problem of a number whose unit differs from that of its column. Only the number is loaded.
+    fn check_unit(&mut self, text: &str, format: &str, position: Position) -> Option<String> {
+        let unit = Some(number_format::unit(format)).filter(|unit| !unit.is_empty())?;
+        let first = self.units.entry(position.1).or_insert_with(|| unit.clone());
+        let doubt = || format!("{text} would lose its unit {unit}, and the cells above it have {first}");
+        (*first != unit).then(|| Loss::MixedUnits.problem(&self.options.accepted, doubt))?
     }
 
     /// A value that has the format of a date, a time or a duration. Outside the calendar, it is a number.

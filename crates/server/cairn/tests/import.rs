@@ -89,6 +89,23 @@ fn a_row_may_reference_a_later_row_of_the_file() {
 }
 
 #[test]
+fn a_value_that_the_table_would_change_stops_the_import() {
+    let operator = Operator::new();
+    let setup = "cairn sql -c 'CREATE TABLE t (n int, twice numeric GENERATED ALWAYS AS (2 * n) STORED,
+        list numeric(4,1)[], round numeric(5,-2), at time(0), days interval day)'";
+    operator.prints(setup, "CREATE TABLE");
+    let import = |rows: &str| format!("printf '{rows}' | cairn import - --table t");
+    operator
+        .prints(&import("n,twice,list,round,at,days\\n1,2.00,{1.5},1200,10:00,2 days\\n2,,,,,\\n"), "imported 2 rows");
+    let differing = import("n,twice\\n3,6\\n4,9\\n");
+    operator.fails_with(&differing, "line 3, column twice: the file has \"9\", but the table generates \"8\"");
+    operator.prints(&format!("{differing} --skip-column twice; psql -XAtc 'SELECT sum(twice) FROM t'"), "20\n");
+    for rows in ["list\\n{1.25}", "round\\n1250", "at\\n10:00:00.5", "days\\n1 day 03:00"] {
+        operator.fails_with(&import(rows), "--accept");
+    }
+}
+
+#[test]
 fn the_date_order_holds_within_arrays() {
     let script = r#"psql -Xq -c "CREATE TABLE t (id int, days date[])"
         printf 'id,days\n1,{02/03/2025}\n' | cairn import - --table t --date-order day-first; psql -XAtc 'TABLE t'"#;

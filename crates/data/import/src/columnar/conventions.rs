@@ -20,6 +20,8 @@ pub struct RangeIndex {
     pub name: String,
     pub next: i128,
     pub step: i128,
+    /// Why the values of this file's rows are unknown.
+    pub problem: Option<String>,
 }
 
 impl<'a> Conventions<'a> {
@@ -32,15 +34,18 @@ impl<'a> Conventions<'a> {
         self.file.key_value_metadata().into_iter().flatten().any(|entry| entry.key.starts_with("org.apache.spark."))
     }
 
-    /// An index without a name only numbers the rows. Like pandas, this ignores an index of another length than the file, which
-    /// each part of a partitioned data frame has.
+    /// An index without a name only numbers the rows. Each part of a partitioned data frame has the index of the whole
+    /// frame, which does not say which of its values belong to the part.
     pub fn range_index(&self) -> Option<RangeIndex> {
         let index = self.pandas["index_columns"].as_array()?.iter().find(|index| index["kind"] == "range")?;
         let [start, stop, step] = ["start", "stop", "step"].map(|key| index[key].as_i64().map(i128::from));
         let (start, stop, step) = (start?, stop?, step.filter(|step| *step != 0)?);
         let length = (stop - start + step - step.signum()) / step;
         let name = index["name"].as_str()?.to_owned();
-        (length.max(0) == self.file.num_rows().into()).then_some(RangeIndex { name, next: start, step })
+        const UNKNOWN: &str = "the file lacks the values of this index of pandas; \
+            write it again with index=True, or leave the index out with --skip-column";
+        let problem = (length.max(0) != i128::from(self.file.num_rows())).then(|| UNKNOWN.to_owned());
+        Some(RangeIndex { name, next: start, step, problem })
     }
 
     /// The type of a top-level field, if its Parquet type does not tell. The error describes a type that cannot be read.

@@ -120,7 +120,9 @@ impl ParquetFile {
             }
         }
         if let Some(index) = &mut self.index {
-            record.cells.push(Cell::new(index.next.to_string(), Origin::Typed));
+            record
+                .cells
+                .push(Cell { problem: index.problem.clone(), ..Cell::new(index.next.to_string(), Origin::Typed) });
             index.next += index.step;
         }
         Ok(record)

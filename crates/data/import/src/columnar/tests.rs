@@ -180,7 +180,9 @@ fn the_metadata_of_pandas_has_its_index_and_its_periods() {
     };
     assert_eq!(read(file("\"id\"", 104, "M")), "p date|id bigint\n2025-01-01|101\n1969-12-01|103");
     assert_eq!(read(file("null", 105, "Q-DEC")), "p date\n2135-01-01\n1969-10-01");
-    assert_eq!(read(file("\"id\"", 999, "D")), "p date\n1971-10-23\n1969-12-31");
+    let (part, skip) = (file("\"id\"", 999, "D"), Options { skipped_columns: vec!["id".into()], ..Options::default() });
+    assert!(read(&part).starts_with("line 1, column id: the file lacks the values of this index"));
+    assert_eq!(read_with(&part, &skip, None), "p date\n1971-10-23\n1969-12-31");
     assert!(read(file("null", 105, "W-SUN")).contains("period[W-SUN] of pandas, which is not supported"));
 }
 

@@ -119,7 +119,7 @@ impl<'a> DumpRows<'a> {
         }
         let (mut values, mut defaults) = (Vec::with_capacity(found), Vec::new());
         for (destination, value) in shape.destinations.iter().zip(row.values) {
-            let Some(Destination { name, form, kind, scale, has_sequence, labelled }) = destination else { continue };
+            let Some(Destination { name, form, kind, base, has_sequence, labelled }) = destination else { continue };
             let value = if is_null(&value, &self.dump.nulls) { Literal::Null } else { value };
             defaults
                 .extend((value == Literal::Default || value == Literal::Null && *has_sequence).then_some(values.len()));
@@ -129,12 +129,12 @@ impl<'a> DumpRows<'a> {
                 }
                 (_, value) => form.convert(value, self.dump.dialect, self.dump.encoding()),
             };
-            let check = |value: &String| narrowing::check(value, *kind, *scale, &self.dump.accepted);
+            let check = |value: &String| narrowing::check(value, *kind, base, &self.dump.accepted);
             match converted.and_then(|value| value.iter().try_for_each(check).map(|()| value)) {
                 Ok(value) => values.push(value),
                 Err(problem) => return Err(BadRow { line, column: Some(name.clone()), problem, raw }),
             }
         }
-        Ok(Row { line, raw, values, defaults })
+        Ok(Row { line, raw, values, defaults, generated: Vec::new() })
     }
 }

@@ -10,7 +10,7 @@ use super::definition::{ColumnDefinition, Rule, TableDefinition, key_column, las
 use super::expression::{Operand, Scope, constant, is_integer, quote_name, quote_text};
 use super::insert::Literal;
 use super::types::{ColumnType, Contents, DeclaredType, Form};
-use crate::{Dialect, Kind, Loss, Note, TableColumn};
+use crate::{BaseType, Dialect, Kind, Loss, Note, TableColumn};
 
 /// Bounds the expression of a generated column, which can double with each column that it uses.
 const EXPRESSION_BYTES_MAX: usize = 64 << 10;
@@ -56,7 +56,7 @@ pub(super) struct Destination {
     pub form: Form,
     /// These decide whether a value would be rounded or truncated.
     pub kind: Kind,
-    pub scale: Option<usize>,
+    pub base: BaseType,
     /// NULL stands for the next value of the column's sequence.
     pub has_sequence: bool,
     /// The declared type, if that is an enum or a set of MySQL.
@@ -108,7 +108,7 @@ impl DumpTable {
 
     /// The names of the columns of a row whose INSERT lists none. SQLite leaves out the generated ones.
     pub(super) fn implied_columns(&self, width: usize) -> Vec<String> {
-        let of_existing = self.existing.iter().flatten().map(|column| (&column.name, column.is_generated));
+        let of_existing = self.existing.iter().flatten().map(|column| (&column.name, column.is_generated()));
         let all: Vec<(&String, bool)> = match &self.definition {
             Some(table) => table.columns.iter().map(|column| (&column.name, column.generated.is_some())).collect(),
             None => of_existing.collect(),
@@ -130,7 +130,7 @@ impl DumpTable {
             return Ok((!is_generated).then(|| Destination {
                 name: name.to_owned(),
                 kind: kinds.into_iter().find(|kind| kind.sql_type() == ty.sql).unwrap_or(Kind::Text),
-                scale: None,
+                base: BaseType::default(),
                 form: ty.form,
                 has_sequence: false,
                 labelled,
@@ -147,11 +147,11 @@ impl DumpTable {
             _ if column.kind.is_date() => Form::Date,
             _ => Form::Text,
         };
-        Ok((!column.is_generated).then(|| Destination {
+        Ok((!column.is_generated()).then(|| Destination {
             name: column.name.clone(),
             form,
             kind: column.kind,
-            scale: column.scale,
+            base: column.base.clone(),
             has_sequence: column.sequence.is_some(),
             labelled,
         }))

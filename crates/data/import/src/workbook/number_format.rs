@@ -14,6 +14,27 @@ fn codes(format: &str) -> String {
     codes
 }
 
+/// The letters and currency signs that the format shows beside a positive number, such as `kg` or `€`.
+pub fn unit(format: &str) -> String {
+    let section = format.split(';').next().unwrap_or_default().replace("General", "").replace("E+", "");
+    let (mut unit, mut letters) = (String::new(), section.chars());
+    while let Some(letter) = letters.next() {
+        match letter {
+            '[' => {
+                // A currency is written as `[$€-407]`. Other brackets have colours and conditions.
+                let bracket: String = letters.by_ref().take_while(|it| *it != ']').collect();
+                unit.extend(bracket.strip_prefix('$').and_then(|currency| currency.split('-').next()));
+            }
+            '_' | '*' => drop(letters.next()),
+            _ if letter.is_alphabetic() || letter == '$' || !letter.is_ascii() && !letter.is_whitespace() => {
+                unit.push(letter)
+            }
+            _ => {}
+        }
+    }
+    unit
+}
+
 pub fn is_percentage(format: &str) -> bool {
     format.contains('%') && codes(format).contains('%')
 }

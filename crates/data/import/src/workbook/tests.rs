@@ -6,12 +6,12 @@ use crate::{Kind, Loss, MergedNumbers, Options, Percent, Plan, TableColumn, Trea
 
 const RELATION: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
 
-/// The styles 1 to 5 are a date, a percentage, a postal code, a duration and a time of day. 6 has a unit, and 7 is a longer code.
+/// The styles 1 to 5 are a date, a percentage, a postal code, a duration and a time of day. 6 and 8 have units, and 7 is a longer code.
 const STYLES: &str = r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="00000"/>
     <numFmt numFmtId="165" formatCode="0.00 kg"/><numFmt numFmtId="166" formatCode="[&lt;=99999]00000;00000\-0000"/>
-    </numFmts><cellXfs>
+    <numFmt numFmtId="167" formatCode="0 &quot;g&quot;"/></numFmts><cellXfs>
     <xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="10"/><xf numFmtId="164"/><xf numFmtId="46"/>
-    <xf numFmtId="20"/><xf numFmtId="165"/><xf numFmtId="166"/></cellXfs></styleSheet>"#;
+    <xf numFmtId="20"/><xf numFmtId="165"/><xf numFmtId="166"/><xf numFmtId="167"/></cellXfs></styleSheet>"#;
 
 /// A workbook with the sheets One and Two.
 fn workbook(one: &str, two: &str) -> Vec<u8> {
@@ -157,11 +157,16 @@ fn a_formula_that_adds_up_its_column_makes_a_row_of_totals() {
         workbook(&[row(1, &["item", "n"]), row(2, &["a", "0:3"]), row(3, &["b", "0:4"]), last].concat(), "")
     };
     let options = Options { totals: Some(Treatment::Skip), ..Options::default() };
-    for formula in ["SUM(B2:B3)", "$B$2+B3", "ROUND(SUBTOTAL(9,B2:B3),2)", "SUBTOTAL(109,Table1[n])"] {
+    for formula in ["SUM(B2:B3)", "$B$2+B3", "ROUND(SUBTOTAL(9,B2:B3),2)", "SUBTOTAL(109,Table1[n])"]
+        .into_iter()
+        .chain(["SUM(Table1[n])", "IFERROR(SUM(B$2:B3),0)", "SUMIF(A2:A3,\"a\",B2:B3)", "SUM(B2:B3)*1.2", "MAX(B2:B3)"])
+    {
         assert!(read(file(formula)).starts_with("line 4: it looks like a row of totals"), "{formula}");
         assert_eq!(read_with(&file(formula), &options, None), "item text|n bigint\na|3\nb|4");
     }
-    for formula in ["B3+3", "SUM(A$2:A4)", "B3+A4", "SUM(Two!B2:B3)", "MAX(B$1:B3)+3"] {
+    for formula in
+        ["B3+3", "SUM(A$2:A4)", "B3+A4", "SUM(Two!B2:B3)", "MAX(B$1:B3)+3", "SUM(T[m])", "SUMIF(T[k],A4,T[n])"]
+    {
         assert!(read(file(formula)).ends_with("\nNULL|7"), "{formula}");
     }
 }
@@ -177,6 +182,18 @@ fn a_format_pads_a_code_and_makes_no_date_of_a_unit() {
     }
     for (format, width) in [("000-00-0000", 9), ("0#\\ ##\\ ##", 6), ("#,##0", 0), ("00.00", 0), ("\"No. \"000", 3)] {
         assert_eq!(super::number_format::padded_width(format, 7.0), width, "{format}");
+    }
+}
+
+#[test]
+fn numbers_with_different_units_need_a_flag() {
+    let file = workbook(&[row(1, &["w"]), row(2, &["8:500"]), row(3, &["0:1"]), row(4, &["6:2"])].concat(), "");
+    assert!(read(&file).starts_with("line 4, column w: 2 would lose its unit kg"), "{}", read(&file));
+    let options = Options { accepted: vec![Loss::MixedUnits], ..Options::default() };
+    assert_eq!(read_with(&file, &options, None), "w bigint\n500\n1\n2");
+    for (format, unit) in [("[$€-407] 0.00", "€"), ("[Red]0\\ \"€\"_)", "€"), ("[$$-409]0", "$"), ("0.0E+00", "")]
+    {
+        assert_eq!(super::number_format::unit(format), unit, "{format}");
     }
 }
 

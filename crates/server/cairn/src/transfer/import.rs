@@ -12,6 +12,7 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use super::bad_rows::BadRows;
+use super::generated::GeneratedColumn;
 use super::load::Loader;
 use super::table::{self, Table};
 use super::{counted, quoted_name, sequences, unreadable};
@@ -237,6 +238,7 @@ async fn import_table(client: &Client, arguments: &Arguments, source: &Source) -
         execute(client, create).await?;
     }
     loader.switch_to(&table, plan.columns.iter().map(|column| column.name.as_str())).await?;
+    loader.generated = GeneratedColumn::all(&plan, columns.unwrap_or_default());
     let mut rows = plan.rows().map_err(|error| arguments.unreadable(error))?;
     while let Some(row) = rows.next_row().map_err(|error| arguments.unreadable(error))? {
         loader.add(row).await?;

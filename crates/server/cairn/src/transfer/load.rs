@@ -12,6 +12,7 @@ use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::{Client, Error};
 
 use super::bad_rows::BadRows;
+use super::generated::GeneratedColumn;
 use super::{table, unreadable};
 use crate::connect;
 use crate::verb::Failure;
@@ -35,6 +36,8 @@ pub struct Loader<'a> {
     destination: String,
     /// Policies of that table apply to the user, for whom COPY is therefore refused.
     has_row_security: bool,
+    /// The generated columns of that table for which the rows have values.
+    pub generated: Vec<GeneratedColumn>,
     batch: Vec<Row>,
     batch_bytes: usize,
     /// Rows that reference a missing row of their own table. That row may come later in the file.
@@ -60,6 +63,7 @@ impl<'a> Loader<'a> {
             bar,
             destination,
             has_row_security: false,
+            generated: Vec::new(),
             batch,
             batch_bytes: 0,
             postponed: Vec::new(),
@@ -114,7 +118,12 @@ impl<'a> Loader<'a> {
         let mut pending = vec![&batch[..]];
         while let Some(rows) = pending.pop().filter(|rows| !rows.is_empty()) {
             match (self.copy_or_roll_back(rows).await, rows) {
-                (Ok(count), _) => self.loaded += count,
+                (Ok(count), _) => {
+                    for column in &self.generated {
+                        column.check(self.client, rows).await.map_err(|problem| self.unreadable(problem))?;
+                    }
+                    self.loaded += count;
+                }
                 (Err(ref error), [row]) if let Some(error) = about_a_row(error) => {
                     if references_own_table(error) {
                         self.postponed.push((row.clone(), bad_row(row, error)));

@@ -4,6 +4,7 @@ mod bad_rows;
 #[cfg(feature = "dumps")]
 mod dump;
 mod export;
+mod generated;
 mod import;
 mod load;
 #[cfg(feature = "parquet")]

@@ -1,6 +1,6 @@
 //! The table that a file is imported into.
 
-use import::{Column, Kind, Shape, TableColumn};
+use import::{BaseType, Column, Kind, Shape, TableColumn};
 use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::types::{self, Type};
 use tokio_postgres::{Client, Error};
@@ -20,8 +20,7 @@ const COLUMNS: &str = "
            a.atthasdef OR a.attidentity <> '' OR own.typdefault IS NOT NULL, a.attgenerated <> '',
            CASE WHEN a.attidentity <> '' THEN pg_get_serial_sequence(a.attrelid::regclass::text, a.attname::text) END,
            pg_get_expr(d.adbin, d.adrelid),
-           coalesce(information_schema._pg_numeric_scale(t.oid, base.typmod),
-                    information_schema._pg_datetime_precision(t.oid, base.typmod))
+           nullif(base.typmod, -1), format_type(a.atttypid, a.atttypmod)
     FROM base JOIN pg_type t ON t.oid = base.ty AND t.typtype <> 'd'
     JOIN pg_attribute a ON a.attrelid = $1::oid AND a.attnum = base.attnum
     JOIN pg_type own ON own.oid = a.atttypid
@@ -60,18 +59,21 @@ async fn column(client: &Client, row: &tokio_postgres::Row) -> Result<TableColum
     };
     let shape = ty.as_ref().map(shape_of).unwrap_or_default();
     // The text forms of int2vector and oidvector are not those of arrays.
-    let kind =
-        if matches!(shape, Shape::Array(_)) && type_name.starts_with('_') { Kind::Array } else { kind_of(type_name) };
+    let kind = if matches!(shape, Shape::Array(_)) && type_name.starts_with('_') {
+        Kind::Array
+    } else {
+        Kind::of_type(type_name)
+    };
     let sequence = row.get::<_, Option<String>>(6).or_else(|| sequence_of(row.get::<_, Option<&str>>(7)?));
-    let scale = row.get::<_, Option<i32>>(8).map(|scale| usize::try_from(scale).unwrap_or(0));
     Ok(TableColumn {
         name: row.get(0),
         kind,
         shape,
         has_zone: ty.as_ref().is_some_and(has_zone),
-        scale,
+        sql_type: row.get(9),
+        base: BaseType { name: type_name.to_owned(), modifier: row.get(8) },
         has_default: row.get(4),
-        is_generated: row.get(5),
+        generation: row.get::<_, Option<String>>(7).filter(|_| row.get(5)),
         sequence,
     })
 }
@@ -106,22 +108,6 @@ fn has_zone(ty: &Type) -> bool {
         Array(inner) | Domain(inner) | Multirange(inner) | Range(inner) => has_zone(inner),
         Composite(fields) => fields.iter().any(|field| has_zone(field.type_())),
         _ => *ty == Type::TIMETZ || *ty == Type::TIMESTAMPTZ,
-    }
-}
-
-fn kind_of(type_name: &str) -> Kind {
-    match type_name {
-        "bool" => Kind::Boolean,
-        "int2" | "int4" | "int8" => Kind::Integer,
-        "numeric" | "float4" | "float8" => Kind::Numeric,
-        "money" => Kind::Money,
-        "date" => Kind::Date,
-        "timestamp" => Kind::Timestamp,
-        "timestamptz" => Kind::TimestampTz,
-        "interval" => Kind::Interval,
-        "json" | "jsonb" => Kind::Json,
-        "bytea" => Kind::Binary,
-        _ => Kind::Text,
     }
 }
 
