@@ -1,6 +1,6 @@
 //! The parent, the privileges, the settings and the expiry time of a branch.
 
-use catalog::{Acl, AclClass, AclItem, DatabaseDescriptor, Privileges, StoredSettings};
+use catalog::{Acl, AclClass, AclItem, Catalog, DatabaseDescriptor, Privileges, StoredSettings};
 use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::datetime::from_unix_ms;
@@ -53,6 +53,31 @@ pub fn inherit_acl(parent: &DatabaseDescriptor, branch: &mut DatabaseDescriptor)
     items.retain(|item| !item.privileges.is_empty());
     AclItem::merge(&mut items);
     branch.acl = Acl::of(items);
+}
+
+/// The privileges on a branch that gets its parent's present rows. Besides its owner, only the roles that both admit keep CONNECT.
+pub fn acl_after_reset(catalog: &Catalog, parent: &DatabaseDescriptor, branch: &DatabaseDescriptor) -> Acl {
+    let [of_parent, own] =
+        [parent, branch].map(|it| it.acl.items.clone().unwrap_or_else(|| AclClass::Database.default_items(it.owner)));
+    let admits = |items: &[AclItem], role: Oid| {
+        catalog.principal(parent.oid, role).granted_by(items).0.contains(Privileges::CONNECT)
+    };
+    let may_stay = |role: Oid| role == branch.owner || admits(&of_parent, role);
+    if own.iter().all(|item| !item.privileges.contains(Privileges::CONNECT) || may_stay(item.grantee)) {
+        return branch.acl.clone();
+    }
+    let without_connect = |item: &AclItem| AclItem {
+        privileges: item.privileges - Privileges::CONNECT,
+        grantable: item.grantable - Privileges::CONNECT,
+        ..*item
+    };
+    // One list may name a group or PUBLIC, and the other some of its members.
+    let admitted = own.iter().chain(&of_parent).map(|it| it.grantee).filter(|it| admits(&own, *it) && may_stay(*it));
+    let mut items: Vec<AclItem> = own.iter().map(without_connect).collect();
+    items.extend(admitted.map(|role| AclItem::new(role, branch.owner, Privileges::CONNECT)));
+    AclItem::merge(&mut items);
+    items.retain(|item| !item.privileges.is_empty());
+    Acl::of(items)
 }
 
 /// The value of the option EXPIRES: a point in time, or an interval from now.

@@ -17,6 +17,9 @@ use crate::editor::{comments, roles, storage};
 use crate::removal::remove;
 use crate::{DatabaseCopy, Editor, branch, settings};
 
+/// The spellings of the option.
+const CONNECTION_LIMIT: [&str; 2] = ["connection limit", "connection_limit"];
+
 pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResult<()> {
     let mut database = DatabaseDescriptor::new(Oid(0), &create.name.text, editor.cx.user);
     let (mut locale, mut template, mut keeps_oids) = (LocaleOptions::default(), None, false);
@@ -57,9 +60,14 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
         if may_branch {
             branch::inherit_acl(&template, &mut database);
             branch::inherit_settings(editor, &template, &mut database);
+            if !create.options.iter().any(|(option, _)| CONNECTION_LIMIT.contains(&option.as_str())) {
+                // A limit of 0 closes a database so that it can be copied, as `ALLOW_CONNECTIONS false` does.
+                database.connection_limit = template.connection_limit.filter(|limit| *limit > 0);
+            }
         }
+        let comment = editor.catalog.comment(template.oid, 0).filter(|_| may_branch).map(str::to_owned);
         let wanted = DatabaseCopy { template: &template, system_time, name: &create.name.text, may_branch, keeps_oids };
-        return Box::pin(copy(editor, wanted, database)).await.map(drop);
+        return Box::pin(copy(editor, wanted, database, comment)).await;
     }
     branch::check_expiry(&database)?;
     if create.system_time.is_some() {
@@ -74,20 +82,18 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateDatabase) -> SqlResu
     Ok(())
 }
 
-/// `new` has the database's own properties. As in PostgreSQL, its comment and subscriptions are not copied. Returns the new OID.
-async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: DatabaseDescriptor) -> SqlResult<Oid> {
+/// `new` and `comment` are the database's own properties. As in PostgreSQL, subscriptions are not copied.
+async fn copy(
+    editor: &mut Editor<'_>,
+    wanted: DatabaseCopy<'_>,
+    mut new: DatabaseDescriptor,
+    comment: Option<String>,
+) -> SqlResult<()> {
     let mut members = editor.cx.cluster.copy_database(&editor.catalog, wanted).await?;
     let mut left_out = BTreeSet::new();
     for member in &members {
         if let Descriptor::Database(copy) = member {
-            new = DatabaseDescriptor {
-                oid: copy.oid,
-                default_acls: copy.default_acls.clone(),
-                builtin_acls: copy.builtin_acls.clone(),
-                large_objects: copy.large_objects,
-                has_large_object_comments: copy.has_large_object_comments,
-                ..new
-            };
+            new = with_contents(new, copy);
         }
         if matches!(member, Descriptor::Database(_) | Descriptor::Subscription(_)) {
             left_out.insert(member.oid());
@@ -111,10 +117,43 @@ async fn copy(editor: &mut Editor<'_>, wanted: DatabaseCopy<'_>, mut new: Databa
     let oid = new.oid;
     editor.save(Descriptor::Database(Arc::new(new)));
     editor.save_copies(&members);
-    Ok(oid)
+    comments::put(editor, (oid, 0), comment.as_deref());
+    Ok(())
 }
 
-/// Replaces a branch by a new one of the same parent. The properties of the database itself are kept.
+/// Adds the fields that describe the copied contents to the database's `own` properties.
+///
+/// The pattern names every field, so that a new one needs a decision here. A restore keeps the whole descriptor.
+fn with_contents(own: DatabaseDescriptor, copy: &DatabaseDescriptor) -> DatabaseDescriptor {
+    let DatabaseDescriptor {
+        oid,
+        default_acls,
+        builtin_acls,
+        large_objects,
+        has_large_object_comments,
+        // `LocaleOptions::apply` takes these from the template.
+        collate: _,
+        ctype: _,
+        icu_locale: _,
+        builtin_locale: _,
+        order_version: _,
+        // A branch inherits these from the present state of its parent, even if it begins in the past.
+        acl: _,
+        settings: _,
+        role_settings: _,
+        connection_limit: _,
+        // Only the statement chooses these.
+        name: _,
+        owner: _,
+        is_template: _,
+        refuses_connections: _,
+        expires_at: _,
+    } = copy.clone();
+    DatabaseDescriptor { oid, default_acls, builtin_acls, large_objects, has_large_object_comments, ..own }
+}
+
+/// Replaces a branch by a new one of the same parent. The properties of the database itself are kept, but it is closed to the
+/// roles that the parent does not admit.
 async fn reset(editor: &mut Editor<'_>, name: &Name) -> SqlResult<()> {
     let old = named(editor, name.as_str())?;
     let parent = branch::parent_of(editor, &old).await?;
@@ -126,13 +165,12 @@ async fn reset(editor: &mut Editor<'_>, name: &Name) -> SqlResult<()> {
     editor.current_role().require_copy(&parent, false)?;
     check_removable(editor, &old, "reset")?;
     let comment = editor.catalog.comment(old.oid, 0).map(str::to_owned);
+    let acl = branch::acl_after_reset(&editor.catalog, &parent, &old);
     drop_database(editor, old.oid);
     storage::drop_rows(editor, old.large_object_storage());
     let wanted =
         DatabaseCopy { template: &parent, system_time: None, name: &old.name, may_branch: true, keeps_oids: false };
-    let oid = copy(editor, wanted, DatabaseDescriptor::clone(&old)).await?;
-    comments::put(editor, (oid, 0), comment.as_deref());
-    Ok(())
+    copy(editor, wanted, DatabaseDescriptor { acl, ..DatabaseDescriptor::clone(&old) }, comment).await
 }
 
 pub async fn alter(editor: &mut Editor<'_>, name: &Name, change: &DatabaseChange) -> SqlResult<()> {
@@ -196,7 +234,7 @@ fn set_access_option(database: &mut DatabaseDescriptor, option: &str, value: Opt
     match option {
         "is_template" => database.is_template = flag(false)?,
         "allow_connections" => database.refuses_connections = !flag(true)?,
-        "connection limit" | "connection_limit" => {
+        _ if CONNECTION_LIMIT.contains(&option) => {
             let limit = value.map_or(Ok(-1), str::parse::<i32>).map_err(|_| requires(option, "an integer"))?;
             if limit < -1 {
                 return Err(SqlError::invalid_parameter(format!("invalid connection limit: {limit}")));

@@ -126,12 +126,15 @@ async fn create(
     let as_of = as_of.map(|time| format!(" AS OF SYSTEM TIME {}", literal(&time))).unwrap_or_default();
     let expires = expires.map(|time| format!(" EXPIRES {}", literal(&time))).unwrap_or_default();
     let oids = if keeps_oids { " KEEP_OIDS true" } else { "" };
-    query(
-        client,
-        &format!("CREATE DATABASE {} TEMPLATE {}{oids}{expires}{as_of}", identifier(name), identifier(&parent)),
-    )
-    .await
-    .map(drop)
+    // The owner of a database has privileges within it, as on the schema `public`. It keeps them if the user may act as that role.
+    let owner = format!(
+        "SELECT ' OWNER ' || datdba::regrole FROM pg_catalog.pg_database WHERE datname = {} AND pg_has_role(datdba, 'USAGE')
+             AND pg_has_role(datdba, 'SET')",
+        literal(&parent)
+    );
+    let owner: String = query(client, &owner).await?.into_iter().flatten().flatten().collect();
+    let (name, parent) = (identifier(name), identifier(&parent));
+    query(client, &format!("CREATE DATABASE {name} TEMPLATE {parent}{owner}{oids}{expires}{as_of}")).await.map(drop)
 }
 
 async fn list(client: &Client, format: Format) -> Result<(), Failure> {

@@ -64,7 +64,8 @@ fn the_comparison_of_a_branch_shows_each_kind_of_change() {
         CREATE TEXT SEARCH CONFIGURATION words (COPY = english); CREATE COLLATION kept (provider = icu, locale = 'sv');
         CREATE TYPE span AS RANGE (SUBTYPE = text); CREATE DOMAIN label AS text COLLATE kept;
         CREATE AGGREGATE total (int) (SFUNC = int4pl, STYPE = int); CREATE OPERATOR === (FUNCTION = int4eq, LEFTARG = int, RIGHTARG = int);
-        CREATE STATISTICS pairs ON id, n FROM t; REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; ALTER DATABASE cairn SET app.key = 1";
+        CREATE STATISTICS pairs ON id, n FROM t; REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC; ALTER DATABASE cairn SET app.key = 1;
+        SELECT lo_create(7), lo_create(8)";
     operator.shell(&format!("cairn sql -c \"{schema}\"\ncairn branch create b")).unwrap();
     let changed = || {
         let report: serde_json::Value =
@@ -82,6 +83,9 @@ fn the_comparison_of_a_branch_shows_each_kind_of_change() {
         ("CREATE COLLATION german (provider = icu, locale = 'de')", "collation public.german"),
         ("ALTER TABLE t ALTER n SET STATISTICS 7", "column public.t.n"),
         ("CREATE EXTENSION citext", "extension citext"),
+        ("ALTER INDEX t_pkey SET (fillfactor = 50)", "index public.t_pkey"),
+        ("GRANT SELECT ON LARGE OBJECT 7 TO PUBLIC", "large object 7"),
+        ("ALTER LARGE OBJECT 8 OWNER TO ann; SELECT lo_create(9)", "large object 8"),
         ("COMMENT ON POLICY own ON t IS 'all'", "policy own on public.t"),
         ("REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC", "privileges on language plpgsql"),
         ("GRANT EXECUTE ON FUNCTION pg_sleep TO PUBLIC", "privileges on routine pg_sleep(double precision)"),
@@ -98,6 +102,47 @@ fn the_comparison_of_a_branch_shows_each_kind_of_change() {
     ];
     operator.shell(&format!("cairn sql -d b -c \"{}\"", changes.map(|(change, _)| change).join("; "))).unwrap();
     assert_eq!(changed(), changes.map(|(_, object)| object));
+}
+
+/// The database gets each kind of `Property` that is stored with a database. Roles and memberships belong to the cluster.
+#[test]
+fn a_branch_and_a_restored_copy_have_every_property_of_their_original() {
+    let (operator, other) = (Operator::new(), Operator::new());
+    let roles = "cairn sql -c 'CREATE ROLE ann; CREATE ROLE bob'";
+    let create = format!(
+        r#"{roles} -c "CREATE DATABASE shop OWNER ann CONNECTION LIMIT 50 IS_TEMPLATE true" -c "COMMENT ON DATABASE shop IS 'c';
+            REVOKE ALL ON DATABASE shop FROM PUBLIC; GRANT CONNECT ON DATABASE shop TO bob WITH GRANT OPTION;
+            ALTER DATABASE shop SET app.key = 1; ALTER ROLE bob IN DATABASE shop SET search_path = x""#
+    );
+    let changed = |operator: &Operator, database: &str, against: &str| {
+        let report = operator.shell(&format!("cairn branch diff {database} --against {against} --format json"));
+        let report: serde_json::Value = serde_json::from_str(&report.unwrap()).unwrap();
+        Vec::from_iter(report.as_array().unwrap().iter().map(|it| it["object"].as_str().unwrap().to_owned()))
+    };
+    operator.shell(&create).unwrap();
+    other.shell(&create).unwrap();
+    let every_kind = [
+        "DATABASE COMMENT",
+        "DATABASE CONNECTION LIMIT",
+        "DATABASE IS_TEMPLATE",
+        "DATABASE OWNER",
+        "DATABASE PRIVILEGES OF PUBLIC",
+        "DATABASE PRIVILEGES OF bob",
+        "SETTING app.key",
+        "SETTING search_path OF ROLE bob",
+    ];
+    assert_eq!(changed(&operator, "shop", "cairn"), every_kind);
+
+    let restore = format!("cairn restore '{}' --database shop --as copy", operator.folder.path().join("b").display());
+    operator.shell("cairn backup create b; cairn branch create trial --from shop").unwrap();
+    for cluster in [&operator, &other] {
+        cluster.shell(&restore).unwrap();
+        assert_eq!(changed(cluster, "copy", "shop"), [""; 0]);
+    }
+    // A template could be neither reset nor dropped.
+    assert_eq!(changed(&operator, "trial", "shop"), ["DATABASE IS_TEMPLATE"]);
+    operator.shell("cairn sql -c 'ALTER DATABASE shop IS_TEMPLATE false'; cairn branch reset trial").unwrap();
+    assert_eq!(changed(&operator, "trial", "shop"), [""; 0]);
 }
 
 #[test]

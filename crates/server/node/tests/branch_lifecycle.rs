@@ -45,6 +45,34 @@ async fn a_branch_admits_only_the_roles_that_its_parent_admits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reset_closes_a_branch_to_the_roles_that_its_parent_has_stopped_admitting() {
+    let (_cluster, root) = start(1).await;
+    let roles = "CREATE USER ann; CREATE USER bob; CREATE USER eve; CREATE ROLE staff ROLE ann, bob";
+    execute(&root, &[roles, "CREATE DATABASE b TEMPLATE cairn"]).await;
+    let admitted =
+        "SELECT usename FROM pg_user WHERE NOT usesuper AND has_database_privilege(usename, 'b', 'CONNECT') ORDER BY 1";
+    for (change, expected) in [
+        ("REVOKE CONNECT ON DATABASE cairn FROM PUBLIC; GRANT CONNECT ON DATABASE cairn TO staff", "ann bob"),
+        ("REVOKE CONNECT ON DATABASE cairn FROM staff; GRANT CONNECT ON DATABASE cairn TO ann, eve", "ann"),
+        ("GRANT CONNECT ON DATABASE cairn TO PUBLIC", "ann"),
+    ] {
+        execute(&root, &[change, RESET]).await;
+        assert_eq!(run(&root, admitted).await, expected, "{change}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_has_the_connection_limit_of_its_parent_unless_that_is_closed() {
+    let (_cluster, root) = start(1).await;
+    for (limit, option, expected) in [(5, "", "5"), (5, "CONNECTION LIMIT -1", "-1"), (0, "", "-1")] {
+        let alter = format!("ALTER DATABASE cairn CONNECTION LIMIT {limit}");
+        execute(&root, &[&alter, &format!("CREATE DATABASE b TEMPLATE cairn {option}")]).await;
+        assert_eq!(run(&root, "SELECT datconnlimit FROM pg_database WHERE datname = 'b'").await, expected);
+        execute(&root, &["DROP DATABASE b"]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_database_is_copied_only_if_its_values_of_type_oid_keep_their_meaning() {
     let (_cluster, root) = start(1).await;
     let setup =

@@ -39,10 +39,14 @@ impl Schema {
     pub fn print_changes(&self, new: &Schema, format: Format) {
         let differs = |object: &String| self.definitions.get(object) != new.definitions.get(object);
         let is_implied = |object: &String| [self, new].iter().filter_map(|it| it.extensions.get(object)).any(differs);
+        // A large object that only one side has is data, like a row.
+        let is_data = |object: &String| {
+            object.starts_with("large object ") && [self, new].iter().any(|it| !it.definitions.contains_key(object))
+        };
         let objects: BTreeSet<&String> = self.definitions.keys().chain(new.definitions.keys()).collect();
         let differences = objects
             .into_iter()
-            .filter(|object| differs(object) && !is_implied(object))
+            .filter(|object| differs(object) && !is_implied(object) && !is_data(object))
             .map(|object| Difference { object, old: self.definitions.get(object), new: new.definitions.get(object) });
         match format {
             Format::Table => differences.for_each(|it| print!("{}", it.to_text())),

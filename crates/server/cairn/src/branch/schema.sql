@@ -62,6 +62,7 @@ WITH schemas AS (
     SELECT 'index', name, pg_get_indexdef(oid) || CASE WHEN indisvalid THEN '' ELSE ' INVALID' END, NULL, NULL, 'pg_class', oid, 0
     FROM relations JOIN pg_index ON indexrelid = oid
     WHERE indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype IN ('p', 'u', 'x'))
+        OR reloptions IS NOT NULL OR obj_description(oid, 'pg_class') IS NOT NULL
     UNION ALL
     SELECT 'trigger', quote_ident(tgname) || ' on ' || name,
         concat_ws(' ', pg_get_triggerdef(t.oid),
@@ -162,6 +163,8 @@ WITH schemas AS (
     SELECT 'subscription', quote_ident(subname), format('PUBLICATION %s ENABLED %s', subpublications, subenabled),
         subowner, NULL, 'pg_subscription', oid, 0
     FROM pg_subscription WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+    UNION ALL
+    SELECT 'large object', oid::text, '', lomowner, lomacl, 'pg_largeobject', oid, 0 FROM pg_largeobject_metadata
     UNION ALL
     -- Of the built-in objects and of row types, only the privileges can change.
     SELECT 'privileges on', name, '', NULL, acl, NULL, NULL, 0 FROM (

@@ -2,7 +2,8 @@
 //! attributes and memberships of its roles.
 //!
 //! It is read from the system catalogs, so it has the same form for PostgreSQL and for Cairn. `cairn migrate` copies and
-//! compares it, and `cairn branch diff` compares it.
+//! compares it, and `cairn branch diff` compares it. The server makes branches and restores, and a test in `tests/manual.rs`
+//! requires that they keep each kind of [`Property`].
 
 mod property;
 mod roles;
