@@ -257,6 +257,38 @@ async fn a_database_takes_its_defaults_to_another_cluster_and_needs_the_membersh
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_database_keeps_the_built_in_defaults_in_a_cluster_that_has_others() {
+    let others = [
+        ("array_nulls", "off"),
+        ("bytea_output", "escape"),
+        ("DateStyle", "German"),
+        ("default_text_search_config", "simple"),
+        ("default_transaction_isolation", "read committed"),
+        ("extra_float_digits", "0"),
+        ("IntervalStyle", "iso_8601"),
+        ("quote_all_identifiers", "on"),
+        ("search_path", "other"),
+        ("server_version", "18"),
+        ("session_replication_role", "replica"),
+        ("TimeZone", "Asia/Tokyo"),
+    ];
+    let (site, show) = (Site::new(), others.map(|(name, _)| format!("SHOW {name}")).join("; "));
+    let (_cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    execute(&root, &["CREATE USER ann", BACKUP]).await;
+    let expected = run(&root, &show).await;
+
+    let (other, root) = site.start(Knobs::default(), VERSIONS).await;
+    execute(&root, &["CREATE USER ann; ALTER ROLE ann SET TimeZone = 'Europe/Oslo'"]).await;
+    for (name, text) in others {
+        execute(&root, &[&format!("ALTER SYSTEM SET {name} = '{text}'")]).await;
+    }
+    execute(&root, &["RESTORE DATABASE cairn AS copy FROM 'file:b'"]).await;
+    for user in ["root", "ann"] {
+        assert_eq!(run(&connect_as(other.node(0), user, "copy").await, &show).await, expected, "{user}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restore_names_all_missing_roles_and_can_replace_them() {
     let site = Site::new();
     let (cluster, root) = site.start(Knobs::default(), VERSIONS).await;

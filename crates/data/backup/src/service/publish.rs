@@ -170,7 +170,7 @@ impl Service {
             omissions.extend(source.excluded.names.iter().map(|name| format!("the excluded database \"{name}\"")));
             restored.descriptors.extend_from_slice(&source.excluded.substitutes);
         } else if selection.cluster != self.cluster {
-            settings::move_to_database(&update.txn, &source.settings, &mut restored.descriptors).await?;
+            settings::move_to_database(&update.txn, source, &target, &mut restored.descriptors).await?;
         }
         write_catalog(&update.txn, &restored).await?;
         if selection.scope.is_cluster() {

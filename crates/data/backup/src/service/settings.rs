@@ -5,41 +5,60 @@
 
 use std::sync::Arc;
 
-use catalog::Descriptor;
+use catalog::{Catalog, Descriptor};
 use catalog_store::rows::{setting_key, setting_value};
 use keyspace::Key;
 use sqlstate::SqlResult;
 use txn::{LockMode, LockSpec, LockWait, Transaction};
 
-/// The defaults of sessions that change the result of a statement, in lower case.
-const OF_RESULTS: &[&str] = &[
-    "array_nulls",
-    "bytea_output",
-    "datestyle",
-    "default_text_search_config",
-    "default_transaction_isolation",
-    "extra_float_digits",
-    "intervalstyle",
-    "search_path",
-    "server_version",
-    "timezone",
+use super::catalog_history::Source;
+
+/// The settings that change the result of a statement, as ALTER SYSTEM spells them, each with its built-in default.
+const OF_RESULTS: &[(&str, &str)] = &[
+    ("array_nulls", "on"),
+    ("bytea_output", "hex"),
+    ("DateStyle", "ISO, MDY"),
+    ("default_text_search_config", "pg_catalog.english"),
+    ("default_transaction_isolation", "serializable"),
+    ("extra_float_digits", "1"),
+    ("IntervalStyle", "postgres"),
+    ("quote_all_identifiers", "off"),
+    ("search_path", "\"$user\", public"),
+    ("server_version", "15"),
+    ("session_replication_role", "origin"),
+    ("TimeZone", "UTC"),
 ];
 
-/// Gives the database among `restored` those of the backup's `settings` that decide its results, if the cluster has others.
+/// Gives the database among `restored` the values of [`OF_RESULTS`] that it had in the backup, wherever this cluster or one of its
+/// roles has another.
 pub(super) async fn move_to_database(
     txn: &Transaction,
-    settings: &[(String, String)],
+    source: &Source,
+    target: &Catalog,
     restored: &mut [Descriptor],
 ) -> SqlResult<()> {
     let Some(Descriptor::Database(database)) = restored.iter_mut().find(|it| matches!(it, Descriptor::Database(_)))
     else {
         return Ok(());
     };
-    for (name, text) in settings.iter().filter(|(name, _)| OF_RESULTS.contains(&&*name.to_ascii_lowercase())) {
+    let database = Arc::make_mut(database);
+    for &(name, built_in) in OF_RESULTS {
+        let find = |settings: &[(String, String)]| {
+            settings.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, text)| text.clone())
+        };
+        let own = find(&database.settings);
+        let text = own.clone().or_else(|| find(&source.settings)).unwrap_or_else(|| built_in.to_owned());
         let current = txn.get(txn.snapshot(), &[setting_key(name)], None).await?.pop().flatten();
-        let is_overridden = database.settings.iter().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        if !is_overridden && current != Some(setting_value(text)) {
-            Arc::make_mut(database).settings.push((name.clone(), text.clone()));
+        if own.is_none() && current.unwrap_or_else(|| setting_value(built_in)) != setting_value(&text) {
+            database.settings.push((name.to_owned(), text.clone()));
+        }
+        for role in target.roles() {
+            let mut settings = database.settings_of(role.oid).to_vec();
+            let had_none = source.catalog.role(&role.name).is_some_and(|earlier| find(&earlier.settings).is_none());
+            if had_none && find(&settings).is_none() && find(&role.settings).is_some_and(|other| other != text) {
+                settings.push((name.to_owned(), text.clone()));
+                database.set_settings_of(role.oid, settings);
+            }
         }
     }
     Ok(())
