@@ -42,8 +42,8 @@ pub struct LikePostgres {
     pub collate: String,
     /// Their `LC_CTYPE`.
     pub ctype: String,
-    /// The default of `TimeZone`, from [`LikePostgres::time_zone`].
-    pub time_zone: Option<String>,
+    /// Further values of ALTER SYSTEM, such as a `TimeZone` from [`LikePostgres::time_zone`].
+    pub settings: Vec<(&'static str, String)>,
 }
 
 impl LikePostgres {
@@ -139,8 +139,8 @@ async fn try_bootstrap(client: &TxnClient, postgres: Option<&LikePostgres>, vers
         write(&txn, &descriptor)?;
     }
     if let Some(postgres) = postgres {
-        let time_zone = postgres.time_zone.as_deref().map(|zone| ("TimeZone", zone));
-        for (name, text) in POSTGRES_SETTINGS.into_iter().chain(time_zone) {
+        let chosen = postgres.settings.iter().map(|(name, text)| (*name, text.as_str()));
+        for (name, text) in POSTGRES_SETTINGS.into_iter().chain(chosen) {
             txn.put_new(setting_key(name), setting_value(text))?;
         }
         txn.put_new(setup_key(), Setup::Due.encode())?;

@@ -3,6 +3,7 @@
 mod file_limit;
 mod image;
 mod init;
+mod initdb;
 mod logs;
 mod memory_limit;
 mod reload;

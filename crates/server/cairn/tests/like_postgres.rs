@@ -49,16 +49,16 @@ fn a_new_cluster_has_the_defaults_and_no_open_superuser() {
 }
 
 #[test]
-fn tz_and_pgdata_apply_and_the_data_of_postgres_is_refused() {
+fn lang_tz_and_pgdata_apply_and_the_data_of_postgres_is_refused() {
     let operator = Operator::new();
     let start = format!("cairn start --sql-addr ${{sql[0]}} --rpc-addr ${{rpc[0]}} --http-addr 127.0.0.1:0 {FLAGS}");
     let script = format!(
-        r#"touch out0; TZ=:Asia/Tokyo PGDATA=volume {start} > out0 2> log0 &
+        r#"touch out0; LANG=de_DE.UTF-8 TZ=:Asia/Tokyo PGDATA=volume {start} > out0 2> log0 &
         ready 0
-        psql -XAt "$url" -c 'SHOW TimeZone'
+        psql -XAt "$url" -c 'SHOW TimeZone' -c "SELECT date '01.02.2025', to_tsvector('die Kinder')"
         ls volume"#
     );
-    assert_eq!(operator.shell(&with_nodes(&script)).unwrap(), "Asia/Tokyo\ncairn\n");
+    assert_eq!(operator.shell(&with_nodes(&script)).unwrap(), "Asia/Tokyo\n2025-02-01|'kind':2\ncairn\n");
     let script = format!("mkdir old; echo 17 > old/PG_VERSION; PGDATA=old timeout 60 {start}");
     operator.fails_with(&with_nodes(&script), "old has PostgreSQL's data");
 }

@@ -6,25 +6,19 @@ use std::path::PathBuf;
 use node::{LikePostgres, NAME_BYTES_MAX};
 use postgres_protocol::password::scram_sha_256;
 
+use super::initdb::Locales;
 use crate::verb::Failure;
 
 /// Reads an environment variable.
 pub type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
-/// The options of `initdb` that describe every cluster of Cairn, without case, quotes and hyphens.
-const INITDB_OPTIONS: [&str; 6] =
-    ["k", "datachecksums", "encoding=utf8", "e=utf8", "auth=scramsha256", "authhost=scramsha256"];
-const INITDB_OPTIONS_WITH_VALUES: [&str; 7] =
-    ["-E", "--encoding", "--auth", "--auth-host", "--locale", "--lc-collate", "--lc-ctype"];
-const DEFAULT_LOCALE: &str = "en_US.utf8";
 const DEFAULT_PORT: &str = "5432";
 
 pub struct Image {
     pub user: String,
     pub database: String,
     pub password: Option<String>,
-    collate: String,
-    ctype: String,
+    locales: Locales,
     time_zone: Option<String>,
     /// `PGPORT`
     port: Option<String>,
@@ -54,7 +48,8 @@ impl Image {
                 )));
             }
         };
-        let [collate, ctype] = locales_of(&value_or_file(environment, "POSTGRES_INITDB_ARGS")?.unwrap_or_default())?;
+        let options = value_or_file(environment, "POSTGRES_INITDB_ARGS")?.unwrap_or_default();
+        let locales = Locales::choose(&options, environment)?;
         if value(environment, "POSTGRES_INITDB_WALDIR")?.is_some() {
             return Err(Failure::new("POSTGRES_INITDB_WALDIR is not supported, because the log is kept in --data"));
         }
@@ -64,9 +59,10 @@ impl Image {
         let warnings = [
             (method.as_deref() == Some("md5"), "a role with an MD5 hash logs in only through a rule of --hba-file"),
             (is_trusting && password.is_some(), "POSTGRES_PASSWORD has no effect: POSTGRES_HOST_AUTH_METHOD is trust"),
+            (locales.has_foreign_formats(), "money and to_char use American symbols and month names in every locale"),
         ];
         let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
-        Ok(Image { user, database, password, collate, ctype, time_zone, port, pgdata, is_trusting, warnings })
+        Ok(Image { user, database, password, locales, time_zone, port, pgdata, is_trusting, warnings })
     }
 
     /// The address of the SQL port. If the one that is `given` has no port, `PGPORT` supplies it.
@@ -93,14 +89,15 @@ impl Image {
             true => password.to_owned(),
             false => scram_sha_256(password.as_bytes()),
         };
+        let time_zone = self.time_zone.clone().map(|zone| ("TimeZone", zone));
         LikePostgres {
             user: self.user.clone(),
             database: self.database.clone(),
             verifier: password.map(verifier),
             root_verifier: password.map(|_| scram_sha_256(&rand::random::<[u8; 32]>())),
-            collate: self.collate.clone(),
-            ctype: self.ctype.clone(),
-            time_zone: self.time_zone.clone(),
+            collate: self.locales.collate.clone(),
+            ctype: self.locales.ctype.clone(),
+            settings: self.locales.settings().into_iter().chain(time_zone).collect(),
         }
     }
 }
@@ -112,35 +109,6 @@ fn time_zone_of(variable: &str) -> Result<String, Failure> {
     let of_path = path.as_ref().and_then(|path| Some(path.to_str()?.split_once("/zoneinfo/")?.1));
     LikePostgres::time_zone(of_path.unwrap_or(name))
         .ok_or_else(|| Failure::new(format!("TZ is {variable}, which is not a time zone such as Europe/Paris")))
-}
-
-/// The `LC_COLLATE` and the `LC_CTYPE` that the options of `initdb` choose.
-fn locales_of(options: &str) -> Result<[String; 2], Failure> {
-    let options = options.replace(['\'', '"'], "");
-    let mut words = options.split_whitespace();
-    let (mut locale, mut collate, mut ctype) = (DEFAULT_LOCALE, None, None);
-    while let Some(word) = words.next() {
-        let (name, value) = match word.split_once('=') {
-            Some(pair) => pair,
-            None if INITDB_OPTIONS_WITH_VALUES.contains(&word) => (word, words.next().unwrap_or_default()),
-            None => (word, ""),
-        };
-        let option = if value.is_empty() { name.to_owned() } else { format!("{name}={value}") };
-        match (name, LikePostgres::locale(value)) {
-            ("--no-locale", _) => locale = "C",
-            ("--locale", Some(known)) => locale = known,
-            ("--lc-collate", Some(known)) => collate = Some(known),
-            ("--lc-ctype", Some(known)) => ctype = Some(known),
-            _ if INITDB_OPTIONS.contains(&option.replace('-', "").to_ascii_lowercase().as_str()) => {}
-            _ => {
-                return Err(Failure::new(format!(
-                    "{option} in POSTGRES_INITDB_ARGS is not supported; remove it. For an ICU locale, let a first script \
-                     create the database with TEMPLATE template0 and ICU_LOCALE"
-                )));
-            }
-        }
-    }
-    Ok([collate, ctype].map(|name| name.unwrap_or(locale).to_owned()))
 }
 
 /// An empty value counts as none.
@@ -209,6 +177,26 @@ mod tests {
     }
 
     #[test]
+    fn the_locale_chooses_the_order_of_dates_and_the_language_of_text_search() {
+        let german = "de_DE.UTF-8 DateStyle=ISO, DMY default_text_search_config=pg_catalog.german";
+        for (variables, expected) in [
+            (&[("POSTGRES_INITDB_ARGS", "--locale=de_DE.UTF-8"), ("LC_ALL", "fr_FR.UTF-8")][..], german),
+            (&[("LANG", "de_DE.UTF-8")], german),
+            (&[("LANG", "fr_FR.UTF-8"), ("LC_ALL", "de_DE.UTF-8")], german),
+            (&[("LANG", "ja_JP.utf8")], "ja_JP.utf8 DateStyle=ISO, YMD default_text_search_config=pg_catalog.simple"),
+            (&[("LC_TIME", "en_GB.UTF-8")], "en_US.utf8 DateStyle=ISO, DMY"),
+            (&[("LANG", "en_GB.UTF-8"), ("POSTGRES_INITDB_ARGS", "--lc-time C")], "en_GB.UTF-8"),
+            (&[("LANG", "C.UTF-8")], "en_US.utf8"),
+            (&[("LANG", "C.UTF-8"), ("CAIRN_LIKE_POSTGRES", "true")], "C.UTF-8"),
+        ] {
+            let cluster = read(variables).unwrap().new_cluster();
+            let settings: String =
+                cluster.settings.iter().map(|(name, text)| [" ", name, "=", text].concat()).collect();
+            assert_eq!(cluster.collate + &settings, expected, "{variables:?}");
+        }
+    }
+
+    #[test]
     fn a_file_holds_one_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let password = |text: &str| {
@@ -225,6 +213,8 @@ mod tests {
             ("POSTGRES_INITDB_ARGS", "--data-checksums --locale=nowhere"),
             ("POSTGRES_INITDB_ARGS", "--locale-provider=icu"),
             ("POSTGRES_INITDB_ARGS", "-E LATIN1"),
+            ("POSTGRES_INITDB_ARGS", "--auth-local=trust"),
+            ("POSTGRES_INITDB_ARGS", "--lc-monetary=de_DE.UTF-8"),
             ("POSTGRES_INITDB_WALDIR", "wal"),
             ("POSTGRES_HOST_AUTH_METHOD", "ident"),
             ("POSTGRES_USER", "pg_app"),
@@ -236,8 +226,9 @@ mod tests {
         }
         let both = read(&[("POSTGRES_DB", "a"), ("POSTGRES_DB_FILE", "b")]);
         assert!(both.err().unwrap().contains("exclude each other"));
-        let image = read(&[("POSTGRES_INITDB_ARGS", "--data-checksums -E 'UTF-8'")]);
-        assert!(image.unwrap().warnings.is_empty());
+        for options in ["--data-checksums -E 'UTF-8'", "-EUTF8 --no-sync --auth-local=scram-sha-256 --auth-host md5"] {
+            assert!(read(&[("POSTGRES_INITDB_ARGS", options)]).unwrap().warnings.is_empty());
+        }
     }
 
     #[test]
