@@ -385,7 +385,8 @@ fn the_objects_of_a_former_superuser_keep_their_results_or_stop_the_migration() 
         operator.prints(&format!("! {migrate}"), &expected);
         psql(&source.url, &format!("DROP {name}"));
     }
-    operator.prints(&format!("{migrate} --cut-over"), "cut over");
+    operator.fails_with(&migrate, "SUPERUSER OF ROLE boss would differ");
+    operator.prints(&format!("{migrate} --cut-over --accept 'SUPERUSER OF ROLE boss'"), "cut over");
     assert_eq!(psql(url, "TABLE total; TABLE kept; SELECT rolsuper FROM pg_roles WHERE rolname = 'boss'"), "1\n1\nf\n");
 }
 
@@ -423,6 +424,58 @@ fn sessions_have_the_settings_that_they_had_on_the_source() {
 }
 
 #[test]
+fn the_settings_of_the_server_are_copied_or_reported_whoever_migrates() {
+    let source = Postgres::start(&["wal_level=logical", "timezone=Europe/Paris", "app.region=eu", "app.tier=a=1"]);
+    let operator = Operator::new();
+    psql(
+        &source.url,
+        "CREATE USER own REPLICATION; ALTER DATABASE postgres OWNER TO own; ALTER ROLE own SET search_path = private;
+         ALTER ROLE own SET app.tier = own; ALTER ROLE root SET TimeZone = 'Asia/Tokyo'; SET ROLE own;
+         CREATE TABLE t (region text PRIMARY KEY, tier text DEFAULT current_setting('app.tier'));
+         CREATE POLICY near ON t USING (region = current_setting('app.region', true))",
+    );
+    let show = |database: &str| {
+        let values = "SHOW search_path; SHOW TimeZone; SHOW app.region; SHOW app.tier";
+        operator.shell(&format!("psql -XAt -U ann -d {database} -c '{values}'")).unwrap()
+    };
+    let expected = "\"$user\", public\nEurope/Paris\neu\na=1\n";
+    psql(&operator.node.url, "CREATE USER ann");
+    let accept = "--accept 'LOGIN OF ROLE own' --accept 'REPLICATION OF ROLE own'";
+    operator.prints(&format!("cairn migrate --from {} -d first {accept}", source.url), "Cairn follows the source");
+    assert_eq!(show("first"), expected);
+
+    // The role's own values hide those of the server.
+    let as_owner = format!("cairn migrate --from {} -d second", source.url.replace("//root@", "//own@"));
+    let report = operator.shell(&format!("! {as_owner}")).unwrap();
+    assert!(
+        report.contains("differs: SETTING search_path") && report.contains("differs: SETTING app.tier"),
+        "{report}"
+    );
+    psql(&source.url, "ALTER DATABASE postgres SET app.tier = 'a=1'");
+    operator.prints(&format!("{as_owner} --accept 'SETTING search_path'"), "Cairn follows the source");
+    assert_eq!(show("second"), expected);
+}
+
+#[test]
+fn roles_keep_their_groups_and_lose_no_attribute_unasked() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE ROLE staff; CREATE ROLE admins IN ROLE staff; CREATE ROLE stranger IN ROLE admins; CREATE ROLE auditors;
+         CREATE USER ann PASSWORD 'a' IN ROLE admins; CREATE USER bob REPLICATION;
+         CREATE TABLE t (id int PRIMARY KEY); GRANT SELECT ON t TO ann, bob;
+         CREATE POLICY audit ON t USING (pg_has_role('auditors', 'member'))",
+    );
+    let migrate = format!("cairn migrate --from {} --cut-over", source.url);
+    operator.fails_with(&migrate, "LOGIN OF ROLE bob would differ");
+    let migrate = format!("{migrate} --accept 'LOGIN OF ROLE bob'");
+    operator.fails_with(&migrate, "REPLICATION OF ROLE bob would differ");
+    operator.prints(&format!("{migrate} --accept 'REPLICATION OF ROLE bob'"), "apart from 2 objects");
+    let roles = "SELECT pg_has_role('ann', 'staff', 'member'), to_regrole('auditors'), to_regrole('stranger')";
+    assert_eq!(psql(&operator.node.url, roles), "t|auditors|\n");
+}
+
+#[test]
 fn cairn_admits_only_the_roles_that_the_source_admits() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(
@@ -446,7 +499,7 @@ fn cairn_admits_only_the_roles_that_the_source_admits() {
     assert_eq!(psql(url, database), psql(&source.url, database));
 
     psql(&source.url, "ALTER ROLE leaver NOLOGIN; ALTER ROLE app PASSWORD 'new'; ALTER ROLE locked PASSWORD NULL");
-    operator.prints(&format!("{migrate} --cut-over"), "the schemas are equal\n");
+    operator.prints(&format!("{migrate} --cut-over --accept 'LOGIN OF ROLE locked'"), "apart from 1 object");
     let is_admitted = |login: &&str| {
         operator.shell(&format!("psql -Xwc 'SELECT 1' {}", url.replace("//root@", &format!("//{login}@")))).is_ok()
     };
@@ -603,7 +656,8 @@ fn postgresql_18_keeps_its_writes_and_no_role_gains_a_privilege() {
     let pg_dump = scratch_postgres::path_of("pg_dump");
     let migrate = format!("cairn migrate --from {} --pg-dump {}", source.url, pg_dump.display());
     operator.fails_with(&migrate, "3 objects would not work");
-    operator.prints(&format!("{migrate} --skip-unsupported"), "without CREATEROLE");
+    operator.fails_with(&format!("{migrate} --skip-unsupported"), "CREATEROLE OF ROLE ann would differ");
+    operator.prints(&format!("{migrate} --skip-unsupported --accept 'CREATEROLE OF ROLE ann'"), "without CREATEROLE");
     for table in ["keyless", "by_twice", "keyed", "whole"] {
         psql(&source.url, &format!("INSERT INTO {table} VALUES (1); UPDATE {table} SET n = 2"));
     }

@@ -3,8 +3,8 @@
 //! Each run copies what the source has changed. It overwrites no value that was chosen in Cairn, and alters no role that the
 //! migration has not created. Whatever it does not copy is a difference, which stops the command until the user accepts it.
 //!
-//! Powers over the whole cluster are withheld, because Cairn has other databases. A role that lacks one gets an error when it
-//! uses it. A former superuser keeps BYPASSRLS, without which its views and routines would silently see fewer rows.
+//! Powers over the whole cluster are withheld, because Cairn has other databases. Each is a difference too, except those that
+//! every migration meets. A former superuser keeps BYPASSRLS, without which its views and routines would silently see fewer rows.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,10 @@ pub struct Sides {
     target: Properties,
     /// From PostgreSQL 16 on, CREATEROLE covers only the roles that its holder administers.
     has_limited_createrole: bool,
+    /// The role that `initdb` has created on the source.
+    bootstrap_superuser: String,
+    /// The user of `--from`.
+    user: String,
 }
 
 /// What a copy tells the user.
@@ -41,7 +45,9 @@ pub async fn copy(source: &Peer, target: &Peer, record: &mut Record, accepted: &
         sides.record_agreement(record);
         for property in sides.all() {
             let subject = property.to_string();
-            let is_accepted = accepted.contains(&subject) || record.left_out.contains_key(&subject);
+            // Accepting that Cairn lacks an attribute does not let a role keep it.
+            let is_accepted =
+                (accepted.contains(&subject) || record.left_out.contains_key(&subject)) && !sides.is_withheld(property);
             if is_accepted || copied.contains(property) || sides.agree(property) || !sides.may_change(property, record)
             {
                 continue;
@@ -70,7 +76,10 @@ impl Sides {
         let (on_source, in_cairn) =
             tokio::try_join!(Properties::in_effect(source, &roles), Properties::in_effect(target, &roles))?;
         let has_limited_createrole = version::of(source).await? > 15;
-        let mut sides = Sides { source: on_source, target: in_cairn, has_limited_createrole };
+        let [bootstrap_superuser, user] =
+            source.rows("SELECT pg_get_userbyid(10), session_user").await?.pop().unwrap_or_default();
+        let mut sides =
+            Sides { source: on_source, target: in_cairn, has_limited_createrole, bootstrap_superuser, user };
         for property in fence::own_properties(record, &sides.source) {
             sides.source.0.remove(&property);
             sides.target.0.remove(&property);
@@ -81,28 +90,41 @@ impl Sides {
     /// The schema must be in Cairn.
     pub async fn differences(&self, source: &Peer, target: &Peer) -> Result<Vec<Difference>, Failure> {
         let mut differences = locale::differences(source, target).await?;
-        for property in self.all().into_iter().filter(|it| !self.agree(it) && !self.is_harmless(it)) {
-            let [wanted, present] =
-                [self.wanted(property), self.target.0.get(property)].map(|it| it.map(|it| shown(property, it)));
-            differences.push(Difference::of_property(property.to_string(), wanted, present));
+        for property in self.all().into_iter().filter(|it| !self.is_harmless(it)) {
+            let values = [&self.source, &self.target].map(|side| side.0.get(property));
+            if values[0].map(|it| &it.text) != values[1].map(|it| &it.text) {
+                let [wanted, present] = values.map(|it| it.map(|it| shown(property, it)));
+                differences.push(Difference::of_property(property.to_string(), wanted, present));
+            }
         }
         for (role, object) in roles::lacking_privileges(target).await? {
             if self.source.has(&role, Attribute::Superuser) && !self.target.has(&role, Attribute::Superuser) {
                 let subject = Property::Attribute { role, attribute: Attribute::Superuser }.to_string();
                 let (wanted, present) = (format!("SUPERUSER, which {object} may need"), "NOSUPERUSER".to_owned());
+                differences.retain(|it| it.subject != subject);
                 differences.push(Difference::of_property(subject, Some(wanted), Some(present)));
             }
         }
         Ok(differences)
     }
 
+    /// A group may have further members that the database does not use. They count only if they are members in Cairn.
     fn all(&self) -> BTreeSet<&Property> {
-        self.source.0.keys().chain(self.target.0.keys()).collect()
+        let is_used =
+            |role: &String| role.starts_with("pg_") || self.source.0.contains_key(&Property::Role(role.clone()));
+        let of_source =
+            self.source.0.keys().filter(|it| !matches!(it, Property::Membership { member, .. } if !is_used(member)));
+        of_source.chain(self.target.0.keys()).collect()
     }
 
-    /// The source's value, unless it is withheld. A node on loopback would admit a role without a password.
+    /// The source's value, unless it is withheld.
     fn wanted(&self, property: &Property) -> Option<&Value> {
-        let is_withheld = match property {
+        self.source.0.get(property).filter(|_| !self.is_withheld(property))
+    }
+
+    /// True if the source has an attribute that is not copied. A node on loopback would admit a role without a password.
+    fn is_withheld(&self, property: &Property) -> bool {
+        let is_unsafe = match property {
             Property::Attribute { attribute: Attribute::Superuser | Attribute::Replication, .. } => true,
             Property::Attribute { role, attribute: Attribute::CreateRole } => {
                 self.has_limited_createrole && !self.source.has(role, Attribute::Superuser)
@@ -112,15 +134,15 @@ impl Sides {
             }
             _ => false,
         };
-        self.source.0.get(property).filter(|_| !is_withheld)
+        is_unsafe && self.source.0.contains_key(property)
     }
 
     fn agree(&self, property: &Property) -> bool {
         self.wanted(property).map(|it| &it.text) == self.target.0.get(property).map(|it| &it.text)
     }
 
-    /// True if Cairn has what was withheld, or a password in place of one that cannot be copied. The same holds for the
-    /// properties of a superuser of both sides.
+    /// True for the properties of a superuser of both sides, and for a password in place of one that cannot be copied. The same
+    /// holds for what is withheld from the bootstrap superuser, and for the attributes that the user of `--from` must have.
     fn is_harmless(&self, property: &Property) -> bool {
         let is_superuser =
             |role: &str| [&self.source, &self.target].iter().all(|it| it.has(role, Attribute::Superuser));
@@ -129,7 +151,11 @@ impl Sides {
             Property::Attribute { role, .. } | Property::Membership { member: role, .. } if is_superuser(role) => true,
             Property::Setting { role: Some(role), .. } => is_superuser(role) && !is_on_source,
             Property::Attribute { attribute: Attribute::Password, .. } => !is_on_source,
-            _ => is_on_source && self.wanted(property).is_none(),
+            Property::Attribute { role, attribute } => {
+                let is_required = *role == self.user && *attribute != Attribute::CreateRole;
+                self.is_withheld(property) && (is_required || *role == self.bootstrap_superuser)
+            }
+            _ => false,
         }
     }
 
@@ -138,6 +164,7 @@ impl Sides {
         let is_untouched = present.is_some_and(|value| value.origin == Origin::Default)
             || record.properties.get(&property.to_string()) == present.map(|it| fingerprint(property, it)).as_ref();
         is_untouched
+            && self.source.0.get(property).is_none_or(|value| value.origin != Origin::Hidden)
             && match property {
                 Property::Role(name) => present.is_none() || is_own(name),
                 Property::Attribute { role, .. } => is_own(role),

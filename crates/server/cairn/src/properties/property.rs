@@ -60,6 +60,8 @@ pub enum Origin {
     /// A role has this setting in all databases.
     Role,
     Chosen,
+    /// The value cannot be read, and the text says why.
+    Hidden,
 }
 
 impl Value {

@@ -41,6 +41,28 @@ const OF_STATEMENTS: &[&str] = &[
 /// The settings whose values are lists of names.
 const LISTS: &[&str] = &["local_preload_libraries", "search_path", "session_preload_libraries", "temp_tablespaces"];
 
+/// The custom settings that may change a result, with their values in this session. `pg_settings` does not list them, so the names
+/// are those of `pg_trgm` and the dotted words that a definition quotes or shows.
+const CUSTOM: &str = r"
+    WITH definitions (sql) AS (
+        SELECT pg_get_functiondef(oid) FROM pg_proc WHERE oid >= 16384
+            AND oid NOT IN (SELECT objid FROM pg_depend WHERE deptype = 'e' UNION SELECT aggfnoid FROM pg_aggregate)
+        UNION ALL SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE oid >= 16384
+        UNION ALL SELECT concat(pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid)) FROM pg_policy
+        UNION ALL SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef
+        UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'c'
+        UNION ALL SELECT pg_get_triggerdef(oid) FROM pg_trigger WHERE NOT tgisinternal
+        UNION ALL SELECT typdefault FROM pg_type
+    ), names (name) AS (
+        SELECT lower(found[1]) FROM definitions, regexp_matches(sql, '(?:''|show\s+)(\w+(?:\.\w+)+)', 'gi') found
+        UNION SELECT format('pg_trgm.%ssimilarity_threshold', unnest(ARRAY['', 'word_', 'strict_word_']))
+    )
+    SELECT name, current_setting(name, true) FROM names
+    WHERE name !~ '^cairn_migrate[.]' AND current_setting(name, true) IS NOT NULL";
+
+/// The text of a value with [`Origin::Hidden`].
+const HIDDEN: &str = "unknown, because the user of --from has its own value; give the database one with ALTER DATABASE";
+
 /// A setting of ALTER DATABASE or ALTER ROLE that applies in this database.
 struct Stored {
     role: Option<String>,
@@ -57,8 +79,11 @@ pub(super) async fn of_database(peer: &Peer) -> Result<Vec<(Property, Value)>, F
 /// A later entry overrides an earlier one.
 pub(super) async fn in_effect(peer: &Peer, roles: &BTreeSet<String>) -> Result<Vec<(Property, Value)>, Failure> {
     let stored = stored(peer).await?;
-    let of_server = of_server(peer, &stored).await?;
-    let mut found: Vec<_> = of_server.iter().map(|(name, text)| entry(None, name, text, Origin::Default)).collect();
+    let as_default = |(name, text): (String, Option<String>)| {
+        let (property, value) = entry(None, &name, text.as_deref().unwrap_or_default(), Origin::Default);
+        (property, if text.is_some() { value } else { Value { text: HIDDEN.to_owned(), origin: Origin::Hidden } })
+    };
+    let mut found: Vec<_> = of_server(peer, &stored).await?.into_iter().map(as_default).collect();
     for Stored { role, is_for_all_databases, name, text } in stored {
         let origin = if is_for_all_databases { Origin::Role } else { Origin::Chosen };
         if role.as_ref().is_none_or(|role| roles.contains(role)) {
@@ -84,31 +109,57 @@ async fn stored(peer: &Peer) -> Result<Vec<Stored>, Failure> {
 }
 
 /// The server's values of [`OF_STATEMENTS`], of custom settings and of those of extensions, by their names in lower case.
-async fn of_server(peer: &Peer, stored: &[Stored]) -> Result<BTreeMap<String, String>, Failure> {
-    let [user, is_superuser] =
-        peer.rows("SELECT session_user, current_setting('is_superuser')").await?.pop().unwrap_or_default();
-    let mut in_files = BTreeMap::new();
-    if is_superuser == "on" {
-        let query = "SELECT lower(name), setting FROM pg_file_settings WHERE error IS NULL ORDER BY seqno";
-        in_files.extend(peer.rows(query).await?.into_iter().map(<(String, String)>::from));
+///
+/// A setting of the session's role or connection hides the server's. The value is then `None`, except for a superuser, who can read
+/// the configuration.
+async fn of_server(peer: &Peer, stored: &[Stored]) -> Result<BTreeMap<String, Option<String>>, Failure> {
+    let query = "SELECT session_user, current_setting('is_superuser')::bool,
+        EXISTS (SELECT FROM pg_settings WHERE name = 'cairn.fast_paths')";
+    let [user, is_superuser, is_cairn] = peer.rows(query).await?.pop().unwrap_or_default();
+    let (is_superuser, is_postgres) = (is_superuser == "t", is_cairn != "t");
+    let mut configured = BTreeMap::new();
+    if is_superuser || is_postgres {
+        let in_files = "SELECT lower(name), setting FROM pg_file_settings WHERE error IS NULL ORDER BY seqno";
+        let rows = peer.rows(if is_superuser { in_files } else { CUSTOM }).await?;
+        configured.extend(rows.into_iter().map(<(String, String)>::from));
     }
+    if is_superuser && is_postgres {
+        configured.extend(of_command_line(&peer.value("SELECT pg_read_file('postmaster.opts')").await?));
+    }
+    let options = peer.config.options.get_options().unwrap_or_default().to_lowercase().replace('-', "_");
+    let is_hidden = |name: &str| {
+        options.contains(&format!("{name}="))
+            || stored.iter().any(|it| it.name == name && it.role.as_ref() == Some(&user))
+    };
     // Only timeouts are missing in older versions.
-    let mut values: BTreeMap<String, String> =
-        OF_STATEMENTS.iter().map(|name| (name.to_lowercase(), "0".to_owned())).collect();
+    let mut values: BTreeMap<_, _> = OF_STATEMENTS.iter().map(|it| (it.to_lowercase(), Some("0".to_owned()))).collect();
     let query = "SELECT lower(name), reset_val, boot_val, source, context FROM pg_settings";
     for [name, at_login, built_in, source, context] in peer.rows(query).await? {
-        let in_file = in_files.remove(&name);
-        let is_of_extension = name.contains('.') && context == "user" && in_file.is_some();
-        if values.contains_key(&name) || is_of_extension {
-            // A setting of this session hides the server's. It has to do for a role that may not read the files.
-            let is_hidden =
-                source == "client" || stored.iter().any(|it| it.name == name && it.role.as_ref() == Some(&user));
-            values.insert(name, if is_hidden && is_superuser == "on" { in_file.unwrap_or(built_in) } else { at_login });
+        let text = configured.remove(&name);
+        let is_configured =
+            matches!(source.as_str(), "configuration file" | "command line") || is_superuser && text.is_some();
+        if values.contains_key(&name) || name.contains('.') && context == "user" && is_configured {
+            let value = match source == "client" || is_hidden(&name) {
+                true => is_superuser.then(|| text.unwrap_or(built_in)),
+                false => Some(at_login),
+            };
+            values.insert(name, value);
         }
     }
-    // `pg_settings` does not list custom settings.
-    values.extend(in_files.into_iter().filter(|(name, _)| name.contains('.')));
+    for (name, text) in configured.into_iter().filter(|(name, _)| name.contains('.')) {
+        let value = (is_superuser || !is_hidden(&name)).then_some(text);
+        values.insert(name, value);
+    }
     Ok(values)
+}
+
+/// The settings in a line such as `postgres "-c" "app.region=eu" "--timezone=UTC"`.
+fn of_command_line(line: &str) -> impl Iterator<Item = (String, String)> {
+    line.trim_end().strip_suffix('"').unwrap_or_default().split("\" \"").filter_map(|argument| {
+        let (name, text) = argument.split_once('=')?;
+        let name = name.rsplit('"').next()?.trim_start_matches("--").trim_start_matches("-c").trim();
+        Some((name.to_lowercase().replace('-', "_"), text.to_owned()))
+    })
 }
 
 /// Gives equal values one spelling. `name` is in lower case.
