@@ -94,15 +94,18 @@ impl Commit<'_> {
         }
         self.core.client.metrics.commits_ahead.inc();
         self.core.fast_paths.count(FastPath::WriteAhead);
-        let note = |rows: &AheadRows| (rows.note.0.clone(), put(Some(rows.note.1.clone())));
-        self.commit_separately(spans.iter().map(|(_, rows)| note(rows)).collect()).await?;
+        let mut notes = Vec::new();
         {
             let state = &mut *self.core.state.lock();
             for (_, rows) in &spans {
-                let claim = Write { must_be_absent: true, ..put(Some(Bytes::new())) };
-                state.put(rows.claim.clone(), claim, None)?;
+                // Constrained storage has had its note and its claim since it was placed.
+                if !state.buffer.writes(&rows.claim)? {
+                    notes.push((rows.note.0.clone(), put(Some(rows.note.1.clone()))));
+                    state.put(rows.claim.clone(), Write { must_be_absent: true, ..put(Some(Bytes::new())) }, None)?;
+                }
             }
         }
+        self.commit_separately(notes).await?;
         for (span, _) in &spans {
             self.write_span(span).await?;
         }
