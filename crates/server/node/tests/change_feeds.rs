@@ -266,6 +266,34 @@ async fn a_consumer_gets_the_values_of_a_column_that_replaces_another() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_feed_of_all_columns_sends_the_rows_in_which_a_name_gets_other_values() {
+    let plain = "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a')";
+    let partitioned = "CREATE TABLE t (id int PRIMARY KEY, v text) PARTITION BY LIST (id);
+        CREATE TABLE rest PARTITION OF t DEFAULT; INSERT INTO t VALUES (1, 'a')";
+    let steps: [(&str, &[&str]); 9] = [
+        ("ALTER TABLE t ADD n int", &[]),
+        ("ALTER TABLE t DROP n, ADD w int NOT NULL DEFAULT 5", &["u {id:1,v:a,w:5}"]),
+        (
+            "ALTER TABLE t RENAME v TO o; ALTER TABLE t RENAME w TO v; ALTER TABLE t RENAME o TO w",
+            &["u {id:1,w:a,v:5}"],
+        ),
+        ("ALTER TABLE t RENAME w TO x", &["u {id:1,x:a,v:5}"]),
+        ("ALTER TABLE t DROP x", &[]),
+        ("ALTER TABLE t ADD x text", &["u {id:1,v:5,x:null}"]),
+        ("ALTER TABLE t ALTER v TYPE text USING v + 1", &["u {id:1,v:6,x:null}"]),
+        ("ALTER TABLE t ADD y int DEFAULT 7, ALTER v TYPE text USING v || ''", &["u {id:1,v:6,x:null,y:7}"]),
+        ("ALTER TABLE t ALTER y TYPE bigint", &[]),
+    ];
+    for tables in [plain, partitioned] {
+        let mut site = Site::new(tables, "FOR TABLE t INTO 'file:f'").await;
+        site.sends(&[]).await;
+        for (step, expected) in steps {
+            assert_eq!(site.sends(&[step]).await, expected, "{step}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_name_follows_its_new_column_and_a_whole_row_has_both() {
     let mut site =
         Site::new("CREATE TABLE t AS SELECT 1 AS a, 2 AS b", "INTO 'file:f' AS SELECT a, t AS c FROM t").await;

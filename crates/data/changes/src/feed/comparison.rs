@@ -5,7 +5,7 @@
 //! | a partition is detached or dropped | a deletion of each row |
 //! | a partition is attached | a creation of each row |
 //! | some partitions are truncated | both, because a consumer applies a truncation to the whole topic |
-//! | a key, a label of an enum or a name in the query changes | the differences between all rows before and after |
+//! | a key or a label of an enum changes, or a name gets other values | the differences between all rows before and after |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,7 +80,8 @@ fn moved_leaves(old: TableVersion<'_>, new: TableVersion<'_>) -> BTreeSet<Oid> {
 
 fn alters_messages(old: TableVersion<'_>, new: TableVersion<'_>) -> bool {
     let is_altered = !Arc::ptr_eq(old.table, new.table);
-    is_altered && (changes_key(old, new) || redirects_query(old, new)) || changes_types(old, new)
+    is_altered && (changes_key(old, new) || redirects_query(old, new) || changes_whole_rows(old, new))
+        || changes_types(old, new)
 }
 
 /// True if a key column gets another type, or another name in the messages.
@@ -90,6 +91,26 @@ fn changes_key(old: TableVersion<'_>, new: TableVersion<'_>) -> bool {
         is.is_some_and(|is| !keeps_json(was.ty, is.ty) || old.key_name(&was.name) != new.key_name(&is.name))
     };
     old.key_columns().into_iter().any(is_changed)
+}
+
+/// True if the messages have all columns, and one of them has values that the consumer lacks under that name. A dropped column
+/// does not count, nor does an added one that is NULL, unless the consumer may still have the values of an earlier one.
+fn changes_whole_rows(old: TableVersion<'_>, new: TableVersion<'_>) -> bool {
+    let has_initial_value = |name: &str| {
+        new.leaves().into_iter().any(|leaf| leaf.column_named(name).is_some_and(|column| column.missing.is_some()))
+    };
+    // A rewrite stores the initial values in the rows.
+    let is_rewritten = || old.leaves().iter().map(|it| it.storage()).ne(new.leaves().iter().map(|it| it.storage()));
+    let is_changed = |is: &ColumnDescriptor| match old.table.column_named(&is.name) {
+        Some(was) => was.id != is.id || !keeps_json(was.ty, is.ty),
+        None => {
+            let is_renamed = old.table.column(is.id).is_some();
+            is_renamed || old.had_name(&is.name) || has_initial_value(&is.name) || is_rewritten()
+        }
+    };
+    let followed = new.followed;
+    let has_whole_rows = followed.columns.is_empty() || followed.row_types.contains_key(&followed.oid);
+    has_whole_rows && new.table.visible_columns().any(is_changed)
 }
 
 /// True if an enum in the rows has a renamed label, or if a composite type that a key may contain has other fields.

@@ -98,6 +98,11 @@ impl<'a> TableVersion<'a> {
         }
     }
 
+    /// True if a column has lost this name while the feed has followed the table.
+    pub fn had_name(self, name: &str) -> bool {
+        self.former.renames.contains_key(name)
+    }
+
     /// The name of a column in the keys of messages.
     pub fn key_name(self, name: &str) -> String {
         let kept = self.table.column_named(name).and_then(|column| self.former.keys.get(&column.id.0));
