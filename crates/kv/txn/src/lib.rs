@@ -176,6 +176,7 @@ pub use skip_locked::Untracked;
 pub use slice_demand::WantedSlices;
 pub use snapshot::{CommandId, Snapshot, WrittenBy};
 pub use snapshot_reads::SnapshotReads;
+pub use sql_error::without_values;
 pub use staleness::StaleSnapshot;
 pub use touched_ranges::Footprint;
 pub use transaction::{ReadsNow, Savepoint, Transaction};

@@ -81,3 +81,19 @@ impl From<TxnError> for SqlError {
         }
     }
 }
+
+/// The SQLSTATEs, or their classes, whose built-in messages and hints name only objects and resources.
+const STATES_WITHOUT_VALUES: [&str; 12] = ["08", "0A", "23", "25", "28", "40", "42501", "53", "55", "57", "58", "72"];
+
+/// Removes what may quote a row of a constrained table from an error that a job will store in the system range or log.
+pub fn without_values(mut error: SqlError) -> SqlError {
+    // An error with a context may have been raised by a function, with any text.
+    let is_plain = error.0.context.is_none() && STATES_WITHOUT_VALUES.iter().any(|it| error.state().starts_with(it));
+    if !is_plain {
+        error.0.message = format!("an error with SQLSTATE {} occurred", error.state());
+        (error.0.hint, error.0.context) = (None, None);
+    } else if error.0.detail.is_none() {
+        return error;
+    }
+    error.with_detail("The details are withheld, because they may have values of a table with constraints.")
+}

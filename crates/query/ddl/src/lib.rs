@@ -71,6 +71,7 @@ pub use self::command::{
 pub use self::context::{
     AfterCommit, AtRewrite, DdlContext, DdlOutcome, DroppedObject, Report, ReportedCommand, Subject,
 };
+pub use self::editor::residency::check_view_constraints;
 pub use self::editor::rewrites::is_rewrite_outdated;
 use self::editor::{Editor, enclosing};
 pub use self::event_trigger::event_tag;

@@ -15,6 +15,7 @@ use sqlstate::SqlResult;
 use types::KeyFormat;
 
 use crate::owner::{login, session_of_owner};
+use crate::stored_error::stored_error;
 
 pub const KIND: &str = "index upgrade";
 
@@ -69,7 +70,9 @@ impl JobKind for IndexUpgrades {
                 let must_block = table.primary() == Some(index) || !index.exclusion.is_empty() || index.deferrable;
                 let command = if must_block { "REINDEX INDEX" } else { "REINDEX INDEX CONCURRENTLY" };
                 session.pin_name(&catalog, index.oid);
-                session.run(&format!("{command} {}", catalog.qualified_name(table.schema, &index.name))).await?;
+                let statement = format!("{command} {}", catalog.qualified_name(table.schema, &index.name));
+                let for_job = |error| stored_error(&self.server, table.database, error, "REINDEX shows them.");
+                session.run(&statement).await.map_err(for_job)?;
             }
             self.jobs.update(job.lease(), |update| update.succeed("the index is up to date")).await.map(drop)
         })

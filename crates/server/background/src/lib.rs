@@ -10,6 +10,7 @@ mod orphaned_sessions;
 mod own_task;
 mod owner;
 mod rewrite;
+mod stored_error;
 mod subscription;
 mod ttl;
 mod vector_merge;

@@ -12,6 +12,8 @@ use sql::session::JobSession;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 
+use crate::stored_error::stored_error;
+
 /// The defaults of the role and of the database are meant for clients.
 const SETTINGS: [(&str, &str); 2] = [("lock_timeout", "0"), ("default_transaction_read_only", "off")];
 
@@ -24,7 +26,8 @@ impl JobKind for Rewrites {
             let mut session = self.open(&details).await?;
             let result = session.run_rewrite(job, &details.statement).await;
             session.close().await;
-            result
+            let hint = "ALTER TABLE without CONCURRENTLY shows them.";
+            result.map_err(|error| stored_error(&self.0, Oid(details.database), error, hint))
         })
     }
 

@@ -18,6 +18,8 @@ use sql::session::JobSession;
 use sqlstate::{SqlError, SqlResult};
 use types::{Oid, quote_identifier};
 
+use crate::stored_error::stored_error;
+
 /// How often a node checks that each subscription has a job.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -93,7 +95,11 @@ impl SubscriptionJobs {
         }
         let mut pause = FIRST_PAUSE;
         loop {
-            let Err(error) = self.run_worker(subscription, status).await;
+            let Err(mut error) = self.run_worker(subscription, status).await;
+            // The worker's own context names only the table and the LSN.
+            let position = error.0.context.take_if(|context| context.starts_with("processing remote data"));
+            let mut error = stored_error(&self.server, subscription.database, error, "The publisher has the row.");
+            error.0.context = position.or(error.0.context.take());
             let is_first = record_error(&mut status.lock(), &error);
             if is_first {
                 let (message, context) = (&error.0.message, error.0.context.as_deref());

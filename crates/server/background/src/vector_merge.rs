@@ -17,6 +17,7 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 use crate::owner::{login, session_of_owner};
+use crate::stored_error::stored_error;
 
 /// Lets the writes of many transactions share one merge.
 const DELAY: Duration = Duration::from_millis(500);
@@ -95,7 +96,7 @@ impl JobKind for VectorJobs {
             };
             let outcome = match Box::pin(self.merge(job, &catalog, table, index.oid)).await {
                 Err(error) if jobs::is_transient(&error) => return Err(error),
-                outcome => outcome,
+                outcome => outcome.map_err(|it| stored_error(&self.server, table.database, it, "VACUUM shows them.")),
             };
             let (owner, _) = login(&catalog, table)?;
             let end_run = |update: &mut JobUpdate| {

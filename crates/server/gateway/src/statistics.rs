@@ -118,12 +118,25 @@ impl Server {
         entry: &StatisticsEntry,
         baseline: Arc<Baseline>,
     ) -> SqlResult<()> {
-        let value = baseline.statistics.encode_for(table);
-        entry.set(baseline);
-        if !table.is_temporary() {
-            self.store(entry.storage, Some(value)).await?;
+        entry.set(baseline.clone());
+        if table.is_temporary() {
+            return Ok(());
+        }
+        // The table may have got constraints since it was sampled, and may get them while the row is written.
+        let earlier = self.constrained_table(entry).await?;
+        self.store(entry.storage, Some(baseline.statistics.encode_for(earlier.as_deref().unwrap_or(table)))).await?;
+        if earlier.is_none()
+            && let Some(later) = self.constrained_table(entry).await?
+        {
+            self.store(entry.storage, Some(baseline.statistics.encode_for(&later))).await?;
         }
         Ok(())
+    }
+
+    /// The latest version of an entry's table, if that has constraints.
+    async fn constrained_table(&self, entry: &StatisticsEntry) -> TxnResult<Option<Table>> {
+        let catalog = self.catalogs.latest(None).await?;
+        Ok(table_of(&catalog, entry).filter(|table| table.is_constrained()).cloned())
     }
 
     /// The transaction that has made the statistics stale, if it is still open. Another one's ANALYZE cannot see its rows.

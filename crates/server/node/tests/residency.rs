@@ -42,7 +42,17 @@ async fn execute_in_secret(cluster: &Cluster, client: &Client, statements: &[&st
 
 #[tokio::test(start_paused = true)]
 async fn new_storage_is_placed_before_its_first_row() {
+    fill_new_storage("SET cairn.fast_paths = on").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_storage_is_placed_before_rows_are_written_ahead() {
+    fill_new_storage("SET cairn.fast_paths = eager").await;
+}
+
+async fn fill_new_storage(setting: &str) {
     let (cluster, client) = start(1, Knobs::default()).await;
+    execute(&client, &[setting]).await;
     let statements = [
         "CREATE TABLE t (id int PRIMARY KEY, secret text) IN_EU; INSERT INTO t VALUES (1, '@')",
         "CREATE TABLE copy IN_EU AS TABLE t",
@@ -174,4 +184,104 @@ async fn what_would_leave_the_constraints_is_refused() {
     check(&client, &refused).await;
     let repaired = ["ALTER TABLE too_few SET (replicas = 1)", "INSERT INTO too_few TABLE t"];
     execute_in_secret(&cluster, &client, &repaired).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_new_storage_is_written_ahead_within_its_constraints() {
+    let knobs = Knobs::default();
+    knobs.range_bytes_max.set(200_000);
+    let (cluster, client) = start(1, knobs).await;
+    execute(&client, &["ALTER SYSTEM SET max_prepared_transactions = 1", "CREATE DATABASE shop"]).await;
+    let shop = connect_to(cluster.node(0), "shop").await;
+    let statements = [
+        "CREATE TABLE t (secret text PRIMARY KEY, s text) IN_EU; CREATE TABLE other (n int);
+         INSERT INTO t SELECT '@' || n, repeat(md5(n::text), 30) FROM generate_series(1, 700) n;
+         INSERT INTO other VALUES (1)",
+        "CREATE TABLE copy IN_EU AS TABLE t",
+        "BEGIN; TRUNCATE copy; INSERT INTO copy TABLE t; PREPARE TRANSACTION 'load'",
+        "COMMIT PREPARED 'load'",
+        "ALTER TABLE t ADD r float DEFAULT random()",
+        "CREATE DATABASE twin TEMPLATE shop STRATEGY wal_log",
+    ];
+    execute_in_secret(&cluster, &shop, &statements).await;
+    let twin = connect_to(cluster.node(0), "twin").await;
+    check(&twin, &[("SELECT count(r) FROM t JOIN copy USING (secret, s)", "700")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_incremental_view_with_groups_needs_the_constraints_of_its_tables() {
+    let (cluster, client) = start(1, Knobs::default()).await;
+    let statements = [
+        "CREATE TABLE t (secret text) IN_EU; INSERT INTO t VALUES ('@')",
+        "CREATE MATERIALIZED VIEW inside WITH (refresh = 'incremental', replicas = 1, constraints = 'region=eu')
+         AS SELECT count(DISTINCT secret) FROM t",
+        "CREATE MATERIALIZED VIEW lengths WITH (refresh = 'incremental') AS SELECT length(secret) FROM t",
+        "CREATE MATERIALIZED VIEW ordinary AS SELECT count(DISTINCT secret) FROM t",
+        "CREATE TABLE whole (secret text) PARTITION BY LIST (secret);
+         CREATE TABLE part PARTITION OF whole FOR VALUES IN ('a');
+         CREATE VIEW indirect AS TABLE whole",
+        "CREATE MATERIALIZED VIEW outside WITH (refresh = 'incremental') AS SELECT count(DISTINCT secret) FROM indirect",
+    ];
+    execute_in_secret(&cluster, &client, &statements).await;
+    let refused = [
+        "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT count(DISTINCT secret) FROM t",
+        "ALTER MATERIALIZED VIEW ordinary SET (refresh = 'incremental')",
+        "ALTER MATERIALIZED VIEW inside RESET (constraints)",
+        "ALTER TABLE part SET (replicas = 1, constraints = 'region=eu')",
+        "ALTER TABLE whole ATTACH PARTITION t DEFAULT",
+        "CREATE OR REPLACE VIEW indirect AS TABLE t",
+    ];
+    check(&client, &refused.map(|statement| (statement, "55000"))).await;
+    let repaired = [
+        "ALTER MATERIALIZED VIEW outside SET (replicas = 1, constraints = 'region=eu')",
+        "ALTER TABLE whole ATTACH PARTITION t DEFAULT",
+        "REFRESH MATERIALIZED VIEW outside",
+    ];
+    execute_in_secret(&cluster, &client, &repaired).await;
+    check(&client, &[("TABLE inside UNION ALL TABLE outside", "1 1")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn statistics_lose_their_values_when_the_table_gets_constraints() {
+    let (cluster, client) = start(1, Knobs::default()).await;
+    let elsewhere = connect(cluster.node(1)).await;
+    let alter = "ALTER TABLE t SET (replicas = 1, constraints = 'region=eu')";
+    let statistics = "SELECT n_distinct, most_common_vals IS NULL FROM pg_stats WHERE tablename = 't'";
+    for script in [
+        ["BEGIN", "ANALYZE t", "COMMIT", alter],
+        ["BEGIN", "ANALYZE t", alter, "COMMIT"],
+        ["ANALYZE t", "BEGIN ISOLATION LEVEL REPEATABLE READ; ALTER TABLE t ALTER n TYPE bigint", alter, "COMMIT"],
+    ] {
+        execute(&client, &["CREATE TABLE t AS SELECT n % 3 AS v, n FROM generate_series(1, 60) n"]).await;
+        let query = format!("{statistics} AND attname = 'v'");
+        for statement in script {
+            // The other node keeps a copy of what it has seen.
+            run(&elsewhere, &query).await;
+            execute(&client, &[statement]).await;
+        }
+        check(&elsewhere, &[(&query, "3 t")]).await;
+        execute(&client, &["DROP TABLE t"]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_errors_of_jobs_have_no_constrained_value() {
+    let (cluster, client) = start(1, Knobs::default()).await;
+    let statements = [
+        "CREATE TABLE t (secret text PRIMARY KEY, seen timestamptz DEFAULT '2000-01-01') IN_EU;
+         CREATE TABLE child (secret text REFERENCES t) IN_EU",
+        "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS SELECT secret::int FROM t",
+        "INSERT INTO t VALUES ('@'); INSERT INTO child VALUES ('@')",
+        "ALTER TABLE t SET (ttl_column = 'seen', ttl = '1 day')",
+        "CREATE CHANGEFEED INTO 'file:waits' AS SELECT secret::int AS n FROM t",
+        "CREATE CHANGEFEED INTO 'file:skips' WITH (on_error = 'skip') AS SELECT secret::int AS n FROM t",
+        "SELECT pg_sleep(20)",
+    ];
+    execute_in_secret(&cluster, &client, &statements).await;
+    let failing = [
+        ("ALTER TABLE CONCURRENTLY t ADD CHECK (secret::int > 0)", "22P02"),
+        ("SELECT count(*) FROM cairn.jobs WHERE concat(error, result) ~ 'details are withheld'", "5"),
+    ];
+    check(&client, &failing).await;
+    assert!(!cluster.disk_contains(0, SECRET.as_bytes()));
 }

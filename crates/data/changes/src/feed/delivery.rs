@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catalog::Catalog;
 use jobs::{JobError, Lease};
 use sqlstate::{SqlError, SqlResult};
 
@@ -23,6 +24,8 @@ pub(super) struct Delivery<'s> {
     pub skipped: Option<Skipped>,
     /// The last pause, while the job shows an error.
     pause: Option<Duration>,
+    /// True once a table of the feed has had constraints.
+    is_constrained: bool,
 }
 
 /// The rows that a feed has left out. It is part of the checkpoint.
@@ -43,7 +46,21 @@ impl<'s> Delivery<'s> {
         feed: &'s Feed,
         skipped: Option<Skipped>,
     ) -> Self {
-        Delivery { service, lease, sink, outbox: Outbox::new(), feed, skipped, pause: None }
+        Delivery { service, lease, sink, outbox: Outbox::new(), feed, skipped, pause: None, is_constrained: false }
+    }
+
+    /// Call it for each version of the catalog whose rows are sent.
+    pub fn note_constraints(&mut self, catalog: &Catalog) {
+        let mut tables = self.feed.tables_in(catalog).into_iter().flat_map(|named| catalog.partition_tree(named));
+        self.is_constrained |= tables.any(|table| table.is_constrained());
+    }
+
+    /// The form in which an error may be stored in the system range, and logged.
+    pub fn stored_error(&mut self, error: SqlError) -> SqlError {
+        if let Some(catalog) = self.service.catalogs.newest() {
+            self.note_constraints(&catalog);
+        }
+        if self.is_constrained { txn::without_values(error) } else { error }
     }
 
     /// Queues the messages of one change. If they cannot be computed, the row is treated like one that the sink refuses.
@@ -89,7 +106,10 @@ impl<'s> Delivery<'s> {
         }
         match self.outbox.settle(outcome) {
             Next::Continue => {}
-            Next::Wait(error) => self.wait(error).await?,
+            Next::Wait(error) => {
+                let error = self.stored_error(error);
+                self.wait(error).await?;
+            }
             Next::BadRow(error) => {
                 if self.skip_or_wait(error).await? {
                     self.outbox.skip();
@@ -101,7 +121,7 @@ impl<'s> Delivery<'s> {
 
     /// Returns true if the row that `error` names is left out.
     async fn skip_or_wait(&mut self, error: SqlError) -> SqlResult<bool> {
-        let job = self.lease.job;
+        let (job, error) = (self.lease.job, self.stored_error(error));
         if !self.feed.skips_bad_rows {
             let hint = format!("To leave out such rows, run ALTER CHANGEFEED {job} SET (on_error = 'skip').");
             return self.wait(error.with_hint(hint)).await.map(|()| false);

@@ -185,11 +185,13 @@ impl FeedJobs {
             now_ms: now.unix_ms(),
             latest,
         };
+        run.delivery.note_constraints(&run.current.catalog);
         if checkpoint.position.is_none() && !run.feed.skips_scan {
-            run.scan(checkpoint.scanned).await?;
+            run.scan(checkpoint.scanned).await.map_err(|error| run.delivery.stored_error(error))?;
         }
+        let catalog = run.follow().await.map_err(|error| run.delivery.stored_error(error))?;
         // The job starts again without the dropped tables, so that it no longer needs their topics.
-        let (catalog, mut rest) = (run.follow().await?, Feed::clone(&feed));
+        let mut rest = Feed::clone(&feed);
         rest.tables.retain(|followed| catalog.table(Oid(followed.oid)).is_some());
         if !rest.tables.is_empty() {
             return rest.replace(service, job.id, &details).await;
@@ -345,6 +347,7 @@ impl FeedRun<'_> {
     /// Moves to the next version of the catalog, and sends the rows whose messages it alters.
     async fn enter(&mut self, catalog: Arc<Catalog>) -> SqlResult<()> {
         self.add_arrivals().await?;
+        self.delivery.note_constraints(&catalog);
         let at = catalog.base();
         let names = if self.keeps_names { self.current.names_under(&self.feed, &catalog) } else { Names::new() };
         self.previous = std::mem::replace(&mut self.current, Version { catalog, names });

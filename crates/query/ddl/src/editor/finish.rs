@@ -7,7 +7,7 @@ use catalog_store::schema_diff;
 use sqlstate::SqlResult;
 
 use super::effects::Effects;
-use super::{Editor, dropped_columns, nested, phases, temporary};
+use super::{Editor, dropped_columns, nested, phases, residency, temporary};
 use crate::DdlOutcome;
 
 pub async fn finish(mut editor: Editor<'_>, tag: String) -> SqlResult<DdlOutcome> {
@@ -15,6 +15,8 @@ pub async fn finish(mut editor: Editor<'_>, tag: String) -> SqlResult<DdlOutcome
     nested::adopt_changes(&mut editor)?;
     Box::pin(nested::check_writes(&editor)).await?;
     dropped_columns::check(editor.changes())?;
+    residency::check_views(&editor)?;
+    Box::pin(residency::rewrite_statistics(&mut editor)).await?;
     editor.flush().await?;
     temporary::check_other_sessions(editor.changes()).await?;
     Box::pin(phases::write_change_notes(editor.changes())).await?;

@@ -30,6 +30,7 @@ pub mod notices;
 pub mod phases;
 pub mod presplit;
 mod references;
+pub mod residency;
 pub mod rewrite_uses;
 pub mod rewrites;
 pub mod roles;

@@ -60,7 +60,7 @@ impl StagedRows {
         }
     }
 
-    /// Writes a row that no other transaction writes, and that therefore needs no lock.
+    /// Writes a row that needs no lock, because no other transaction writes it or the last write may win.
     pub fn write_row(&mut self, key: Key, value: Bytes) {
         self.writes.insert(key, Some(value));
     }
@@ -76,7 +76,7 @@ impl StagedRows {
         }
     }
 
-    /// Deletes a row that no other transaction writes.
+    /// Deletes a row that needs no lock.
     pub(super) fn delete_row(&mut self, key: Key) {
         self.writes.insert(key, None);
     }

@@ -9,6 +9,7 @@ use sqlstate::{Notice, SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
 use crate::Editor;
+use crate::editor::residency;
 use crate::relation::rewrite;
 
 /// Makes the parameter `settings` follow the changes that the statement has made to existing relations.
@@ -124,6 +125,7 @@ pub async fn load(editor: &mut Editor<'_>, view: &Table, mut tables: TableUses) 
     // The statement has not written its own changes yet.
     let is_schema_committed = !txn.changes_catalog();
     let circuit = Circuit::of(&editor.catalog, view, &|| editor.cx.check_cancellation())?;
+    residency::check_view_constraints(view, &circuit)?;
     for source in &circuit.sources {
         tables.add(source, TableUse::Read);
         // Fetching the statistics loads them into the node's cache for the executor.

@@ -17,6 +17,7 @@ use types::Oid;
 
 use self::deletion::{Outcome, delete_expired};
 use crate::owner::login;
+use crate::stored_error::stored_error;
 
 pub const KIND: &str = jobs::ROW_TTL;
 
@@ -97,6 +98,8 @@ impl JobKind for TtlJobs {
                     .map(drop);
             };
             let Outcome { deleted, failure } = delete_expired(&self.server, &catalog, table, &ttl).await?;
+            let hint = "A DELETE of the expired rows shows them.";
+            let failure = failure.map(|error| stored_error(&self.server, table.database, error, hint));
             let record = |update: &mut JobUpdate| {
                 update.job.result = Some(format!("rows deleted by the last run: {deleted}"));
                 update.job.error = failure.as_ref().map(Into::into);

@@ -13,8 +13,9 @@ use keyspace::cluster_version::V9;
 use sqlstate::SqlResult;
 use types::Oid;
 
-use super::maintainer::{Maintainer, Round, is_temporary, open_session};
+use super::maintainer::{Maintainer, REFRESH_HINT, Round, is_temporary, open_session};
 use crate::owner::login;
+use crate::stored_error::stored_error;
 
 /// How often a node checks whether the catalog has changed, and after how many checks it reconciles the jobs anyway.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -149,6 +150,9 @@ impl JobKind for ViewJobs {
                     Ok(Some(pause)) => (pause, None),
                     Err(error) if is_temporary(&error) => (BUSY_PAUSE, reported.clone()),
                     Err(error) => {
+                        let catalog = self.server.catalogs.latest(None).await?;
+                        let Some(view) = catalog.table(view_of(job)) else { continue };
+                        let error = stored_error(&self.server, view.database, error, REFRESH_HINT);
                         (STALLED_PAUSE.max(env.now().since(began) * STALLED_FACTOR), Some(JobError::from(&error)))
                     }
                 };

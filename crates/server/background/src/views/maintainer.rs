@@ -20,8 +20,11 @@ use types::Oid;
 
 use super::inheritance::continue_from_parent;
 use crate::owner::owner_and_database;
+use crate::stored_error::stored_error;
 
 const SETTINGS: &str = "SET default_transaction_read_only = off; SET ROLE NONE";
+
+pub(super) const REFRESH_HINT: &str = "REFRESH MATERIALIZED VIEW shows them.";
 
 /// How long a round waits for a lock, unless a REFRESH has a timeout of its own.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -124,6 +127,7 @@ impl Maintainer {
         session.run("BEGIN").await?;
         session.recompute_view(view).await?;
         session.run("COMMIT").await?;
+        let reason = stored_error(&self.server, view.database, reason, REFRESH_HINT);
         tracing::info!(view = view.name, %reason, "computed an incremental view from its whole query");
         Ok(Round::Recomputed)
     }
@@ -162,6 +166,7 @@ impl Maintainer {
             if lag_ms > self.interval_ms { Timestamp::new(after.unix_ms() + self.interval_ms, 0) } else { until.at };
         let limit_ms = self.interval_ms;
         let new = self.plan_at(&ctx, &view, at, until).await?;
+        ddl::check_view_constraints(&view, &new.circuit)?;
         if !progress.fits(&old.circuit)
             || old.circuit.signature != new.circuit.signature
             || !new.circuit.has_functions_of(&ctx.shared.catalog)

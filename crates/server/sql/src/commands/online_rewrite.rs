@@ -123,27 +123,14 @@ async fn perform(cx: &StatementContext, statement: &Ddl, command: Command<'_>, j
             let step = RewriteStep::Begin { statement, job: job.id, settings: &settings, now: cx.started_at() };
             CatalogStep { step, command, lease }.commit(cx).await?;
         }
-        let is_constrained = tables_of(cx, job).await?.iter().any(|table| table.is_constrained());
-        let for_job = |error| if is_constrained { without_values(error) } else { error };
-        copy_rows(cx, job).await.map_err(for_job)?;
+        copy_rows(cx, job).await?;
         let finish = CatalogStep { step: RewriteStep::Finish { statement, job: job.id }, command, lease };
         match finish.commit(cx).await {
             // A job that copies no table keeps no schema change out. One has come in between, and now rows need work.
             Err(error) if is_rewrite_outdated(&error) && tables_of(cx, job).await?.is_empty() => {}
-            finished => return finished.map_err(keep_copy).map_err(for_job),
+            finished => return finished.map_err(keep_copy),
         }
     }
-}
-
-/// Removes what may quote a row from the error of a constrained table, because the job stores it in the system range.
-fn without_values(mut error: SqlError) -> SqlError {
-    // The messages of integrity violations and of an operator's interventions name only objects.
-    if !jobs::is_transient(&error) && !["23", "57"].iter().any(|class| error.state().starts_with(class)) {
-        error.0.message = "the table could not be rewritten".to_owned();
-    }
-    error
-        .with_detail("The details are withheld, because they may have values of a table with constraints.")
-        .with_hint("ALTER TABLE without CONCURRENTLY shows them.")
 }
 
 /// Makes a failure of the last step transient if time can remove its cause, so that the job is retried and keeps its copy.
