@@ -70,7 +70,7 @@ async fn values_of_type_oid_follow_their_objects_unless_they_may_be_numbers() {
     let objects = "CREATE TYPE e AS ENUM ('a'); CREATE TABLE o (id oid PRIMARY KEY, many oid[], image oid);
         INSERT INTO o VALUES ('o'::regclass, ARRAY[7, 'e[]'::regtype::oid], lo_from_bytea(0, 'x'))";
     cluster.run(objects).await;
-    cluster.run("CREATE DATABASE copy TEMPLATE cairn").await;
+    cluster.run("CREATE DATABASE copy TEMPLATE cairn STRATEGY wal_log").await;
     cluster.run("INSERT INTO o VALUES (999999)").await;
     assert!(cluster.fails("CREATE DATABASE mixed TEMPLATE cairn").await.starts_with("0A000"));
     cluster.connect("root", "copy").await;
