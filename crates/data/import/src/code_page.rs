@@ -51,11 +51,15 @@ pub(crate) fn encoding_of(mut input: Bytes) -> Result<&'static Encoding, Error> 
     )))
 }
 
-/// True for a character that Western words rarely have in this position, as in `K”ln`, `Gyõr` and `Iðdýr`.
+/// True for a character that Western words rarely have in this position, as in `K”ln`, `Gyõr`, `Plzeò` and `Iðdýr`.
 fn is_misplaced(before: char, letter: char, after: char) -> bool {
     match letter {
         'ð' | 'ý' | 'þ' => true,
         'ñ' | 'õ' => after.is_ascii() && !"aeiou".contains(after),
+        'ì' | 'ù' => after.is_alphabetic(),
+        'è' => before.is_alphabetic() && !before.is_ascii(),
+        'ò' => before == 'e',
+        'ë' => before.is_ascii_alphabetic() && !"aeiouy".contains(before) && after.is_alphabetic(),
         '‚' | '„' | 'Š' | 'Ž' | 'Ÿ' if before.is_lowercase() => true,
         '‘' | '’' | '–' | '—' | '…' | 'œ' => false,
         // The other characters above U+00FF have the bytes at which DOS and Mac OS have their letters.

@@ -109,9 +109,12 @@ fn encodings_and_compression_are_found() {
 fn text_that_fits_another_code_page_needs_a_flag() {
     use encoding_rs::{WINDOWS_1250, WINDOWS_1252, WINDOWS_1254, WINDOWS_1257};
     for (encoding, texts) in [
-        (WINDOWS_1250, &["Dvořák", "Dvořák z Plzně", "Němec a Müller", "Gdańsk", "Győr", "Bucureşti"][..]),
+        (
+            WINDOWS_1250,
+            &["Dvořák", "Plzeň", "Třebíč", "Dvořák z Plzně", "Němec a Müller", "Gdańsk", "Győr", "Bucureşti"][..],
+        ),
         (WINDOWS_1254, &["Yılmaz", "Iğdır", "Şişli", "İzmir"]),
-        (WINDOWS_1257, &["Šiauliai ir Panevėžys", "Rīga"]),
+        (WINDOWS_1257, &["Kėdainiai", "Šiauliai ir Panevėžys", "Rīga"]),
         (WINDOWS_1252, &["Hélène"]),
     ] {
         for text in texts {
