@@ -452,7 +452,8 @@ mod tests {
     #[test]
     fn the_table_knows_every_native_function() {
         for (source, _) in FUNCTIONS {
-            assert!(scalar::all().iter().any(|f| f.source == *source && f.returns_set), "{source}");
+            let mut entries = scalar::all().iter().chain(types::procs::variants());
+            assert!(entries.any(|f| f.source == *source && f.returns_set), "{source}");
         }
     }
 }
