@@ -66,6 +66,7 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
         synchronous_commit: given.synchronous_commit.unwrap_or_else(|| "off".to_owned()),
         skip_lsn: None,
         tables: Vec::new(),
+        revision: None,
     };
     editor.save(subscription);
     Ok(())
@@ -74,8 +75,8 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateSubscription) -> Sql
 pub async fn alter(editor: &mut Editor<'_>, alter: &AlterSubscription) -> SqlResult<()> {
     let name = alter.name.as_str();
     let missing = || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist"));
-    let mut subscription =
-        SubscriptionDescriptor::clone(editor.catalog.subscription(editor.database(), name).ok_or_else(missing)?);
+    let before = editor.catalog.subscription(editor.database(), name).ok_or_else(missing)?.clone();
+    let mut subscription = SubscriptionDescriptor::clone(&before);
     editor.current_role().require_owner(subscription.owner, || format!("subscription {name}"))?;
     match &alter.change {
         SubscriptionChange::Connection(connection) => {
@@ -104,6 +105,10 @@ pub async fn alter(editor: &mut Editor<'_>, alter: &AlterSubscription) -> SqlRes
             subscription.skip_lsn = lsn.map(|lsn| lsn.0);
         }
         SubscriptionChange::Tables { names, copy_data } => set_tables(editor, &mut subscription, names, *copy_data)?,
+    }
+    // A new revision starts the worker again, and with it the copy of a table.
+    if subscription != *before {
+        subscription.revision = Some(before.revision.unwrap_or(0) + 1);
     }
     editor.save(subscription);
     Ok(())

@@ -106,6 +106,34 @@ fn a_transaction_is_applied_once_or_skipped() {
     wait_for(to, "TABLE t ORDER BY n; SELECT subskiplsn FROM pg_subscription", "1\n2\n4\n0/0\n");
 }
 
+/// The job looks for changes of its subscription only a few times a second, so the steps are repeated.
+#[test]
+fn a_change_of_a_subscription_takes_effect_however_short_it_lasts() {
+    let (publisher, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    let (from, to) = (&publisher.url, &operator.node.url);
+    psql(from, "CREATE TABLE t (n int); CREATE PUBLICATION p FOR TABLE t; CREATE PUBLICATION nothing");
+    psql(to, "CREATE TABLE t (n int)");
+    psql(to, &format!("CREATE SUBSCRIPTION s CONNECTION '{from}' PUBLICATION p"));
+    let mut session = Wire::session(&operator.node.sql);
+    let mut run = |statement: &str| assert!(session.query(statement).errors.is_empty(), "{statement}");
+    let (count, is_active) =
+        ("SELECT count(*) FROM t", "SELECT active FROM pg_replication_slots WHERE slot_name = 's'");
+    for rows in 0..3 {
+        wait_for(from, is_active, "t\n");
+        run("ALTER SUBSCRIPTION s DISABLE");
+        psql(from, "INSERT INTO t VALUES (1)");
+        wait_for(from, is_active, "f\n");
+        assert_eq!(psql(to, count), format!("{rows}\n"), "a disabled subscription applies nothing");
+        run("ALTER SUBSCRIPTION s ENABLE");
+        wait_for(to, count, &format!("{}\n", rows + 1));
+
+        run("ALTER SUBSCRIPTION s SET PUBLICATION nothing");
+        run("DELETE FROM t");
+        run("ALTER SUBSCRIPTION s SET PUBLICATION p");
+        wait_for(to, count, &format!("{}\n", rows + 1));
+    }
+}
+
 #[test]
 fn an_error_disables_its_own_subscription_during_a_swap_of_names() {
     let (publisher, subscriber) = (Operator::new(), Operator::new());

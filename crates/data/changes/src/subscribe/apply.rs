@@ -158,6 +158,11 @@ impl<'a> Applier<'a> {
         self.session.unpin_names();
         self.session.run("BEGIN; SET CONSTRAINTS ALL DEFERRED").await?;
         let (_, catalog) = self.session.transaction().await?;
+        let current = catalog.subscription_by_oid(self.subscription.oid);
+        if current.is_some_and(|current| current.revision > self.subscription.revision) {
+            // The job is about to notice the change, and replaces this worker.
+            return std::future::pending().await;
+        }
         self.is_open = true;
         if self.catalog.replace(catalog.clone()).is_some_and(|known| known.base() != catalog.base()) {
             self.forget_targets().await?;

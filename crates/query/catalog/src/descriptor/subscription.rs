@@ -23,6 +23,8 @@ pub struct SubscriptionDescriptor {
     pub skip_lsn: Option<u64>,
     /// The local tables that receive changes, as of the last refresh. Some may have been dropped since.
     pub tables: Vec<SubscribedTable>,
+    /// Counts the changes by `ALTER SUBSCRIPTION`, so that the worker also notices two that undo each other.
+    pub revision: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

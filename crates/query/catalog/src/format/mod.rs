@@ -387,6 +387,6 @@ record!(PublishedTable { 1 oid, 2 table, 3 columns, 4 filter });
 record!(PublishedSchema { 1 oid, 2 schema });
 record!(SubscriptionDescriptor {
     1 oid, 2 database, 3 name, 4 owner, 5 connection, 6 publications, 7 slot, 8 enabled, 9 disable_on_error,
-    10 synchronous_commit, 11 skip_lsn, 12 tables,
+    10 synchronous_commit, 11 skip_lsn, 12 tables, 13 revision,
 });
 record!(SubscribedTable { 1 table, 2 copy_data });
