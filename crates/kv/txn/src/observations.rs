@@ -1,6 +1,6 @@
 //! What a [speculative](crate::speculation) transaction has read, as digests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use keyspace::{Key, Span, TableId, encoding, table_span};
@@ -21,6 +21,8 @@ pub(crate) struct Observations {
     wait: LockWait,
     /// A key that was read twice has two entries, so that different results fail the validation.
     keys: Vec<ObservedKey>,
+    /// For each row that was read under a lock, its first such entry in `keys`.
+    locked: BTreeMap<Bytes, usize>,
     spans: Vec<ObservedSpan>,
     /// One entry for each value.
     sequences: Vec<PredictedValues>,
@@ -51,6 +53,7 @@ impl Observations {
             id,
             wait,
             keys: Vec::new(),
+            locked: BTreeMap::new(),
             spans: Vec::new(),
             sequences: Vec::new(),
             restart_point: [0; 3],
@@ -82,11 +85,14 @@ impl Observations {
 
     pub fn restart(&mut self) {
         self.keys.truncate(self.restart_point[0]);
+        self.locked.retain(|_, first| *first < self.keys.len());
         self.spans.truncate(self.restart_point[1]);
         self.sequences.truncate(self.restart_point[2]);
     }
 
     /// With `is_only_checked`, the transaction depends on the row's existence, and not on its value.
+    ///
+    /// A noted lock does not keep a row from changing, but callers rely on that. So this fails if a locked row has changed.
     pub fn add_key(
         &mut self,
         key: &Key,
@@ -94,8 +100,15 @@ impl Observations {
         lock: Option<LockMode>,
         is_only_checked: bool,
     ) -> TxnResult<()> {
+        let digest = digest_of_row(value, is_only_checked);
+        if lock.is_some() && !is_only_checked {
+            let first = *self.locked.entry(key.to_bytes()).or_insert(self.keys.len());
+            if self.keys.get(first).is_some_and(|first| first.digest != digest) {
+                return Err(TxnError::NeedsTimestamp);
+            }
+        }
         let lock = lock.and_then(|mode| LockMode::ALL.iter().position(|it| *it == mode)).map(|at| at as u32);
-        self.keys.push(ObservedKey { key: key.to_bytes(), digest: digest_of_row(value, is_only_checked), lock });
+        self.keys.push(ObservedKey { key: key.to_bytes(), digest, lock });
         self.count(1, key.len() + value.map_or(0, Bytes::len))
     }
 

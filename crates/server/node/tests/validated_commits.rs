@@ -229,6 +229,17 @@ async fn an_optimistic_transaction_takes_one_round_trip_and_fails_instead_of_wai
     assert_eq!(run(&far, "COMMIT").await, "40001");
 }
 
+/// A write of a row with large values reads it twice, and must not combine two versions.
+#[tokio::test(start_paused = true)]
+async fn a_speculative_transaction_never_sees_a_locked_row_change() {
+    let (_cluster, near, far) = start().await;
+    let lock = "INSERT INTO stock VALUES (4, 0) ON CONFLICT (item) DO UPDATE SET count = 0 WHERE stock.count < 0";
+    execute(&far, &["SET cairn.execution = 'optimistic'", "BEGIN", lock, lock]).await;
+    execute(&near, &["UPDATE stock SET count = 7 WHERE item = 4"]).await;
+    sleep(LAG).await;
+    assert_eq!(run(&far, lock).await, "40001");
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_optimistic_transaction_goes_on_as_an_ordinary_one() {
     let (_cluster, near, far) = start().await;
