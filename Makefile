@@ -13,7 +13,7 @@ RELEASE = scripts/cargo build --release
 
 TESTBED = $(RELEASE) --bin cairn --bin testbed; . scripts/install.sh; need_fault_programs; "$(CARGO_TARGET_DIR)/release/testbed"
 
-.PHONY: help setup build package demo test test-long lint lint-scripts fuzz-sql fuzz-races bench measure pgbench sim soak nemesis testbed
+.PHONY: help setup build tune package demo test test-long lint lint-scripts fuzz-sql fuzz-races bench measure pgbench sim soak nemesis testbed
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' $(MAKEFILE_LIST) | expand -t 19
@@ -23,6 +23,9 @@ setup: ## install what is missing
 
 build: ## the release binary, ~/.cache/cairn/target/release/cairn
 	@$(RELEASE) --bin cairn
+
+tune: ## an optimised binary that rebuilds quickly, for benchmarks; of another commit with COMMIT=af5cf96
+	@scripts/tune $(COMMIT)
 
 package: ## an archive, a .deb and an OCI image, in ~/.cache/cairn/target/package; profile-guided unless PGO=off
 	@$(if $(filter off,$(PGO)),scripts/cargo build --profile dist --bin cairn,scripts/pgo)

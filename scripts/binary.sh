@@ -6,7 +6,7 @@ target=${CARGO_TARGET_DIR:-${CAIRN_BUILD_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/
 # shellcheck disable=SC2034 # it is for the caller
 cairn=${CAIRN:-$target/release/cairn}
 
-# Builds the release binary of testbed. scripts/cargo may first remove the builds of another clone, and so $cairn too.
+# Builds the release binary of testbed, and $cairn if it is missing.
 build_testbed() (
     cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
     export CARGO_TARGET_DIR=$target
