@@ -73,8 +73,6 @@ pub struct Knobs {
     pub leader_lease: bool,
     /// Appends that no commit waits for are sent in batches.
     pub defers_appends: bool,
-    /// Nodes exchange messages on plain streams. Without it they use only gRPC, as the previous release does.
-    pub plain_streams: bool,
     /// The ticks by which a lease is shorter than the followers' vote refusal, before the allowance for drift.
     pub lease_spare_ticks: u64,
     /// The largest difference between the rates of two nodes' monotonic clocks, in thousandths. chrony slews by at most
@@ -205,7 +203,6 @@ impl Default for Knobs {
             disk_reserve: Reloadable::new(256 << 20),
             leader_lease: true,
             defers_appends: true,
-            plain_streams: true,
             lease_spare_ticks: 1,
             clock_drift_permille: 100,
             oracle_window: Duration::from_secs(3),

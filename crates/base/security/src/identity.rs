@@ -17,7 +17,7 @@ use crate::{
     ALPN_HTTP, ALPN_POSTGRESQL, Certificate, CertsDir, ClientTls, Error, NODE_NAME, Result, read_certificates,
 };
 
-/// The ALPN name of the RPC port. Plain streams use gRPC's too, because the previous release accepts no other.
+/// The ALPN name of the RPC port. Plain streams share gRPC's, and their first byte tells them apart.
 const ALPN_PEER: &[u8] = b"h2";
 
 pub(crate) struct Identity {

@@ -5,7 +5,7 @@
 //! message = u32 length of what follows · u8 kind · u64 id · body        little-endian
 //! ```
 //!
-//! A plain stream is one endless batch, and each frame of a gRPC stream holds one.
+//! A plain stream is one endless batch, and each frame of a stream of snapshots holds one.
 //!
 //! The id matches a response to its request. [`crate::codec`] describes the body of a request, response or raft
 //! message. The body of a refusal is a text that says why the request could not be decoded.

@@ -1,4 +1,4 @@
-//! The server side of a connection, on a plain stream or a gRPC stream.
+//! The server side of a connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub const ADMISSION_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Admitted {
     /// The response to its greeting.
     pub greeting: Greeting,
-    peer: Handshake,
-    service: Arc<dyn Service>,
+    pub peer: Handshake,
+    pub service: Arc<dyn Service>,
 }
 
 /// The way back on the connection on which a peer sends its appends.
@@ -45,7 +45,7 @@ pub(super) fn admit(shared: &Shared, greeting: &Greeting, purpose: Purpose) -> R
     Ok(Admitted { greeting: identity.greet_peer(peer.peer, &*service), peer, service })
 }
 
-/// Starts the task that reads the connection.
+/// Starts the task that reads a plain stream.
 pub(super) fn serve(shared: &Arc<Shared>, admitted: Admitted, purpose: Purpose, inbox: Inbox) {
     let (node, Admitted { peer, service, .. }) = (shared.clone(), admitted);
     shared.env.spawn("rpc reader", async move {

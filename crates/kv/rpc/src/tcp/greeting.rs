@@ -13,11 +13,16 @@ use crate::{Service, codec};
 /// The time within which a peer must respond to our greeting.
 pub const GREETING_TIMEOUT: Duration = Duration::from_secs(3);
 
+pub const NOT_READY: &str = "the node is not ready";
+pub const NO_GREETING: &str = "it did not greet";
+
 /// Why a connection was not established.
 pub enum Rejection {
     /// The peer cannot be reached, or is not ready.
     Unavailable,
     Timeout,
+    /// The peer has no plain streams. It runs a release that is too old, or is no node.
+    OtherProtocol,
     /// With a message for the operator.
     Refused(String),
 }
@@ -114,12 +119,6 @@ impl Identity {
     }
 }
 
-/// True if a peer has sent `refusal` because it speaks only older protocol versions. All releases word that alike.
-pub fn is_from_older_peer(refusal: &str) -> bool {
-    let spoken = refusal.split_once(", this node speaks ").and_then(|(_, range)| range.split_once(" to "));
-    spoken.and_then(|(_, high)| high.parse::<u8>().ok()).is_some_and(|high| high < codec::VERSION_MIN)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,12 +161,5 @@ mod tests {
         let advice = || Some(UPGRADE_ADVICE.to_owned());
         assert_eq!(refusals(identity(false)), [None, None, advice()]);
         assert_eq!(refusals(identity(true)), [None, advice(), advice()]);
-    }
-
-    #[test]
-    fn the_refusal_of_an_older_peer_is_recognized() {
-        assert!(is_from_older_peer("it speaks the protocol versions 3 to 3, this node speaks 2 to 2"));
-        assert!(!is_from_older_peer("it speaks the protocol versions 3 to 3, this node speaks 4 to 5"));
-        assert!(!is_from_older_peer("it belongs to the cluster ab, this node to cd"));
     }
 }

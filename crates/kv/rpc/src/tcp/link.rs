@@ -18,16 +18,17 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use env::Backoff;
 use env::sync::Mutex;
 use futures::FutureExt;
 use keyspace::NodeId;
 use tokio::sync::{Notify, oneshot, watch};
 
-use super::greeting::{Rejection, is_from_older_peer};
+use super::greeting::Rejection;
 use super::inbox::{End, Inbox};
 use super::outbox::{Flush, NotSent, OUTBOX_BYTES_MAX, Outbox};
 use super::proto::{Greeting, Purpose};
-use super::{Class, Shared, grpc, plain};
+use super::{Class, Shared, plain};
 use crate::batch::{self, Kind, Message};
 use crate::error::UPGRADE_ADVICE;
 use crate::{Lane, LinkHealth, NetworkError, RaftEnvelope, Request, Response, codec};
@@ -42,7 +43,7 @@ pub struct Link {
     peer: NodeId,
     class: Class,
     state: watch::Sender<State>,
-    next_backoff: Mutex<Duration>,
+    backoff: Mutex<Backoff>,
     /// The peer's last reason for rejecting us. It is permanent if the node was replaced.
     refusal: Mutex<Option<String>>,
     /// Locked while the state leaves `Connecting`, so that no message is stranded here or overtaken.
@@ -87,12 +88,13 @@ enum Reply {
 impl Link {
     pub fn new(shared: &Arc<Shared>, peer: NodeId, class: Class) -> Link {
         let (shared, state) = (Arc::downgrade(shared), watch::Sender::new(State::Idle));
+        let backoff_max = if class == Class::Control { CONTROL_BACKOFF_MAX } else { BACKOFF_MAX };
         Link {
             shared,
             peer,
             class,
             state,
-            next_backoff: Mutex::new(BACKOFF_MIN),
+            backoff: Mutex::new(Backoff::new(BACKOFF_MIN, backoff_max)),
             refusal: Mutex::default(),
             queued: Mutex::default(),
             peer_is_up: Notify::new(),
@@ -177,7 +179,7 @@ impl Link {
     /// Tells the service of changes. Only lost appends need repair: other messages are repeated on a timer.
     fn report(&self, health: LinkHealth) {
         let is_lossy = health == LinkHealth::Lossy;
-        if self.class == Class::Raft(Lane::Log)
+        if self.class == Class::Log
             && self.is_lossy.swap(is_lossy, Ordering::Relaxed) != is_lossy
             && let Some(service) = self.shared.upgrade().and_then(|shared| shared.service())
         {
@@ -229,22 +231,22 @@ impl Link {
     async fn run(self: Arc<Self>) {
         let connected = self.connect().await;
         let was_up = connected.is_ok();
-        let (error, backoff) = match connected {
+        let error = match connected {
             Ok((connection, inbox)) => {
                 env::cork::with_cork(|| self.come_up(&connection));
                 // A panic of the service must not leave the link up without a reader.
                 let _ended = AssertUnwindSafe(self.serve(&connection, inbox)).catch_unwind().await;
                 connection.end();
-                (NetworkError::Unreachable(self.peer), BACKOFF_MIN)
+                self.backoff.lock().reset();
+ NetworkError::Unreachable(self.peer)
             }
-            Err(error) => (error, *self.next_backoff.lock()),
+            Err(error) => error,
         };
         tracing::debug!(peer = %self.peer, class = ?self.class, %error, "no connection");
-        let backoff_max = if self.class == Class::Raft(Lane::Control) { CONTROL_BACKOFF_MAX } else { BACKOFF_MAX };
-        *self.next_backoff.lock() = (backoff * 2).min(backoff_max);
+        let pause = self.backoff.lock().next_pause();
         self.go_down(error);
         let Some(env) = self.shared.upgrade().map(|shared| shared.env.clone()) else { return };
-        let was_greeted = env.timeout(backoff, self.peer_is_up.notified()).await.is_some();
+        let was_greeted = env.timeout(pause, self.peer_is_up.notified()).await.is_some();
         self.state.send_replace(State::Idle);
         // Lost appends are sent again as soon as the link is back, so it does not wait for the next message.
         let is_open = self.shared.upgrade().is_some_and(|shared| !*shared.closed.borrow());
@@ -278,10 +280,17 @@ impl Link {
         let service = shared.service().ok_or(unreachable.clone())?;
         let greeting =
             Greeting { is_low_priority: self.class == Class::LowPriority, ..identity.greet_peer(self.peer, &*service) };
-        let (greeting, inbox) = self.open(&shared, &address, greeting).await.map_err(|rejection| match rejection {
+        let purpose = match self.class {
+            Class::Timestamps | Class::Requests(_) | Class::LowPriority => Purpose::Requests,
+            Class::Control => Purpose::Raft,
+            Class::Log => Purpose::Appends,
+        };
+        let target = shared.resolver.resolve_or_recall(&address).await.map_err(|_| unreachable.clone())?;
+        let opened = plain::open(&shared, &target, greeting, purpose).await;
+        let (greeting, inbox) = opened.map_err(|rejection| match rejection {
             Rejection::Unavailable => unreachable,
             Rejection::Timeout => NetworkError::Timeout(self.peer),
-            Rejection::Refused(why) if is_from_older_peer(&why) => self.log_refusal(&address, UPGRADE_ADVICE),
+            Rejection::OtherProtocol => self.log_refusal(&address, UPGRADE_ADVICE),
             Rejection::Refused(why) => self.log_refusal(&address, &why),
         })?;
         let known = identity.accept_peer(&greeting, &*service).map_err(|why| self.log_refusal(&address, &why))?;
@@ -298,23 +307,6 @@ impl Link {
         Ok((Arc::new(connection), inbox))
     }
 
-    /// Opens a plain stream if the class and the peer have those, and else a gRPC stream.
-    async fn open(&self, shared: &Shared, address: &str, greeting: Greeting) -> Result<(Greeting, Inbox), Rejection> {
-        let purpose = match self.class {
-            Class::Timestamps | Class::Requests(_) | Class::LowPriority => Purpose::Requests,
-            Class::Raft(Lane::Log) => Purpose::Appends,
-            Class::Raft(_) => Purpose::Raft,
-        };
-        let target = shared.resolver.resolve_or_recall(address).await.map_err(|_| Rejection::Unavailable)?;
-        if shared.env.knobs().plain_streams
-            && self.class != Class::Raft(Lane::Snapshot)
-            && let Some(opened) = plain::open(shared, &target, greeting, purpose).await?
-        {
-            return Ok(opened);
-        }
-        grpc::open(shared, &target, greeting, purpose).await
-    }
-
     /// Logs why a handshake has failed, unless the last one failed in the same way.
     fn log_refusal(&self, address: &str, why: &str) -> NetworkError {
         if self.refusal.lock().replace(why.to_owned()).as_deref() != Some(why) {
@@ -328,7 +320,7 @@ impl Link {
         let mut messages = Vec::new();
         loop {
             inbox.receive(&mut messages).await?;
-            if matches!(self.class, Class::Raft(_)) {
+            if matches!(self.class, Class::Control | Class::Log) {
                 let service = self.shared.upgrade().and_then(|shared| shared.service()).ok_or(End::Closed)?;
                 service.raft(self.peer, batch::take_envelopes(&mut messages)?);
             } else {

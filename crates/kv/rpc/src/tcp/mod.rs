@@ -3,7 +3,7 @@
 //! ```text
 //!   node 1                                         node 2
 //!   Link(2, Requests) ══ one connection, for as long as both live ══► acceptor ─► Service
-//!   Link(2, Raft(…))  ══ another connection for each lane         ══► acceptor ─► Service
+//!   Link(2, Log) …    ══ another connection for each lane         ══► acceptor ─► Service
 //!   acceptor ◄══ the same the other way round                     ══  Link(1, …)
 //! ```
 //!
@@ -13,14 +13,14 @@
 //! * [`acceptor`] is the server side, and [`requests`] runs the requests that it receives.
 //! * [`greeting`] is the handshake, in which both sides exchange identities and versions.
 //! * [`resolver`] looks up names.
-//! * Both sides see a connection as an [`inbox`] and an [`outbox`](mod@outbox). It is a [`plain`] stream if the peer has those,
-//!   and else a [`grpc`] stream.
+//! * A link's connection is a [`plain`] stream, which both sides see as an [`inbox`] and an [`outbox`](mod@outbox).
+//! * Discovery and [`snapshots`] use [`grpc`], on the same port.
 //!
 //! Each [`Lane`] of raft messages has its own connection, so that rows, log entries and snapshots never delay a heartbeat.
 //! Timestamps have one too, because every transaction waits for one. One task at the peer decodes a connection's requests and
 //! evaluates the brief ones, so other requests spread over several connections, but only under load: fewer make larger batches.
 //!
-//! On a plain stream, acknowledgements return on the connection of the appends. TCP's own acknowledgements then travel with the
+//! Acknowledgements return on the connection of the appends. TCP's own acknowledgements then travel with the
 //! data in both directions, instead of doubling the packets.
 
 mod acceptor;
@@ -35,6 +35,7 @@ mod poll_set;
 mod proto;
 mod requests;
 mod resolver;
+mod snapshots;
 mod socket;
 
 use std::collections::BTreeMap;
@@ -58,11 +59,11 @@ use crate::{AskError, BoxFuture, Lane, Network, NetworkError, RaftEnvelope, Requ
 use acceptor::{ADMISSION_TIMEOUT, ReturnPath};
 pub use claim::Claim;
 use greeting::Identity;
-use inbox::{Inbox, Source};
 use link::Link;
-use outbox::{Counters, Flush, Outbox};
+use outbox::{Counters, Flush};
 use resolver::Resolver;
-use socket::{Accepted, Socket, Writer};
+use snapshots::SnapshotStreams;
+use socket::{Accepted, Socket};
 
 /// Accepted connections whose protocol or plain greeting has not arrived yet. Beyond it the oldest is closed.
 const ADMISSIONS_MAX: usize = 500;
@@ -79,7 +80,10 @@ enum Class {
     Requests(u8),
     /// The reads of tasks of low priority, whose large responses must not delay others.
     LowPriority,
-    Raft(Lane),
+    /// The raft messages of [`Lane::Control`].
+    Control,
+    /// Those of [`Lane::Log`].
+    Log,
 }
 
 /// Cheap to clone; every clone is the same node.
@@ -98,6 +102,7 @@ struct Shared {
     addresses: RwLock<BTreeMap<NodeId, String>>,
     links: RwLock<BTreeMap<(NodeId, Class), Arc<Link>>>,
     return_paths: RwLock<BTreeMap<NodeId, ReturnPath>>,
+    snapshots: SnapshotStreams,
     last_claim: tokio::sync::watch::Sender<Option<Claim>>,
     closed: tokio::sync::watch::Sender<bool>,
 }
@@ -129,6 +134,7 @@ impl TcpNetwork {
             addresses: RwLock::default(),
             links: RwLock::default(),
             return_paths: RwLock::default(),
+            snapshots: SnapshotStreams::default(),
             last_claim: tokio::sync::watch::Sender::new(None),
             closed: tokio::sync::watch::Sender::new(false),
         }))
@@ -159,7 +165,7 @@ impl Shared {
     async fn accept(self: Arc<Self>, mut socket: Socket, place: Place) -> Option<Accepted> {
         let recognize = async {
             let first = socket.read_u8().await.ok()?;
-            if first != plain::MAGIC[0] || !self.env.knobs().plain_streams {
+            if first != plain::MAGIC[0] {
                 return Some(Accepted::new(first, socket));
             }
             let _peer_is_gone = plain::accept(&self, socket).await;
@@ -172,39 +178,13 @@ impl Shared {
         }
     }
 
-    fn outbox(&self, writer: Option<Writer>) -> Arc<Outbox> {
-        Outbox::new(self.env.clone(), self.counters.clone(), writer)
-    }
-
-    /// Starts the task that keeps a connection's timers, so that its reader polls none. The connection ends with `driver`.
-    fn start_connection(
-        &self,
-        source: impl Source + 'static,
-        outbox: Arc<Outbox>,
-        driver: impl Future<Output = ()> + Send + 'static,
-    ) -> Inbox {
-        let (inbox, network_closed) = (Inbox::new(source, outbox.clone()), self.closed());
-        self.env.spawn("rpc connection", async move {
-            tokio::select! {
-                biased;
-                () = network_closed => {}
-                () = outbox.clone().closed() => {}
-                () = outbox.flush_deferred() => {}
-                () = driver => {}
-            }
-            outbox.close();
-        });
-        inbox
-    }
-
     fn send_raft(self: &Arc<Self>, to: NodeId, envelope: RaftEnvelope) {
-        let lane = match envelope.lane {
-            Lane::Acknowledgement if self.send_on_return_path(to, &envelope) => return,
-            Lane::Control | Lane::Acknowledgement => Lane::Control,
-            Lane::Log | Lane::DeferredLog => Lane::Log,
-            Lane::Snapshot => Lane::Snapshot,
-        };
-        self.link(to, Class::Raft(lane)).send_raft(envelope);
+        match envelope.lane {
+            Lane::Acknowledgement if self.send_on_return_path(to, &envelope) => {}
+            Lane::Control | Lane::Acknowledgement => self.link(to, Class::Control).send_raft(envelope),
+            Lane::Log | Lane::DeferredLog => self.link(to, Class::Log).send_raft(envelope),
+            Lane::Snapshot => self.snapshots.send(self, to, envelope),
+        }
     }
 
     fn send_on_return_path(&self, to: NodeId, envelope: &RaftEnvelope) -> bool {
@@ -332,7 +312,7 @@ impl Transport for TcpNetwork {
     }
 
     fn keep_connected(&self, to: NodeId) {
-        self.0.link(to, Class::Raft(Lane::Control)).connect_if_idle();
+        self.0.link(to, Class::Control).connect_if_idle();
     }
 
     fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {

@@ -3,8 +3,8 @@
 //! Senders append their messages to the connection's [`Outbox`], and a flush sends all of them as one batch. Nothing waits for a
 //! batch to fill, unless its sender allows that ([`Flush`]).
 //!
-//! The sender that flushes a plain stream writes to the socket itself, without blocking. The connection's task ([`Outbox::write`])
-//! takes over when the socket is full or the batch is large. A gRPC stream pulls its batches ([`Outbox::poll_batch`]).
+//! The sender that flushes writes to the socket itself, without blocking. The connection's task ([`Outbox::write`])
+//! takes over when the socket is full or the batch is large.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -18,13 +18,11 @@ use env::{Counter, Env, Mono, TaskPriority};
 use tokio::sync::Notify;
 
 use super::socket::Writer;
-use crate::batch::{self, Kind, MESSAGE_BYTES_MAX};
+use crate::batch::{self, Kind};
 use crate::codec::{self, Wire};
 
 /// A batch is closed when it reaches this size, which it can exceed by one message.
 const BATCH_BYTES: usize = 256 << 10;
-
-pub const BATCH_BYTES_MAX: usize = BATCH_BYTES + MESSAGE_BYTES_MAX + 1024;
 
 /// The capacity of an outbox. Beyond it requests wait, and raft messages are dropped.
 pub const OUTBOX_BYTES_MAX: usize = 64 << 20;
@@ -108,8 +106,9 @@ struct Queue {
     bytes: usize,
     /// The batches have been flushed, and wait only for the connection.
     is_due: bool,
-    outlet: Outlet,
-    /// The connection's task, or the gRPC stream, while it waits for a batch.
+    /// `None` while a thread is writing, which looks for more work when it returns the socket, and once the outbox is closed.
+    writer: Option<Writer>,
+    /// The connection's task, while it waits for a batch.
     task: Option<Waker>,
     /// When the oldest deferred message was queued.
     deferred_at: Option<Mono>,
@@ -117,15 +116,6 @@ struct Queue {
     /// A batch has left since the last call of [`Outbox::ping_if_idle`].
     has_sent: bool,
     is_closed: bool,
-}
-
-#[derive(Default)]
-enum Outlet {
-    #[default]
-    Grpc,
-    Socket(Writer),
-    /// A thread is writing, and looks for more work when it returns the socket. A closed outbox has no socket either.
-    Taken,
 }
 
 /// The timer of deferred messages. It runs for as long as some are queued in each period, so that their senders wake no task.
@@ -140,18 +130,13 @@ enum Timer {
 impl Queue {
     /// True if there is something to send, and no thread is sending.
     fn needs_writing(&self) -> bool {
-        match &self.outlet {
-            Outlet::Grpc => self.is_due,
-            Outlet::Socket(writer) => self.is_due || !writer.is_idle(),
-            Outlet::Taken => false,
-        }
+        self.writer.as_ref().is_some_and(|writer| self.is_due || !writer.is_idle())
     }
 }
 
 impl Outbox {
-    /// Without a `writer` it is the outbox of a gRPC stream.
-    pub fn new(env: Env, counters: Counters, writer: Option<Writer>) -> Arc<Outbox> {
-        let queue = Mutex::new(Queue { outlet: writer.map_or(Outlet::Grpc, Outlet::Socket), ..Queue::default() });
+    pub fn new(env: Env, counters: Counters, writer: Writer) -> Arc<Outbox> {
+        let queue = Mutex::new(Queue { writer: Some(writer), ..Queue::default() });
         Arc::new(Outbox { env, counters, queue, changed: Notify::new(), starts_timer: Notify::new() })
     }
 
@@ -202,9 +187,7 @@ impl Outbox {
     pub fn close(&self) {
         let mut queue = self.queue.lock();
         queue.is_closed = true;
-        if matches!(queue.outlet, Outlet::Socket(_)) {
-            queue.outlet = Outlet::Taken;
-        }
+        queue.writer = None;
         let task = queue.task.take();
         drop(queue);
         task.into_iter().for_each(Waker::wake);
@@ -292,25 +275,18 @@ impl Outbox {
         if !queue.needs_writing() {
             return None;
         }
-        match std::mem::replace(&mut queue.outlet, Outlet::Taken) {
-            Outlet::Socket(mut writer) => {
-                if writer.is_idle() {
-                    writer.begin(|spare| self.take_batch(queue, spare));
-                }
-                Some(writer)
-            }
-            other => {
-                queue.outlet = other;
-                None
-            }
+        let mut writer = queue.writer.take()?;
+        if writer.is_idle() {
+            writer.begin(|spare| self.take_batch(queue, spare));
         }
+        Some(writer)
     }
 
     fn return_writer(&self, writer: Writer) -> MutexGuard<'_, Queue> {
         let mut queue = self.queue.lock();
-        debug_assert!(matches!(queue.outlet, Outlet::Taken), "one thread writes at a time");
+        debug_assert!(queue.writer.is_none(), "one thread writes at a time");
         if !queue.is_closed {
-            queue.outlet = Outlet::Socket(writer);
+            queue.writer = Some(writer);
         }
         queue
     }
@@ -331,20 +307,7 @@ impl Outbox {
         batch
     }
 
-    /// The next batch of a gRPC stream. `None` when the outbox is closed.
-    pub fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        let mut queue = self.queue.lock();
-        if queue.is_due {
-            return Poll::Ready(Some(self.take_batch(&mut queue, Vec::new())));
-        }
-        if queue.is_closed {
-            return Poll::Ready(None);
-        }
-        queue.task = Some(cx.waker().clone());
-        Poll::Pending
-    }
-
-    /// Writes the batches of a plain stream that their senders have not written, until the socket fails.
+    /// Writes the batches that their senders have not written, until the socket fails.
     pub async fn write(&self) -> io::Result<()> {
         loop {
             if poll_fn(|cx| self.poll_unwritten_bytes(cx)).await < DIRECT_BYTES_MAX {
@@ -423,13 +386,22 @@ mod tests {
 
     use bytes::Bytes;
     use futures::FutureExt;
-    use tokio::io::{AsyncReadExt, duplex};
+    use tokio::io::{AsyncReadExt, DuplexStream, duplex};
 
     use super::*;
+    use crate::batch::MESSAGE_BYTES_MAX;
 
-    fn outbox(writer: Option<Writer>) -> Arc<Outbox> {
-        let env = Env::os();
-        Outbox::new(env.clone(), Counters::register(&env), writer)
+    /// An outbox whose socket another thread has taken, so that flushed batches stay queued.
+    fn busy_outbox() -> Arc<Outbox> {
+        let (outbox, _) = outbox(1);
+        outbox.queue.lock().writer = None;
+        outbox
+    }
+
+    /// Also returns the other end of its socket, which holds `socket_bytes`.
+    fn outbox(socket_bytes: usize) -> (Arc<Outbox>, DuplexStream) {
+        let (env, (near, far)) = (Env::os(), duplex(socket_bytes));
+        (Outbox::new(env.clone(), Counters::register(&env), Writer::new(Box::new(near))), far)
     }
 
     fn push(outbox: &Arc<Outbox>, id: u64, bytes: usize, flush: Flush) -> Result<(), NotSent> {
@@ -442,12 +414,13 @@ mod tests {
     }
 
     fn next_batch(outbox: &Outbox) -> Option<Vec<u64>> {
-        poll_fn(|cx| outbox.poll_batch(cx)).now_or_never().flatten().map(ids)
+        let mut queue = outbox.queue.lock();
+        queue.is_due.then(|| ids(outbox.take_batch(&mut queue, Vec::new())))
     }
 
     #[tokio::test]
     async fn deferred_messages_leave_with_the_next_other_one() {
-        let outbox = outbox(None);
+        let outbox = busy_outbox();
         push(&outbox, 1, 10, Flush::Deferred).unwrap();
         assert_eq!(next_batch(&outbox), None);
         outbox.push_refusal(2, "no").unwrap();
@@ -460,7 +433,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_outbox_takes_no_more_until_a_batch_has_left() {
-        let outbox = outbox(None);
+        let outbox = busy_outbox();
         (1..=2).for_each(|id| push(&outbox, id, 33 << 20, Flush::Now).unwrap());
         assert_eq!(outbox.push_refusal(3, ""), Err(NotSent::Full));
         assert_eq!(next_batch(&outbox), Some(vec![1]));
@@ -471,8 +444,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_sender_writes_until_the_socket_is_full_and_the_task_finishes() {
-        let (near, mut far) = duplex(100);
-        let outbox = outbox(Some(Writer::new(Box::new(near))));
+        let (outbox, mut far) = outbox(100);
         let mut received = Vec::with_capacity(1 << 10);
         std::thread::scope(|threads| drop(threads.spawn(|| push(&outbox, 1, 10, Flush::Now).unwrap())));
         far.read_buf(&mut received).now_or_never().expect("no task is needed").unwrap();

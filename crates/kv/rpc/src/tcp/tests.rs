@@ -1,4 +1,4 @@
-//! Two networks over loopback sockets, with each protocol.
+//! Two networks over loopback sockets, with and without TLS.
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "a test is its own host")]
 
 use std::net::SocketAddr;
@@ -25,9 +25,6 @@ use crate::{LinkHealth, codec};
 enum Protocol {
     Plain,
     PlainOverTls,
-    Grpc,
-    /// Node 2 has only gRPC, as the previous release.
-    Mixed,
 }
 
 /// Runs each of the tests with each protocol.
@@ -35,8 +32,6 @@ macro_rules! with_each_protocol {
     ($($test:ident,)*) => {
         with_each_protocol!(@module plain_stream Plain $($test)*);
         with_each_protocol!(@module tls_stream PlainOverTls $($test)*);
-        with_each_protocol!(@module grpc_stream Grpc $($test)*);
-        with_each_protocol!(@module mixed Mixed $($test)*);
     };
     (@module $module:ident $protocol:ident $($test:ident)*) => {
         mod $module {
@@ -56,6 +51,8 @@ with_each_protocol! {
     the_first_raft_message_of_each_lane_arrives,
     deferred_appends_keep_their_order_and_need_no_later_message,
     small_appends_do_not_overtake_large_ones,
+    acknowledgements_return_on_the_connection_of_the_appends,
+    parts_of_snapshots_keep_their_order_and_reach_a_restarted_peer,
     a_node_that_is_behind_stops_the_sender_of_appends_and_still_gets_heartbeats,
     a_lossy_link_is_reported_and_restored_when_the_peer_greets,
     requests_avoid_a_link_that_backs_off_if_another_is_up,
@@ -153,7 +150,6 @@ impl Process {
 
 /// The settings of the processes of one test.
 struct Lab {
-    protocol: Protocol,
     timers: Timers,
     security: Arc<Security>,
     _certificates: tempfile::TempDir,
@@ -170,7 +166,7 @@ impl Lab {
             dir
         });
         let security = Security::start(&Env::os(), SecurityConfig { certs, ..SecurityConfig::default() }).unwrap();
-        Lab { protocol, timers: REAL_TIMERS, security, _certificates: folder }
+        Lab { timers: REAL_TIMERS, security, _certificates: folder }
     }
 
     fn with(self, timers: Timers) -> Lab {
@@ -184,9 +180,8 @@ impl Lab {
     async fn start_at(&self, cluster: u64, node: u64, address: SocketAddr) -> Process {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let plain_streams = !matches!((self.protocol, node), (Protocol::Grpc, _) | (Protocol::Mixed, 2));
         let host = Arc::new(TestHost { os: Os::new(), timers: self.timers, spawned: AtomicUsize::new(0) });
-        let env = Env::new(host.clone(), Knobs { plain_streams, ..Knobs::default() });
+        let env = Env::new(host.clone(), Knobs::default());
         let (network, echo) = (TcpNetwork::new(env, self.security.clone()), Arc::new(Echo::default()));
         network.serve(echo.clone());
         network.identify(cluster, NodeId(node));
@@ -491,27 +486,31 @@ async fn a_deferrable_request_needs_no_later_message(lab: Lab) {
     }
 }
 
-#[tokio::test]
-async fn a_node_may_change_its_release_between_connections() {
-    let (mut lab, mut address) = (Lab::new(Protocol::Plain), "127.0.0.1:0".parse().unwrap());
-    let one = lab.start(7, 1).await;
-    for protocol in [Protocol::Plain, Protocol::Grpc, Protocol::Plain] {
-        lab.protocol = protocol;
-        let two = lab.start_at(7, 2, address).await;
-        introduce(&[&one, &two]);
-        until(|| {
-            one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 10)]);
-            two.echo.raft_messages() > 0
-        })
-        .await;
+async fn acknowledgements_return_on_the_connection_of_the_appends(lab: Lab) {
+    let (one, two) = lab.acquainted_pair().await;
+    one.network.send_raft(NodeId(2), vec![envelope(Lane::Log, 10)]);
+    until(|| two.echo.raft_messages() == 1).await;
+    two.network.send_raft(NodeId(1), vec![envelope(Lane::Acknowledgement, 10)]);
+    until(|| one.echo.raft_messages() == 1).await;
+    assert!(two.network.0.links.read().is_empty());
+}
 
-        // Only a plain stream has a return path, which spares the acknowledgement a connection.
-        let received = one.echo.raft_messages();
-        two.network.send_raft(NodeId(1), vec![envelope(Lane::Acknowledgement, 10)]);
-        until(|| one.echo.raft_messages() > received).await;
-        assert_eq!(two.network.0.links.read().is_empty(), protocol == Protocol::Plain);
-        address = two.stop().await;
-    }
+async fn parts_of_snapshots_keep_their_order_and_reach_a_restarted_peer(lab: Lab) {
+    let (one, two) = lab.acquainted_pair().await;
+    let sizes = [5 << 20, 1, 3 << 20, 2];
+    let backlog = two.echo.backlog.lock().await;
+    one.network.send_raft(NodeId(2), sizes.map(|bytes| envelope(Lane::Snapshot, bytes)).into());
+    until(|| one.messages() > 1).await;
+    assert_eq!(two.echo.raft_messages(), 0);
+    drop(backlog);
+    until(|| two.echo.raft_message_sizes() == sizes).await;
+
+    let again = lab.start_at(7, 2, two.stop().await).await;
+    until(|| {
+        one.network.send_raft(NodeId(2), vec![envelope(Lane::Snapshot, 10)]);
+        again.echo.raft_messages() > 0
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -674,15 +673,10 @@ type Incoming = tonic::Request<tonic::Streaming<proto::Frame>>;
 
 #[tonic::async_trait]
 impl proto::peer_server::Peer for OlderNode {
-    type RequestsStream = Frames;
     type RaftStream = Frames;
 
-    async fn requests(&self, _: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
+    async fn raft(&self, _: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
         self.check().map(|()| tonic::Response::new(self.frames()))
-    }
-
-    async fn raft(&self, incoming: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
-        self.requests(incoming).await
     }
 
     async fn ask(&self, _: tonic::Request<proto::Question>) -> Result<tonic::Response<proto::Answer>, tonic::Status> {

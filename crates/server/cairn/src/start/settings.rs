@@ -182,9 +182,6 @@ pub struct Arguments {
     /// For tests: keep old versions for so many milliseconds
     #[arg(long, env = "CAIRN_GC_TTL_MS", hide = true)]
     gc_ttl_ms: Option<u64>,
-    /// For tests: use only gRPC between nodes
-    #[arg(long, env = "CAIRN_ONLY_GRPC", hide = true)]
-    only_grpc: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum, Deserialize, Serialize)]
@@ -407,7 +404,6 @@ impl Settings {
         if let Some(switch) = arguments.defer_appends.or(file.defer_appends) {
             knobs.defers_appends = switch == Switch::On;
         }
-        knobs.plain_streams = !arguments.only_grpc;
         if let Some(ttl) = arguments.gc_ttl_ms {
             knobs.gc_ttl = Duration::from_millis(ttl);
         }
