@@ -9,6 +9,7 @@
 //! (memory accounting), [`Places`] (slots for unauthenticated connections) and [`Metrics`] (the registry behind
 //! `/metrics`). [`FastPaths`] is the switch that every shortcut consults.
 
+mod backoff;
 mod budget;
 mod buggify;
 mod caches;
@@ -29,6 +30,7 @@ mod task_priority;
 mod thread_clock;
 mod workers;
 
+pub use backoff::Backoff;
 pub use budget::{Budget, BudgetExceeded, BudgetScope, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
 pub use caches::{CacheSwitches, Caching};

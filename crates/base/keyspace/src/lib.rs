@@ -29,6 +29,7 @@ mod slices;
 mod small_map;
 mod span_set;
 mod timestamp;
+pub mod varint;
 
 use std::sync::LazyLock;
 

@@ -11,7 +11,7 @@ use rcgen::{
 use rustls::pki_types::DnsName;
 use time::OffsetDateTime;
 
-use crate::certificate::{hex, pem, random_bytes, read_key};
+use crate::certificate::{pem, random_bytes, read_key};
 use crate::directory::{self, PRIVATE};
 use crate::revocation::RevocationList;
 use crate::{Certificate, CertsDir, Error, NODE_NAME, Result, read_certificates, unix_now};
@@ -64,7 +64,7 @@ impl Authority {
     pub fn create(dir: &CertsDir, validity: Validity) -> Result<Authority> {
         let lists: String = RevocationList::read_all(dir)?.iter().map(|list| pem("X509 CRL", &list.der)).collect();
         // Verifiers find an issuer by its name, so the name is unique.
-        let mut params = parameters(&format!("Cairn CA {}", hex(&random_bytes::<4>())), validity)?;
+        let mut params = parameters(&format!("Cairn CA {}", hex::encode(random_bytes::<4>())), validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate()?;

@@ -180,6 +180,3 @@ pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
     *random.expect("the system has a random source").first_chunk().expect("no secret is longer than 32 bytes")
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::certificate::{hex, random_bytes};
+use crate::certificate::random_bytes;
 use crate::{Error, KeyAndCertificate, Result, Subject};
 
 pub(crate) const PUBLIC: u32 = 0o644;
@@ -96,7 +96,7 @@ impl CertsDir {
     }
 
     pub fn create_metrics_token(&self) -> Result<()> {
-        self.store_metrics_token(&hex(&random_bytes::<24>()))
+        self.store_metrics_token(&hex::encode(random_bytes::<24>()))
     }
 
     pub(crate) fn store_metrics_token(&self, token: &str) -> Result<()> {
@@ -116,7 +116,7 @@ impl CertsDir {
 /// Replaces a file atomically and durably, and creates its directory if necessary.
 pub(crate) fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let temporary = directory.join(format!(".{}.tmp", hex(&random_bytes::<8>())));
+    let temporary = directory.join(format!(".{}.tmp", hex::encode(random_bytes::<8>())));
     let replace = || {
         DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;

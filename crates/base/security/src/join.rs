@@ -22,7 +22,7 @@ use env::Env;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::authority::node_request;
-use crate::certificate::{hex, parse_certificates, random_bytes, sha256};
+use crate::certificate::{parse_certificates, random_bytes, sha256};
 use crate::directory::{self, PRIVATE};
 use crate::verifier::ServerVerifier;
 use crate::{
@@ -184,7 +184,7 @@ async fn grant<S: AsyncRead + Unpin>(env: &Env, dir: &CertsDir, stream: &mut S) 
 
 /// The file that holds the expiry of an unused token.
 fn record_of(dir: &CertsDir, secret: &Secret) -> PathBuf {
-    dir.join_tokens().join(hex(&sha256(secret)))
+    dir.join_tokens().join(hex::encode(sha256(secret)))
 }
 
 fn expiry_in(record: &Path) -> io::Result<i64> {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{Env, Mono};
+use env::{Backoff, Env, Mono};
 
 use crate::certificate::sha256;
 
@@ -58,7 +58,7 @@ impl Throttle {
                 failures.insert(key, Failures { count: earlier.saturating_add(1), last: now });
             }
         }
-        DELAY_MIN.saturating_mul(2_u32.saturating_pow(earlier)).min(DELAY_MAX)
+        Backoff::new(DELAY_MIN, DELAY_MAX).pause_after(earlier)
     }
 }
 

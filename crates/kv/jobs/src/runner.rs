@@ -13,8 +13,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::BoxFuture;
 use env::sync::Mutex;
+use env::{Backoff, BoxFuture};
 use keyspace::NodeId;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
@@ -252,8 +252,7 @@ async fn quarantine(mut update: JobUpdate) -> SqlResult<()> {
         update.finish(JobState::Failed);
     } else {
         update.job.set_state(JobState::Paused);
-        let factor = 2_u32.saturating_pow(update.job.crashes - CRASHES_MAX);
-        let pause = FIRST_QUARANTINE.saturating_mul(factor).min(LONGEST_QUARANTINE);
+        let pause = Backoff::new(FIRST_QUARANTINE, LONGEST_QUARANTINE).pause_after(update.job.crashes - CRASHES_MAX);
         update.job.next_run_ms = Some(update.now_ms() + pause.as_millis() as u64);
         let hint = format!("It is tried again at growing intervals. PAUSE JOB {} stops that.", update.job.id);
         error = error.with_hint(hint);

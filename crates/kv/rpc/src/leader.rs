@@ -14,8 +14,7 @@ use keyspace::{NodeId, RangeId};
 
 use crate::{KvError, KvResult, Network, NetworkError, Request, Response};
 
-const PAUSE_MIN: Duration = Duration::from_millis(2);
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+const PAUSES: env::Backoff = env::Backoff::new(Duration::from_millis(2), Duration::from_millis(50));
 
 /// Redirects that are followed without a pause. Beyond that, two nodes probably redirect to each other.
 const IMMEDIATE_REDIRECTS: u32 = 2;
@@ -24,7 +23,7 @@ const IMMEDIATE_REDIRECTS: u32 = 2;
 #[derive(Clone, Debug)]
 pub struct Backoff {
     deadline: Option<Mono>,
-    pause: Duration,
+    pauses: u32,
     failures: u32,
 }
 
@@ -37,7 +36,7 @@ impl Default for Backoff {
 impl Backoff {
     /// Retries until [`env::Knobs::range_unavailable`] after the first failure.
     pub fn new() -> Backoff {
-        Backoff { deadline: None, pause: PAUSE_MIN, failures: 0 }
+        Backoff { deadline: None, pauses: 0, failures: 0 }
     }
 
     pub fn until(deadline: Mono) -> Backoff {
@@ -60,15 +59,16 @@ impl Backoff {
         if now >= *self.deadline.get_or_insert(now + env.knobs().range_unavailable) {
             return false;
         }
-        let jitter = Duration::from_micros(env.random_below(self.pause.as_micros() as u64 / 2 + 1));
-        env.sleep(self.pause / 2 + jitter).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        let pause = PAUSES.pause_after(self.pauses);
+        let jitter = Duration::from_micros(env.random_below(pause.as_micros() as u64 / 2 + 1));
+        env.sleep(pause / 2 + jitter).await;
+        self.pauses += 1;
         true
     }
 
     /// Resets the deadline and the backoff, because a node is known to be working on a response.
     pub fn reset(&mut self) {
-        (self.deadline, self.pause) = (None, PAUSE_MIN);
+        (self.deadline, self.pauses) = (None, 0);
     }
 }
 

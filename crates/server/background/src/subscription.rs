@@ -9,7 +9,7 @@ use bytes::Bytes;
 use catalog::{Catalog, SubscriptionDescriptor};
 use changes::subscribe::{JOB_KIND, Progress, Status, Worker, new_job};
 use env::sync::Mutex;
-use env::{BoxFuture, Env};
+use env::{Backoff, BoxFuture, Env};
 use external::ExternalDir;
 use gateway::Server;
 use jobs::{Job, JobError, JobKind, JobUpdate, Jobs, is_transient};
@@ -93,7 +93,7 @@ impl SubscriptionJobs {
         if !subscription.enabled {
             return std::future::pending().await;
         }
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             let Err(mut error) = self.run_worker(subscription, status).await;
             // The worker's own context names only the table and the LSN.
@@ -102,6 +102,7 @@ impl SubscriptionJobs {
             error.0.context = position.or(error.0.context.take());
             let is_first = record_error(&mut status.lock(), &error);
             if is_first {
+                backoff.reset();
                 let (message, context) = (&error.0.message, error.0.context.as_deref());
                 tracing::warn!(
                     subscription = subscription.name,
@@ -114,8 +115,7 @@ impl SubscriptionJobs {
                 self.disable(subscription.oid).await?;
                 return std::future::pending().await;
             }
-            pause = if is_first { FIRST_PAUSE } else { (pause * 2).min(LONGEST_PAUSE) };
-            self.env().sleep(pause).await;
+            self.env().sleep(backoff.next_pause()).await;
         }
     }
 

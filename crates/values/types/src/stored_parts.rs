@@ -1,5 +1,7 @@
 //! The tags, integers, strings and numbers of which [stored](crate::stored) values and documents consist.
 
+pub use keyspace::varint::put_varint as put_uint;
+use keyspace::varint::read_varint;
 use sqlstate::SqlError;
 
 use crate::Numeric;
@@ -54,30 +56,10 @@ pub(crate) mod tag {
 }
 
 #[inline]
-pub fn put_uint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-#[inline]
 pub fn take_uint(input: &mut &[u8]) -> Result<u64, Malformed> {
-    // Most column ids and lengths have one byte.
-    if let [byte @ ..0x80, rest @ ..] = *input {
-        *input = rest;
-        return Ok(u64::from(*byte));
-    }
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let byte = take_u8(input)?;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(Malformed)
+    let (value, len) = read_varint(input).map_err(|_| Malformed)?;
+    *input = &input[len..];
+    Ok(value)
 }
 
 #[inline]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use env::Backoff;
 use catalog::Catalog;
 use jobs::{JobError, Lease};
 use sqlstate::{SqlError, SqlResult};
@@ -22,8 +23,8 @@ pub(super) struct Delivery<'s> {
     outbox: Outbox,
     feed: &'s Feed,
     pub skipped: Option<Skipped>,
-    /// The last pause, while the job shows an error.
-    pause: Option<Duration>,
+    /// It has paused while the job shows an error.
+    backoff: Backoff,
     /// True once a table of the feed has had constraints.
     is_constrained: bool,
 }
@@ -46,7 +47,8 @@ impl<'s> Delivery<'s> {
         feed: &'s Feed,
         skipped: Option<Skipped>,
     ) -> Self {
-        Delivery { service, lease, sink, outbox: Outbox::new(), feed, skipped, pause: None, is_constrained: false }
+        let backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+        Delivery { service, lease, sink, outbox: Outbox::new(), feed, skipped, backoff, is_constrained: false }
     }
 
     /// Call it for each version of the catalog whose rows are sent.
@@ -101,7 +103,8 @@ impl<'s> Delivery<'s> {
         self.feed.check_privileges(&*self.service.catalogs.latest(None).await?)?;
         let (first, batch) = self.outbox.batch();
         let outcome = sink::send(&self.service.env, &mut *self.sink, first, batch).await;
-        if outcome.is_ok() && self.pause.take().is_some() {
+        if outcome.is_ok() && self.backoff.has_paused() {
+ self.backoff.reset();
             self.service.jobs.update(self.lease, |update| update.job.error = None).await?;
         }
         match self.outbox.settle(outcome) {
@@ -136,9 +139,7 @@ impl<'s> Delivery<'s> {
         let error = JobError::from(&error);
         tracing::warn!(job = self.lease.job, error = error.to_text(), "a change feed cannot deliver");
         self.service.jobs.update(self.lease, |update| update.job.error = Some(error.clone())).await?;
-        let pause = self.pause.map_or(FIRST_PAUSE, |last| LONGEST_PAUSE.min(last * 2));
-        self.pause = Some(pause);
-        self.service.env.sleep(pause).await;
+        self.service.env.sleep(self.backoff.next_pause()).await;
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::probe;
+use env::{Backoff, probe};
 use futures::future::join_all;
 use keyspace::RangeId;
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaDescriptor, ReplicaRole};
@@ -131,15 +131,14 @@ impl Checker<'_> {
     async fn checksum_of(&self, range: RangeId, replica: ReplicaDescriptor, id: u64) -> Option<u64> {
         let env = &self.shared.env;
         let deadline = env.now() + TIMEOUT;
-        let (mut pause, mut silence) = (PAUSE_MIN, 0);
+        let (mut backoff, mut silence) = (Backoff::new(PAUSE_MIN, PAUSE_MAX), 0);
         while env.now() < deadline && silence < SILENCE_MAX {
             match self.ask_replica(range, replica, AdminRequest::Comparison { id }).await {
                 Ok(AdminReply::Comparison { hash: Some(hash) }) => return Some(hash),
                 Ok(_) => silence = 0,
                 Err(_) => silence += 1,
             }
-            env.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            env.sleep(backoff.next_pause()).await;
         }
         None
     }

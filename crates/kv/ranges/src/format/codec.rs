@@ -2,6 +2,7 @@
 //! never panics: invalid input is [`Malformed`].
 
 use bytes::{Buf, BufMut, Bytes};
+use keyspace::varint::{VarintError, read_varint};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, SpanSet};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use thiserror::Error;
@@ -111,19 +112,12 @@ impl Reader {
     }
 
     pub fn varint(&mut self) -> Result<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.u8()?;
-            let bits = u64::from(byte & 0x7f);
-            if bits << shift >> shift != bits {
-                break;
-            }
-            value |= bits << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(self.malformed("has a number that is too long"))
+        let (value, len) = read_varint(&self.rest).map_err(|error| match error {
+            VarintError::Truncated => self.malformed("is too short"),
+            VarintError::Overflow => self.malformed("has a number that is too long"),
+        })?;
+        self.rest.advance(len);
+        Ok(value)
     }
 
     pub fn bytes(&mut self) -> Result<Bytes> {

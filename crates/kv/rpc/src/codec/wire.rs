@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::range::LockTableId;
 use bytes::{Buf, Bytes};
+use keyspace::varint::{VarintError, read_varint};
 use keyspace::{
     Constraint, Constraints, Epoch, IndexId, Key, Locality, NodeId, RangeId, ReplicaId, Span, SpanSet, TableId,
     Timestamp, TxnId,
@@ -36,12 +37,8 @@ impl Output<'_> {
         self.bytes.push(byte);
     }
 
-    pub fn put_varint(&mut self, mut value: u64) {
-        while value >= 0x80 {
-            self.bytes.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.bytes.push(value as u8);
+    pub fn put_varint(&mut self, value: u64) {
+        keyspace::varint::put_varint(self.bytes, value);
     }
 }
 
@@ -61,22 +58,12 @@ impl Input {
     }
 
     pub fn take_varint(&mut self) -> Result<u64, DecodeError> {
-        let mut value = 0_u64;
-        for (at, byte) in self.bytes.iter().copied().enumerate().take(10) {
-            let bits = u64::from(byte & 0x7f);
-            if at == 9 && bits > 1 {
-                return Err(DecodeError::Invalid("a number has more than 64 bits"));
-            }
-            value |= bits << (7 * at);
-            if byte < 0x80 {
-                self.bytes.advance(at + 1);
-                return Ok(value);
-            }
-        }
-        match self.bytes.len() {
-            0..10 => Err(DecodeError::Truncated),
-            _ => Err(DecodeError::Invalid("a number has more than 64 bits")),
-        }
+        let (value, len) = read_varint(&self.bytes).map_err(|error| match error {
+            VarintError::Truncated => DecodeError::Truncated,
+            VarintError::Overflow => DecodeError::Invalid("a number has more than 64 bits"),
+        })?;
+        self.bytes.advance(len);
+        Ok(value)
     }
 
     fn take_bytes(&mut self) -> Result<Bytes, DecodeError> {

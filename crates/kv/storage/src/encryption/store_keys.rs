@@ -87,7 +87,7 @@ fn parse_key(line: &str) -> Option<Secret> {
 }
 
 fn id_of(key: &Secret) -> String {
-    key.derive("id", &[]).0[..ID_DIGITS / 2].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&key.derive("id", &[]).0[..ID_DIGITS / 2])
 }
 
 /// The id of the store key, the nonce and the sealed keys. `None` if the file is damaged.

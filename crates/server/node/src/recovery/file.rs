@@ -235,20 +235,14 @@ impl<'de> Deserialize<'de> for Hex<u64> {
 
 impl Serialize for Hex<Key> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let digits: String = self.0.iter().map(|byte| format!("{byte:02x}")).collect();
-        serializer.serialize_str(&digits)
+        serializer.serialize_str(&hex::encode(&self.0[..]))
     }
 }
 
 impl<'de> Deserialize<'de> for Hex<Key> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Hex<Key>, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let byte = |digits: &[u8]| {
-            let digits = std::str::from_utf8(digits).ok().filter(|digits| digits.len() == 2)?;
-            u8::from_str_radix(digits, 16).ok()
-        };
-        let bytes: Option<Vec<u8>> = text.as_bytes().chunks(2).map(byte).collect();
-        let bytes = bytes.ok_or_else(|| de::Error::custom("a key is not written in hexadecimal digits"))?;
+        let bytes = hex::decode(text).map_err(|_| de::Error::custom("a key is not written in hexadecimal digits"))?;
         Ok(Hex(Key::from(bytes)))
     }
 }

@@ -9,8 +9,8 @@ use types::{Datum, EvalContext};
 use crate::native::{Table, scalar};
 
 pub(super) const FUNCTIONS: &[Table] = &[&[
-    scalar!("md5_text", |text: &str| hex(&Md5::digest(text.as_bytes()))),
-    scalar!("md5_bytea", |bytes: &[u8]| hex(&Md5::digest(bytes))),
+    scalar!("md5_text", |text: &str| hex::encode(Md5::digest(text.as_bytes()))),
+    scalar!("md5_bytea", |bytes: &[u8]| hex::encode(Md5::digest(bytes))),
     scalar!("sha224_bytea", |bytes: &[u8]| Sha224::digest(bytes).to_vec()),
     scalar!("sha256_bytea", |bytes: &[u8]| Sha256::digest(bytes).to_vec()),
     scalar!("sha384_bytea", |bytes: &[u8]| Sha384::digest(bytes).to_vec()),
@@ -91,12 +91,6 @@ pub(super) fn random_bytes(count: i32, ctx: &EvalContext<'_>) -> SqlResult<Vec<u
     Ok(out)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len() * 2);
-    types::io::write_hex(&mut out, bytes);
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -104,8 +98,8 @@ mod tests {
     #[test]
     fn digests_as_pgcrypto_makes_them() {
         let md5 = algorithm("MD5").unwrap();
-        assert_eq!(hex(&md5.hash(&[b"a", b"bc"])), "900150983cd24fb0d6963f7d28e17f72");
-        assert_eq!(hex(&md5.hmac(b"abc", b"key")), "d2fe98063f876b03193afb49b4979591");
+        assert_eq!(hex::encode(md5.hash(&[b"a", b"bc"])), "900150983cd24fb0d6963f7d28e17f72");
+        assert_eq!(hex::encode(md5.hmac(b"abc", b"key")), "d2fe98063f876b03193afb49b4979591");
         assert!(algorithm("nothing").is_err());
     }
 }
