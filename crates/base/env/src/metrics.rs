@@ -61,13 +61,6 @@ impl Metrics {
         counter
     }
 
-    /// Also exports the registered counter `name` under its former name.
-    pub fn alias(&self, former: &str, name: &str) {
-        let counter = self.0.counters.lock()[name].clone();
-        self.register(former, &format!("Deprecated alias of cairn_{name}_total"), counter.clone());
-        self.0.counters.lock().insert(former.to_owned(), counter);
-    }
-
     /// The value of the counter `name`, or zero if it does not exist.
     pub fn counted(&self, name: &str) -> u64 {
         self.0.counters.lock().get(name).map_or(0, Counter::get)

@@ -33,7 +33,6 @@ impl Metrics {
     pub fn new(registry: &env::Metrics) -> Metrics {
         let counter = |name: &str, help: &str| registry.counter(&format!("txn_{name}"), help);
         let timestamps = counter("timestamps", "Timestamps that transactions fetched from the oracle");
-        registry.alias("txn_numbers", "txn_timestamps");
         Metrics {
             begins_delayed: counter("begins_delayed", "Transactions whose start was delayed by load control"),
             commits_read_only: counter("commits_read_only", "Transactions that committed without a write"),

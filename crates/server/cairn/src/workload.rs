@@ -51,7 +51,6 @@ enum Action {
         workload: Check,
     },
     /// Check a history file written by `run` or by `cairn sim --histories`
-    #[command(alias = "judge")]
     CheckHistory {
         /// Written by `cairn workload run` or `cairn sim --histories`
         file: PathBuf,

@@ -43,7 +43,7 @@ fn a_violation_is_reported_with_exit_code_1() {
     let text = std::fs::read_to_string(&history).expect("the history is there");
     assert!(text.contains("[2 1 0]"), "a reader saw a whole key");
     std::fs::write(&history, text.replacen("[2 1 0]", "[2 1]", 1)).expect("it can be written");
-    let wrong = cairn(&["workload", "judge", &history]);
+    let wrong = cairn(&["workload", "check-history", &history]);
     assert_eq!(wrong.status.code(), Some(1));
     let stdout = String::from_utf8_lossy(&wrong.stdout);
     assert!(stdout.contains("part 2 was there, and later part 0 was not"), "{stdout}");

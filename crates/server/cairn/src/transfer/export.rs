@@ -53,7 +53,6 @@ pub struct Arguments {
 enum Format {
     Csv,
     Tsv,
-    #[value(alias = "ndjson")]
     Jsonl,
     Parquet,
 }
