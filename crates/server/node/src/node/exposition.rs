@@ -1,77 +1,83 @@
-//! Writes metrics that are read at the time of a scrape, in the OpenMetrics text format.
+//! Collects the metrics that are read at the time of a scrape.
 
-use std::fmt::Display;
+use std::fmt;
 
 use monitor::Latency;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, MetricEncoder, NoLabelSet, text,
+};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+
+type Encode = Box<dyn Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync>;
 
 #[derive(Default)]
-pub struct Exposition(String);
+pub struct Exposition(Vec<Encode>);
 
 impl Exposition {
-    pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
-        self.header(name, help, "gauge");
-        self.sample(name, value);
+    pub fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue + Send + Sync + 'static) {
+        self.add(name, help, MetricType::Gauge, move |mut out| out.encode_gauge(&value));
     }
 
-    pub fn counter(&mut self, name: &str, help: &str, value: impl Display) {
-        self.header(name, help, "counter");
-        self.sample(&format!("{name}_total"), value);
+    pub fn counter(&mut self, name: &str, help: &str, value: impl EncodeCounterValue + Send + Sync + 'static) {
+        self.add(name, help, MetricType::Counter, move |mut out| out.encode_counter::<NoLabelSet, _, u64>(&value, None));
     }
 
-    /// One gauge for each value of a label.
-    pub fn gauges(
+    /// One metric for each value of a label. No such value contains a character that would have to be escaped.
+    pub fn family(
         &mut self,
+        kind: MetricType,
         name: &str,
         help: &str,
-        label: &str,
-        values: impl IntoIterator<Item = (impl Display, u64)>,
+        label: &'static str,
+        values: impl IntoIterator<Item = (impl fmt::Display, u64)>,
     ) {
-        self.header(name, help, "gauge");
-        self.labelled(name, label, values);
-    }
-
-    pub fn counters(
-        &mut self,
-        name: &str,
-        help: &str,
-        label: &str,
-        values: impl IntoIterator<Item = (impl Display, u64)>,
-    ) {
-        self.header(name, help, "counter");
-        self.labelled(&format!("{name}_total"), label, values);
+        let values: Vec<_> = values.into_iter().map(|(of_label, value)| ([(label, of_label.to_string())], value)).collect();
+        self.add(name, help, kind, move |mut out| {
+            values.iter().try_for_each(|(labels, value)| match kind {
+                MetricType::Counter => out.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None),
+                _ => out.encode_family(labels)?.encode_gauge(value),
+            })
+        });
     }
 
     pub fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
         let seconds = |micros: u64| micros as f64 / 1e6;
-        let mut count = 0;
-        let buckets = latency.buckets.iter().enumerate().map(|(bucket, added)| {
-            count += added;
-            let is_last = bucket + 1 == Latency::BUCKETS;
-            (if is_last { "+Inf".to_owned() } else { seconds(Latency::bound_micros(bucket)).to_string() }, count)
-        });
-        self.header(name, help, "histogram");
-        self.labelled(&format!("{name}_bucket"), "le", buckets);
-        self.sample(&format!("{name}_sum"), seconds(latency.total_micros));
-        self.sample(&format!("{name}_count"), count);
+        let bounds = (0..Latency::BUCKETS - 1).map(|bucket| seconds(Latency::bound_micros(bucket))).chain([f64::INFINITY]);
+        let buckets: Vec<(f64, u64)> = bounds.zip(latency.buckets.iter().copied()).collect();
+        let (sum, count) = (seconds(latency.total_micros), latency.buckets.iter().sum());
+        self.add(name, help, MetricType::Histogram, move |mut out| out.encode_histogram::<NoLabelSet>(sum, count, &buckets, None));
     }
 
     /// `registered` is the text of the node's registry, which ends the exposition.
     pub fn followed_by(self, registered: &str) -> String {
-        self.0 + registered
+        let (mut registry, mut out) = (Registry::with_prefix("cairn"), String::new());
+        registry.register_collector(Box::new(self));
+        text::encode_registry(&mut out, &registry).expect("writing to a string does not fail");
+        out + registered
     }
 
-    fn header(&mut self, name: &str, help: &str, kind: &str) {
-        self.0.push_str(&format!("# HELP cairn_{name} {help}.\n# TYPE cairn_{name} {kind}\n"));
+    fn add(
+        &mut self,
+        name: &str,
+        help: &str,
+        kind: MetricType,
+        encode: impl Fn(MetricEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
+    ) {
+        let (name, help) = (name.to_owned(), format!("{help}."));
+        self.0.push(Box::new(move |out| encode(out.encode_descriptor(&name, &help, None, kind)?)));
     }
+}
 
-    /// No value of a label contains a character that would have to be escaped.
-    fn labelled(&mut self, name: &str, label: &str, values: impl IntoIterator<Item = (impl Display, u64)>) {
-        for (of_label, value) in values {
-            self.sample(&format!("{name}{{{label}=\"{of_label}\"}}"), value);
-        }
+impl Collector for Exposition {
+    fn encode(&self, mut out: DescriptorEncoder<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|encode| encode(&mut out))
     }
+}
 
-    fn sample(&mut self, series: &str, value: impl Display) {
-        self.0.push_str(&format!("cairn_{series} {value}\n"));
+impl fmt::Debug for Exposition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Exposition({})", self.0.len())
     }
 }

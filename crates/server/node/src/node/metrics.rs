@@ -4,6 +4,7 @@
 use background::health::Check;
 use gateway::Server;
 use monitor::StatementKind;
+use prometheus_client::metrics::MetricType::{Counter, Gauge};
 use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::disks::Slowness;
 use rpc::range::ReplicaRole;
@@ -74,7 +75,7 @@ impl Node {
         let problems = self.0.checks.problems();
         let count = |check: Check| (check.name(), problems.iter().filter(|it| it.check == check).count() as u64);
         let help = "Problems that the health checks find in the cluster, by `check`";
-        out.gauges("health_problems", help, "check", Check::ALL.map(count));
+        out.family(Gauge, "health_problems", help, "check", Check::ALL.map(count));
         let Findings { background, history_age, .. } = self.0.checks.findings();
         let help = "When the last successful backup ended, in Unix seconds; 0 if there is none";
         out.gauge("backup_last_success_timestamp_seconds", help, background.last_backup_ms / 1000);
@@ -93,24 +94,24 @@ impl Node {
         let help = "How far the replicas of a node outside the primary region are behind; 0 on other nodes";
         out.gauge("replication_lag_seconds", help, self.0.timeline.own.vitals().lag_ms.unwrap_or(0) as f64 / 1000.0);
         let help = "Always 1, with the version and commit of this node as `build`";
-        out.gauges("build_info", help, "build", [(self.0.timeline.own.vitals().build, 1)]);
+        out.family(Gauge, "build_info", help, "build", [(self.0.timeline.own.vitals().build, 1)]);
     }
 
     fn expose_replicas(&self, out: &mut Exposition) {
         let (env, store, contact) = (&self.0.env, &self.0.store, &self.0.contact);
         let has_quorum = contact.last().is_some_and(|last| env.now().since(last) < env.knobs().node_expiry);
-        out.gauge("node_ready", "1 while the node accepts clients", u8::from(self.ready().is_ok()));
+        out.gauge("node_ready", "1 while the node accepts clients", u32::from(self.ready().is_ok()));
         out.gauge(
             "node_has_quorum",
             "1 while the leader of the system range responds to this node",
-            u8::from(has_quorum),
+            u32::from(has_quorum),
         );
         let slowness = self.slowness();
         let causes = [
             ("syncs", u64::from(matches!(slowness, Some(Slowness::Syncs { .. })))),
             ("write_stall", u64::from(slowness == Some(Slowness::WriteStall))),
         ];
-        out.gauges("node_slow", "1 while this node counts as much slower than its peers, by `cause`", "cause", causes);
+        out.family(Gauge, "node_slow", "1 while this node counts as much slower than its peers, by `cause`", "cause", causes);
         out.gauge("cluster_version", "The active cluster version", contact.version());
         let statuses = store.statuses();
         out.gauge("replicas", "Replicas on this node", statuses.len());
@@ -147,7 +148,7 @@ fn expose_process(out: &mut Exposition) {
 fn expose_statements(sql: &Server, out: &mut Exposition) {
     let totals = sql.totals();
     let by_kind = StatementKind::ALL.map(|(kind, label)| (label, totals.statements_of(kind)));
-    out.counters("sql_statements", "Statements of clients that have ended, by `kind`", "kind", by_kind);
+    out.family(Counter, "sql_statements", "Statements of clients that have ended, by `kind`", "kind", by_kind);
     out.histogram("sql_statement_seconds", "Time from the start of a statement to its result", &totals.latency);
     let help = "Errors that were sent to clients, by the `class` of their SQLSTATE, its first two characters";
     let mut errors = sql.errors_by_class();
@@ -155,17 +156,17 @@ fn expose_statements(sql: &Server, out: &mut Exposition) {
     for class in ["40", "53", "57", "XX"] {
         errors.entry(class.to_owned()).or_default();
     }
-    out.counters("sql_errors", help, "class", errors);
+    out.family(Counter, "sql_errors", help, "class", errors);
     out.counter("sql_retries", "Restarts after a conflict that the client did not see", totals.retries);
     out.counter("sql_deadlocks", "Statements that were aborted to end a deadlock", totals.deadlocks);
     let outcomes = [("commit", totals.commits), ("rollback", totals.rollbacks)];
-    out.counters("sql_transactions", "Transactions of clients that have ended, by `outcome`", "outcome", outcomes);
+    out.family(Counter, "sql_transactions", "Transactions of clients that have ended, by `outcome`", "outcome", outcomes);
     out.counter("sql_sessions_opened", "Sessions that were opened", totals.sessions);
 }
 
 fn expose_sessions(sql: &Server, out: &mut Exposition) {
     let load = sql.load_now();
-    out.gauges("sql_sessions", "Open sessions, by `state` as in pg_stat_activity", "state", load.sessions);
+    out.family(Gauge, "sql_sessions", "Open sessions, by `state` as in pg_stat_activity", "state", load.sessions);
     let age = load.oldest_transaction.as_secs_f64();
     out.gauge("sql_oldest_transaction_seconds", "Age of the oldest open transaction", age);
     out.gauge("sql_memory_bytes", "Memory that running statements and uncommitted writes hold", load.memory_bytes);
@@ -180,15 +181,15 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
 fn expose_resource_groups(sql: &Server, out: &mut Exposition) {
     let groups = sql.resource_group_usage();
     let admitted = groups.iter().map(|group| (&group.name, group.admitted));
-    out.counters("resource_group_admitted", "Admission requests that were granted, by `group`", "group", admitted);
+    out.family(Counter, "resource_group_admitted", "Admission requests that were granted, by `group`", "group", admitted);
     let memory_bytes = groups.iter().map(|group| (&group.name, group.memory_bytes));
-    out.gauges("resource_group_memory_bytes", "Memory that running statements hold, by `group`", "group", memory_bytes);
+    out.family(Gauge, "resource_group_memory_bytes", "Memory that running statements hold, by `group`", "group", memory_bytes);
     let queued = groups.iter().map(|group| (&group.name, group.queued));
-    out.gauges("resource_group_queued", "Sessions that wait for admission, by `group`", "group", queued);
+    out.family(Gauge, "resource_group_queued", "Sessions that wait for admission, by `group`", "group", queued);
     let running = groups.iter().map(|group| (&group.name, group.running));
-    out.gauges("resource_group_running", "Admitted sessions, by `group`", "group", running);
+    out.family(Gauge, "resource_group_running", "Admitted sessions, by `group`", "group", running);
     let waits = groups.iter().map(|group| (&group.name, group.waits));
-    out.counters("resource_group_waits", "Admission requests that had to wait, by `group`", "group", waits);
+    out.family(Counter, "resource_group_waits", "Admission requests that had to wait, by `group`", "group", waits);
 }
 
 /// An engine in memory has none of these.
@@ -198,7 +199,7 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
         out.gauge("disk_free_bytes", "Free space on the disk of the data directory", space.free_bytes);
         out.gauge("disk_size_bytes", "Size of the disk of the data directory", space.total_bytes);
         let help = "1 while writes are postponed because flushes or compactions lag";
-        out.gauge("rocksdb_write_stall", help, u8::from(engine.is_stalled()));
+        out.gauge("rocksdb_write_stall", help, u32::from(engine.is_stalled()));
     }
     let sum = |property| Family::ALL.iter().map(|family| engine.property(*family, property)).sum::<Option<u64>>();
     let summed = OF_FAMILIES.map(|(name, help, property)| (name, help, sum(property)));
@@ -214,7 +215,7 @@ fn expose_storage(engine: &dyn Engine, out: &mut Exposition) {
 fn expose_cluster(ClusterState { nodes, ranges }: &ClusterState, is_recovered: bool, out: &mut Exposition) {
     let live = nodes.iter().filter(|info| info.live).count() as u64;
     let states = [("live", live), ("dead", nodes.len() as u64 - live)];
-    out.gauges("cluster_nodes", "Nodes of the cluster, by `state`", "state", states);
+    out.family(Gauge, "cluster_nodes", "Nodes of the cluster, by `state`", "state", states);
     out.gauge("cluster_ranges", "Ranges of the cluster", ranges.len());
     let unavailable = ranges.iter().filter(|range| !missing(range, nodes).is_empty()).count();
     out.gauge("cluster_ranges_unavailable", "Ranges that have lost their quorum", unavailable);
