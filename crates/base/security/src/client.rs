@@ -4,8 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -124,9 +122,4 @@ pub(crate) fn describe(problem: &CertificateError) -> String {
         }
         other => format!("is invalid: {other}"),
     }
-}
-
-/// The value of HTTP's `Authorization` header for `user:password`.
-pub fn basic_authorization(login: &str) -> String {
-    format!("Basic {}", STANDARD.encode(login))
 }

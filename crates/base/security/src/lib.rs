@@ -29,7 +29,7 @@ mod verifier;
 
 pub use authority::{Authority, KeyAndCertificate, NODE_VALIDITY, Subject, Validity};
 pub use certificate::{Certificate, CertificateNames, NODE_NAME, read_certificates, unix_now};
-pub use client::{ClientTls, Verification, basic_authorization, certificate_error, system_authorities};
+pub use client::{ClientTls, Verification, certificate_error, system_authorities};
 pub use directory::CertsDir;
 pub use error::{Error, Result};
 pub use host_rules::{Login, Method};

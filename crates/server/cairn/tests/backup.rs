@@ -2,7 +2,6 @@
 //! (`weed`) is installed.
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "a test waits for a server of its own")]
 
-use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -114,10 +113,8 @@ impl S3Server {
             std::thread::sleep(Duration::from_millis(100));
         }
         // A bucket is a folder of the filer.
-        let (mut filer, mut response) = (TcpStream::connect(format!("127.0.0.1:{filer_port}")).unwrap(), String::new());
-        filer.write_all(b"POST /buckets/backups/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n").unwrap();
-        filer.read_to_string(&mut response).unwrap();
-        assert!(response.contains("201 Created"), "{response}");
+        let (code, body) = process::http(reqwest::Method::POST, &format!("127.0.0.1:{filer_port}"), "/buckets/backups/");
+        assert_eq!(code, 201, "{body}");
         server
     }
 }

@@ -1,6 +1,6 @@
 //! The command line: usage errors, exit codes, signals and the operator verbs.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
@@ -134,7 +134,7 @@ fn status_reports_a_lost_quorum_promptly() {
         &["status", "--http-addr", &second.http],
         "Healthy. Can lose 1 more node without losing data or availability.\n\nNodes\n",
     );
-    assert_eq!(readiness(&second), "200");
+    assert_eq!(readiness(&second), 200);
     stdout_of(&["status", "--http-addr", &second.http]);
     drop((first, third));
     let begin = std::time::Instant::now();
@@ -149,15 +149,12 @@ fn status_reports_a_lost_quorum_promptly() {
     assert_eq!(printed.matches("| dead ").count(), 2, "{printed}");
     let json = status("json");
     assert!(json.contains("\"state\":\"dead\""), "{json}");
-    assert_eq!(readiness(&second), "503");
+    assert_eq!(readiness(&second), 503);
 }
 
 /// The status code of `/health/ready`.
-fn readiness(node: &process::Node) -> String {
-    let mut stream = std::net::TcpStream::connect(&node.http).expect("the node listens");
-    stream.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").expect("it reads");
-    let response = std::io::read_to_string(stream).expect("it responds");
-    response.split(' ').nth(1).expect("a status line").to_owned()
+fn readiness(node: &process::Node) -> u16 {
+    process::http(reqwest::Method::GET, &node.http, "/health/ready").0
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use security::{ALPN_HTTP, Authority, ClientTls, Stream, Subject, Validity, Verification, basic_authorization};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use security::{ALPN_HTTP, Authority, ClientTls, Stream, Subject, Validity, Verification};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -255,7 +257,7 @@ async fn pages_need_a_login_except_for_health() {
     site.certs.sql(&site.node, "CREATE USER watcher PASSWORD 'eye' IN ROLE pg_monitor");
     site.certs.sql(&site.node, "CREATE ROLE locked NOLOGIN SUPERUSER PASSWORD 'eye'");
     let [watcher, wrong, app, locked] =
-        ["watcher:eye", "watcher:ear", "app:sesame", "locked:eye"].map(basic_authorization);
+        ["watcher:eye", "watcher:ear", "app:sesame", "locked:eye"].map(|login| format!("Basic {}", STANDARD.encode(login)));
     for (is_tls, path, authorization, code) in [
         (false, "/health/live", "", "200"),
         (true, "/health/live", "", "200"),

@@ -1,12 +1,13 @@
 //! Fetches a page from a node's HTTP port, with TLS and a login where the node requires them.
 
+use std::error::Error;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use security::{ALPN_HTTP, ClientTls, Stream, certificate_error};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use reqwest::header::HOST;
+use reqwest::redirect::Policy;
+use security::{ALPN_HTTP, ClientTls, certificate_error};
 use tokio_postgres::config::SslMode;
 
 use super::parameters::DEFAULT_PORT;
@@ -139,64 +140,85 @@ async fn log_in_if_asked(
         let (passwords, user) = (&config.passwords, config.user());
         let password =
             passwords.known(conninfo::split_host(address).0, None, user).map_or_else(|| passwords.prompt(user), Ok)?;
-        response = fetch(config, tls, address, path, Some(&format!("{user}:{password}"))).await?;
+        response = fetch(config, tls, address, path, Some(&password)).await?;
     }
     match response.code {
         200 => Ok(response.body),
-        0 => Err(Failure::new(format!("{address} is not the HTTP port of a node"))),
         code => Err(Failure::new(format!("the node at {address} refused: {} (HTTP {code})", response.body.trim()))),
     }
 }
 
+/// Tries TLS first, as far as the `sslmode` allows a choice. The password is left out where it would not be private.
 async fn fetch(
     config: &Config,
     tls: &ClientTls,
     address: &str,
     path: &str,
-    login: Option<&str>,
+    password: Option<&str>,
 ) -> Result<Response, Failure> {
-    let exchange = async {
-        let (mut stream, is_private) = open(config, tls, address).await?;
-        let authorization = login.filter(|_| is_private).map(security::basic_authorization);
-        let authorization = authorization.map(|value| format!("Authorization: {value}\r\n")).unwrap_or_default();
-        // Without TLS a node refuses a Host that it does not know, and the user may have named it by an alias.
-        let host = if stream.peer_certificate().is_some() { format!("Host: {address}\r\n") } else { String::new() };
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n{host}{authorization}\r\n").as_bytes()).await?;
-        stream.flush().await?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await?;
-        let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
-        let code = head.split_whitespace().nth(1).and_then(|code| code.parse().ok()).unwrap_or(0);
-        Ok::<_, io::Error>(Response { code, body: body.to_owned(), is_private })
-    };
-    let timed_out = |_| Failure::new(format!("the node at {address} did not respond within {} s", TIMEOUT.as_secs()));
-    tokio::time::timeout(TIMEOUT, exchange).await.map_err(timed_out)?.map_err(|error| {
-        Failure::new(match certificate_error(&error) {
-            Some(why) => format!("cannot connect securely to {address}: {why}"),
-            None if error.kind() == io::ErrorKind::InvalidData => format!("{address} does not serve HTTPS"),
-            None => format!("no node answers at {address}: {error}"),
-        })
+    // The name is resolved once, so that the password goes to an address that has been checked.
+    let resolved = tokio::time::timeout(TIMEOUT, tokio::net::lookup_host(address)).await;
+    let sockets: Vec<SocketAddr> = resolved
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .map_err(|error| Failure::new(format!("no node answers at {address}: {error}")))?
+        .collect();
+    let client = reqwest::Client::builder()
+        .tls_backend_preconfigured(tls.config().clone())
+        .resolve_to_addrs(conninfo::split_host(address).0, &sockets)
+        .no_proxy()
+        .redirect(Policy::none())
+        .timeout(TIMEOUT)
+        .build()
+        .map_err(|error| explain(address, &error))?;
+    let mode = config.tls.mode;
+    let login = password.map(|password| (config.user(), password));
+    if mode != SslMode::Disable {
+        let is_private = sockets.iter().all(|socket| may_learn_password(config, socket.ip()));
+        match send(client.get(format!("https://{address}{path}")), login, is_private).await {
+            Err(error) if mode != SslMode::Require && error.is_connect() && certificate_problem(&error).is_none() => {}
+            outcome => return outcome.map_err(|error| explain(address, &error)),
+        }
+    }
+    // Without TLS a node refuses a Host that it does not know, and the user may have named it by an alias.
+    let request = client.get(format!("http://{address}{path}")).header(HOST, "localhost");
+    // Without TLS a password must not leave this machine.
+    let is_local = sockets.iter().all(|socket| socket.ip().is_loopback());
+    send(request, login, is_local).await.map_err(|error| explain(address, &error))
+}
+
+async fn send(
+    mut request: reqwest::RequestBuilder,
+    login: Option<(&str, &str)>,
+    is_private: bool,
+) -> reqwest::Result<Response> {
+    if let Some((user, password)) = login.filter(|_| is_private) {
+        request = request.basic_auth(user, Some(password));
+    }
+    let response = request.send().await?;
+    Ok(Response { code: response.status().as_u16(), body: response.text().await?, is_private })
+}
+
+fn explain(address: &str, error: &reqwest::Error) -> Failure {
+    Failure::new(match (certificate_problem(error), io_errors(error).last()) {
+        _ if error.is_timeout() => format!("the node at {address} did not respond within {} s", TIMEOUT.as_secs()),
+        (Some(why), _) => format!("cannot connect securely to {address}: {why}"),
+        (None, Some(cause)) if cause.kind() == io::ErrorKind::InvalidData => format!("{address} does not serve HTTPS"),
+        (None, Some(cause)) => format!("no node answers at {address}: {cause}"),
+        (None, None) => format!("{address} is not the HTTP port of a node"),
     })
 }
 
-/// Also returns whether a password may be sent.
-async fn open(config: &Config, tls: &ClientTls, address: &str) -> io::Result<(Stream<TcpStream>, bool)> {
-    let (socket, mode) = (TcpStream::connect(address).await?, config.tls.mode);
-    if mode == SslMode::Disable {
-        return unencrypted(socket);
-    }
-    let is_trusted = may_learn_password(config, socket.peer_addr()?.ip());
-    match tls.connect(conninfo::split_host(address).0, socket).await {
-        Ok(stream) => Ok((stream, is_trusted)),
-        Err(error) if mode == SslMode::Require || certificate_error(&error).is_some() => Err(error),
-        Err(_) => unencrypted(TcpStream::connect(address).await?),
-    }
+fn certificate_problem(error: &reqwest::Error) -> Option<String> {
+    io_errors(error).find_map(certificate_error)
 }
 
-/// Without TLS a password must not leave this machine.
-fn unencrypted(socket: TcpStream) -> io::Result<(Stream<TcpStream>, bool)> {
-    let is_local = socket.peer_addr()?.ip().is_loopback();
-    Ok((Stream::plain(socket), is_local))
+/// The I/O errors among the causes, the outermost first. The `source` of such an error would skip the one that it wraps.
+fn io_errors(error: &reqwest::Error) -> impl Iterator<Item = &io::Error> {
+    let causes = std::iter::successors(error.source(), |&cause| match cause.downcast_ref::<io::Error>() {
+        Some(wrapper) => wrapper.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+        None => cause.source(),
+    });
+    causes.filter_map(|cause| cause.downcast_ref())
 }
 
 /// Unlike SCRAM, HTTPS reveals the password to the server. So the server must be verified or on this machine, unless the user

@@ -107,3 +107,14 @@ pub fn temporary_node(arguments: &[&str]) -> (tempfile::TempDir, Node) {
     let node = Node::start(&folder.path().join("node"), arguments);
     (folder, node)
 }
+
+/// Sends a request without a body or TLS. Returns the status code and the body of the response.
+pub fn http(method: reqwest::Method, address: &str, path: &str) -> (u16, String) {
+    let _already_installed = rustls::crypto::ring::default_provider().install_default();
+    let client = reqwest::Client::builder().no_proxy().build().expect("a client can be made");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
+    runtime.block_on(async {
+        let response = client.request(method, format!("http://{address}{path}")).send().await.expect("it responds");
+        (response.status().as_u16(), response.text().await.expect("the body is complete"))
+    })
+}
