@@ -179,4 +179,3 @@ pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
     let random = ring::rand::generate(&ring::rand::SystemRandom::new()).map(ring::rand::Random::<[u8; 32]>::expose);
     *random.expect("the system has a random source").first_chunk().expect("no secret is longer than 32 bytes")
 }
-

@@ -113,7 +113,8 @@ impl S3Server {
             std::thread::sleep(Duration::from_millis(100));
         }
         // A bucket is a folder of the filer.
-        let (code, body) = process::http(reqwest::Method::POST, &format!("127.0.0.1:{filer_port}"), "/buckets/backups/");
+        let (code, body) =
+            process::http(reqwest::Method::POST, &format!("127.0.0.1:{filer_port}"), "/buckets/backups/");
         assert_eq!(code, 201, "{body}");
         server
     }

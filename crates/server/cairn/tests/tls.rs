@@ -256,8 +256,8 @@ async fn pages_need_a_login_except_for_health() {
     let token = format!("Bearer {}", std::fs::read_to_string(site.certs.dir.metrics_token()).unwrap().trim());
     site.certs.sql(&site.node, "CREATE USER watcher PASSWORD 'eye' IN ROLE pg_monitor");
     site.certs.sql(&site.node, "CREATE ROLE locked NOLOGIN SUPERUSER PASSWORD 'eye'");
-    let [watcher, wrong, app, locked] =
-        ["watcher:eye", "watcher:ear", "app:sesame", "locked:eye"].map(|login| format!("Basic {}", STANDARD.encode(login)));
+    let [watcher, wrong, app, locked] = ["watcher:eye", "watcher:ear", "app:sesame", "locked:eye"]
+        .map(|login| format!("Basic {}", STANDARD.encode(login)));
     for (is_tls, path, authorization, code) in [
         (false, "/health/live", "", "200"),
         (true, "/health/live", "", "200"),

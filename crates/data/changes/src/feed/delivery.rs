@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use env::Backoff;
 use catalog::Catalog;
+use env::Backoff;
 use jobs::{JobError, Lease};
 use sqlstate::{SqlError, SqlResult};
 
@@ -104,7 +104,7 @@ impl<'s> Delivery<'s> {
         let (first, batch) = self.outbox.batch();
         let outcome = sink::send(&self.service.env, &mut *self.sink, first, batch).await;
         if outcome.is_ok() && self.backoff.has_paused() {
- self.backoff.reset();
+            self.backoff.reset();
             self.service.jobs.update(self.lease, |update| update.job.error = None).await?;
         }
         match self.outbox.settle(outcome) {

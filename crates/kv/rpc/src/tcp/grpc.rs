@@ -58,7 +58,10 @@ struct PeerService(Arc<Shared>);
 impl Peer for PeerService {
     type RaftStream = snapshots::Replies;
 
-    async fn raft(&self, frames: tonic::Request<Streaming<Frame>>) -> Result<tonic::Response<Self::RaftStream>, Status> {
+    async fn raft(
+        &self,
+        frames: tonic::Request<Streaming<Frame>>,
+    ) -> Result<tonic::Response<Self::RaftStream>, Status> {
         snapshots::accept(&self.0, frames.into_inner()).await.map(tonic::Response::new)
     }
 
@@ -93,7 +96,11 @@ pub(super) fn endpoint(address: &str) -> Result<Endpoint, String> {
         .keep_alive_while_idle(true))
 }
 
-pub(super) async fn connect(shared: &Shared, endpoint: &Endpoint, target: &Target) -> Result<PeerClient<Channel>, String> {
+pub(super) async fn connect(
+    shared: &Shared,
+    endpoint: &Endpoint,
+    target: &Target,
+) -> Result<PeerClient<Channel>, String> {
     let (target, security) = (target.clone(), shared.security.clone());
     let connector = tower::service_fn(move |_uri| {
         let (target, security) = (target.clone(), security.clone());

@@ -238,7 +238,7 @@ impl Link {
                 let _ended = AssertUnwindSafe(self.serve(&connection, inbox)).catch_unwind().await;
                 connection.end();
                 self.backoff.lock().reset();
- NetworkError::Unreachable(self.peer)
+                NetworkError::Unreachable(self.peer)
             }
             Err(error) => error,
         };

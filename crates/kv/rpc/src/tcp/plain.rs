@@ -142,4 +142,3 @@ async fn keep_alive(env: &Env, outbox: &Arc<Outbox>, silence: &Silence) {
         outbox.ping_if_idle();
     }
 }
-

@@ -78,7 +78,9 @@ async fn transmit(shared: &Shared, to: NodeId, mut parts: mpsc::Receiver<RaftEnv
     let forward = async {
         while let (Ok(slot), Some(part)) = (frames.reserve().await, parts.recv().await) {
             let mut batch = Vec::new();
-            if let Err(bytes) = batch::put_message(&mut batch, Kind::Raft, 0, |out| codec::encode_into(&part, version, out)) {
+            if let Err(bytes) =
+                batch::put_message(&mut batch, Kind::Raft, 0, |out| codec::encode_into(&part, version, out))
+            {
                 tracing::error!(peer = %to, range = %part.range, bytes, "a part of a snapshot is too large to send");
                 continue;
             }
@@ -114,7 +116,8 @@ pub(super) async fn accept(shared: &Shared, mut frames: Streaming<Frame>) -> Res
 /// While this waits for the service, the stream is not read, which slows the sender down.
 async fn deliver(Admitted { peer, service, .. }: Admitted, mut frames: Streaming<Frame>) -> Result<(), DecodeError> {
     while let Ok(Some(Frame { content: Some(Content::Batch(mut batch)) })) = frames.message().await {
-        let mut messages = std::iter::from_fn(|| batch::take_message(&mut batch).transpose()).collect::<Result<_, _>>()?;
+        let mut messages =
+            std::iter::from_fn(|| batch::take_message(&mut batch).transpose()).collect::<Result<_, _>>()?;
         let envelopes = batch::take_envelopes(&mut messages)?;
         if let Some(capacity) = service.raft_capacity(&envelopes) {
             capacity.await;

@@ -303,21 +303,12 @@ impl<'a> Binder<'a> {
     /// The overloads of the function name that is written at `at`.
     pub(super) fn overloads(&self, name: QualifiedName<'_>, at: ast::At) -> Vec<Function> {
         let definitions = self.definitions();
-        let found = match self.referent(at) {
-            Some(Referent::Routine(oid)) => return definitions.function(FunctionId(oid.0)).into_iter().collect(),
-            Some(Referent::Type(_)) => return Vec::new(),
+        match self.referent(at) {
+            Some(Referent::Routine(oid)) => definitions.function(FunctionId(oid.0)).into_iter().collect(),
+            Some(Referent::Type(_)) => Vec::new(),
             _ if self.expansion.stored.is_some() => definitions.functions(PG_CATALOG, name.name),
             _ => definitions.functions(name.schema, name.name),
-        };
-        if !found.is_empty() || !matches!(name.schema, None | PG_CATALOG) {
-            return found;
         }
-        // These functions exist without their extensions too, because released programs rely on that.
-        let entries = functions::by_name(name.name).iter();
-        entries
-            .filter(|entry| matches!(entry.extension, Some("pgcrypto" | "uuid-ossp")))
-            .map(Function::BuiltIn)
-            .collect()
     }
 
     /// Chooses one of `overloads`. `name` is for error messages.

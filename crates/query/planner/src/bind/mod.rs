@@ -35,7 +35,6 @@ mod default_collation;
 mod definition;
 mod domain;
 mod environment;
-mod equal_values;
 mod expression;
 mod from;
 mod from_function;

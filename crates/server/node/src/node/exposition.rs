@@ -21,7 +21,9 @@ impl Exposition {
     }
 
     pub fn counter(&mut self, name: &str, help: &str, value: impl EncodeCounterValue + Send + Sync + 'static) {
-        self.add(name, help, MetricType::Counter, move |mut out| out.encode_counter::<NoLabelSet, _, u64>(&value, None));
+        self.add(name, help, MetricType::Counter, move |mut out| {
+            out.encode_counter::<NoLabelSet, _, u64>(&value, None)
+        });
     }
 
     /// One metric for each value of a label. No such value contains a character that would have to be escaped.
@@ -33,7 +35,8 @@ impl Exposition {
         label: &'static str,
         values: impl IntoIterator<Item = (impl fmt::Display, u64)>,
     ) {
-        let values: Vec<_> = values.into_iter().map(|(of_label, value)| ([(label, of_label.to_string())], value)).collect();
+        let values: Vec<_> =
+            values.into_iter().map(|(of_label, value)| ([(label, of_label.to_string())], value)).collect();
         self.add(name, help, kind, move |mut out| {
             values.iter().try_for_each(|(labels, value)| match kind {
                 MetricType::Counter => out.encode_family(labels)?.encode_counter::<NoLabelSet, _, u64>(value, None),
@@ -44,10 +47,13 @@ impl Exposition {
 
     pub fn histogram(&mut self, name: &str, help: &str, latency: &Latency) {
         let seconds = |micros: u64| micros as f64 / 1e6;
-        let bounds = (0..Latency::BUCKETS - 1).map(|bucket| seconds(Latency::bound_micros(bucket))).chain([f64::INFINITY]);
+        let bounds =
+            (0..Latency::BUCKETS - 1).map(|bucket| seconds(Latency::bound_micros(bucket))).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(latency.buckets.iter().copied()).collect();
         let (sum, count) = (seconds(latency.total_micros), latency.buckets.iter().sum());
-        self.add(name, help, MetricType::Histogram, move |mut out| out.encode_histogram::<NoLabelSet>(sum, count, &buckets, None));
+        self.add(name, help, MetricType::Histogram, move |mut out| {
+            out.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
+        });
     }
 
     /// `registered` is the text of the node's registry, which ends the exposition.

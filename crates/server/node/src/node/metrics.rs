@@ -111,7 +111,13 @@ impl Node {
             ("syncs", u64::from(matches!(slowness, Some(Slowness::Syncs { .. })))),
             ("write_stall", u64::from(slowness == Some(Slowness::WriteStall))),
         ];
-        out.family(Gauge, "node_slow", "1 while this node counts as much slower than its peers, by `cause`", "cause", causes);
+        out.family(
+            Gauge,
+            "node_slow",
+            "1 while this node counts as much slower than its peers, by `cause`",
+            "cause",
+            causes,
+        );
         out.gauge("cluster_version", "The active cluster version", contact.version());
         let statuses = store.statuses();
         out.gauge("replicas", "Replicas on this node", statuses.len());
@@ -160,7 +166,13 @@ fn expose_statements(sql: &Server, out: &mut Exposition) {
     out.counter("sql_retries", "Restarts after a conflict that the client did not see", totals.retries);
     out.counter("sql_deadlocks", "Statements that were aborted to end a deadlock", totals.deadlocks);
     let outcomes = [("commit", totals.commits), ("rollback", totals.rollbacks)];
-    out.family(Counter, "sql_transactions", "Transactions of clients that have ended, by `outcome`", "outcome", outcomes);
+    out.family(
+        Counter,
+        "sql_transactions",
+        "Transactions of clients that have ended, by `outcome`",
+        "outcome",
+        outcomes,
+    );
     out.counter("sql_sessions_opened", "Sessions that were opened", totals.sessions);
 }
 
@@ -181,9 +193,21 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
 fn expose_resource_groups(sql: &Server, out: &mut Exposition) {
     let groups = sql.resource_group_usage();
     let admitted = groups.iter().map(|group| (&group.name, group.admitted));
-    out.family(Counter, "resource_group_admitted", "Admission requests that were granted, by `group`", "group", admitted);
+    out.family(
+        Counter,
+        "resource_group_admitted",
+        "Admission requests that were granted, by `group`",
+        "group",
+        admitted,
+    );
     let memory_bytes = groups.iter().map(|group| (&group.name, group.memory_bytes));
-    out.family(Gauge, "resource_group_memory_bytes", "Memory that running statements hold, by `group`", "group", memory_bytes);
+    out.family(
+        Gauge,
+        "resource_group_memory_bytes",
+        "Memory that running statements hold, by `group`",
+        "group",
+        memory_bytes,
+    );
     let queued = groups.iter().map(|group| (&group.name, group.queued));
     out.family(Gauge, "resource_group_queued", "Sessions that wait for admission, by `group`", "group", queued);
     let running = groups.iter().map(|group| (&group.name, group.running));
