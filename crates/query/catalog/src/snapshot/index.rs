@@ -37,7 +37,6 @@ pub(super) enum Namespace {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum IndexKey {
     Database(Oid),
-    Schema(Oid),
     /// The name of the object or of one of its parts.
     Name(Namespace, Arc<str>),
     /// The storage of a relation, and the one that an online rewrite is filling.
@@ -52,7 +51,6 @@ fn keys_of(descriptor: &Descriptor) -> Vec<IndexKey> {
     let mut keys: Vec<IndexKey> = marks.map(IndexKey::Marked).collect();
     let Some(database) = descriptor.database() else { return keys };
     keys.push(IndexKey::Database(database));
-    keys.extend(descriptor.schema().map(IndexKey::Schema));
     let names = descriptor.names().into_iter();
     keys.extend(names.map(|it| IndexKey::Name(Namespace::Database(database, it.class), it.name.into())));
     if let Descriptor::Relation(table) = descriptor {

@@ -1,4 +1,4 @@
-//! Lists of user objects by database, schema, name, storage and mark. Each costs time in proportion to its length, and is sorted
+//! Lists of user objects by database, name, storage and mark. Each costs time in proportion to its length, and is sorted
 //! by OID unless it says otherwise. Built-in objects are not listed.
 
 use std::sync::Arc;
@@ -48,21 +48,6 @@ impl Catalog {
     /// The tables of a database that an online rewrite is copying.
     pub fn rewritten_tables(&self, database: Oid) -> impl Iterator<Item = &Table> {
         self.marked_relations(Mark::Rewritten).filter(move |table| table.database == database)
-    }
-
-    // ---- by schema ----
-
-    pub fn relations_of_schema(&self, schema: Oid) -> Vec<&Table> {
-        self.find_by(IndexKey::Schema(schema)).collect()
-    }
-
-    /// A range type is listed in its own schema, even if its multirange is in another.
-    pub fn user_types_of_schema(&self, schema: Oid) -> Vec<&Arc<TypeDescriptor>> {
-        self.find_by(IndexKey::Schema(schema)).collect()
-    }
-
-    pub fn routines_of_schema(&self, schema: Oid) -> Vec<&Arc<RoutineDescriptor>> {
-        self.find_by(IndexKey::Schema(schema)).collect()
     }
 
     // ---- by name, in all schemas of a database ----

@@ -248,12 +248,11 @@ fn oids(tables: Vec<&Table>) -> Vec<u32> {
 }
 
 #[test]
-fn listings_have_the_objects_of_one_database_schema_name_or_storage() {
+fn listings_have_the_objects_of_one_database_name_or_storage() {
     let mut catalog = catalog();
     let elsewhere = TableDescriptor { database: Oid(16_900), ..testing::table(Oid(16_902), Oid(16_901), "t", &[]) };
     catalog.put(Timestamp(2), elsewhere.into());
     assert_eq!(oids(catalog.relations(DB)), [16_401, 16_402, 16_403]);
-    assert_eq!(oids(catalog.relations_of_schema(SHOP)), [16_402, 16_403]);
     assert_eq!(oids(catalog.relations_by_name(DB, NameMatch::Exact("t"))), [16_401, 16_402]);
     assert_eq!(oids(catalog.relations_by_name(DB, NameMatch::Exact("item_pkey"))), [16_403]);
     assert_eq!(oids(catalog.relations_by_name(DB, NameMatch::Prefix("it"))), [16_403]);
@@ -265,7 +264,6 @@ fn listings_have_the_objects_of_one_database_schema_name_or_storage() {
     let kind = RelationKind::Table { storage: TableId(7) };
     let moved = TableDescriptor { schema: PUBLIC, kind, ..TableDescriptor::clone(catalog.table(Oid(16_403)).unwrap()) };
     catalog.put(Timestamp(3), moved.into());
-    assert_eq!(oids(catalog.relations_of_schema(SHOP)), [16_402]);
     assert!(catalog.relation_with_storage(TableId(16_403)).is_none());
     assert_eq!(catalog.relation_with_storage(TableId(7)).map(|table| table.oid), Some(Oid(16_403)));
     assert!(catalog.has_constraint_named(PUBLIC, "item_pkey") && !catalog.has_constraint_named(SHOP, "item_pkey"));
