@@ -68,7 +68,9 @@ impl Identity {
 
     /// True if the sender of `greeting` is too old to run beside this node.
     pub fn is_ahead_of(self, greeting: &proto::Greeting) -> bool {
+        // A build without a floor has no plain streams either.
         greeting.protocol_max < u32::from(codec::VERSION_MIN)
+            || greeting.cluster_version_min == 0
             || self.requires_floor && greeting.cluster_version_min < FLOOR
     }
 
@@ -155,8 +157,8 @@ mod tests {
     fn older_peers_are_refused_with_advice() {
         let identity = |requires_floor| Identity { cluster: 0xab, node: NodeId(1), requires_floor };
         let current = Identity { node: NodeId(2), ..identity(true) }.greeting(NodeId(1));
-        let previous = proto::Greeting { protocol_min: 2, cluster_version_min: 0, ..current };
-        let older = proto::Greeting { protocol_max: 2, ..previous };
+        let previous = proto::Greeting { cluster_version_min: FLOOR - 1, ..current };
+        let older = proto::Greeting { protocol_min: 2, cluster_version_min: 0, ..current };
         let refusals = |identity: Identity| [current, previous, older].map(|peer| identity.accept_node(&peer).err());
         let advice = || Some(UPGRADE_ADVICE.to_owned());
         assert_eq!(refusals(identity(false)), [None, None, advice()]);

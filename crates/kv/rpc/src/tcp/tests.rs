@@ -661,11 +661,6 @@ impl OlderNode {
         let refusal = "it speaks the protocol versions 3 to 3, this node speaks 2 to 2";
         if self.protocol_max < 3 { Err(tonic::Status::failed_precondition(refusal)) } else { Ok(()) }
     }
-
-    fn frames(&self) -> Frames {
-        let greeting = proto::Frame { content: Some(proto::frame::Content::Greeting(self.greeting())) };
-        futures::stream::iter([Ok(greeting)]).chain(futures::stream::pending()).boxed()
-    }
 }
 
 type Frames = futures::stream::BoxStream<'static, Result<proto::Frame, tonic::Status>>;
@@ -676,7 +671,7 @@ impl proto::peer_server::Peer for OlderNode {
     type RaftStream = Frames;
 
     async fn raft(&self, _: Incoming) -> Result<tonic::Response<Frames>, tonic::Status> {
-        self.check().map(|()| tonic::Response::new(self.frames()))
+        Err(tonic::Status::unimplemented("the test sends no snapshot"))
     }
 
     async fn ask(&self, _: tonic::Request<proto::Question>) -> Result<tonic::Response<proto::Answer>, tonic::Status> {
@@ -686,7 +681,7 @@ impl proto::peer_server::Peer for OlderNode {
 }
 
 #[tokio::test]
-async fn a_node_with_old_data_reaches_the_previous_release_only_after_its_conversion() {
+async fn a_node_without_plain_streams_is_refused_with_advice() {
     for protocol_max in [2, 3] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -694,16 +689,11 @@ async fn a_node_with_old_data_reaches_the_previous_release_only_after_its_conver
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
 
         let network = Lab::new(Protocol::Plain).start(7, 1).await.network;
-        network.require_floor(true);
         network.0.addresses.write().insert(NodeId(2), address.clone());
 
         let refusal = Some(AskError::OlderNode { address: address.clone() });
         assert_eq!(network.ask(&address, ClusterRequest::ClusterState).await.err(), refusal);
         let error = Echo::ask(&network, NodeId(2), 1).await.unwrap_err().to_string();
         assert!(error.ends_with("or stop all nodes and start them with this one"), "{error}");
-
-        network.require_floor(false);
-        let outcome = network.ask(&address, ClusterRequest::ClusterState).await;
-        assert_eq!(outcome.err(), refusal.filter(|_| protocol_max == 2));
     }
 }
