@@ -11,8 +11,8 @@
 //! * [`prepared`]: prepared transactions.
 //! * [`retention`]: protected timestamps and garbage collection.
 //! * [`Network`]: delivers a message to a node. A call to the node itself is a plain function call, without encoding,
-//!   copying or a thread hop. [`TcpNetwork`] connects processes, [`InProcessNetwork`] connects the nodes of one
-//!   process, and the simulator has its own.
+//!   copying or a thread hop. [`TcpNetwork`] connects processes, and [`InProcessNetwork`] connects the nodes of one
+//!   process, also in tests and in the simulator.
 //! * [`local`]: reads and one-range commits at a replica on this node, without a message.
 //! * [`leader`]: the retry loop that finds the leader of a range.
 //! * [`codec`]: the wire encoding.
@@ -38,13 +38,11 @@ mod error;
 pub mod fuzzing;
 mod in_process;
 mod network;
-mod scheduler;
 mod tcp;
 #[cfg(test)]
 mod testing;
 
 pub use error::{AskError, KvError, KvResult, NetworkError};
-pub use in_process::{Fate, InProcessEndpoint, InProcessNetwork, Passage};
+pub use in_process::{Content, Fate, InProcessEndpoint, InProcessNetwork, Message, Passage, Process};
 pub use network::{BoxFuture, Lane, LinkHealth, Network, RaftEnvelope, Request, Response, Service, Transport};
-pub use scheduler::Scheduler;
 pub use tcp::{Claim, Listening, TcpNetwork};

@@ -14,7 +14,7 @@ use rpc::range::ReplicaRole;
 use rpc::{InProcessNetwork, Transport};
 use storage::{Engine, FreeSpace, MemoryDisk, MemoryEngine, RocksEngine, RocksOptions, StoreDirectory};
 
-use crate::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome, scheduler};
+use crate::{Addresses, Formation, Home, MemoryHome, Node, NodeConfig, NodeError, RocksHome};
 
 /// Where nodes keep their data.
 #[derive(Clone, Debug)]
@@ -82,12 +82,11 @@ impl Cluster {
     /// Starts no node, so that the first one can be configured before [`Cluster::grow`].
     pub fn without_nodes(host: Arc<dyn Host>, options: ClusterOptions) -> Cluster {
         let env = Env::new(host.clone(), options.knobs.clone());
-        let network = InProcessNetwork::new(scheduler(&env));
         Cluster {
             options,
             host,
             env,
-            network,
+            network: InProcessNetwork::default(),
             slots: Vec::new(),
             versions: VERSIONS,
             locality: Locality::default(),
@@ -218,7 +217,7 @@ impl Cluster {
         let config = NodeConfig { addresses, locality, formation, versions, external_dir, ..NodeConfig::default() };
         // Each node has its own metrics.
         let env = Env::new(self.host.clone(), self.options.knobs.clone());
-        let transport: Arc<dyn Transport> = self.network.endpoint(&slot.address);
+        let transport: Arc<dyn Transport> = self.network.endpoint(&slot.address, self.env.clone());
         let node = Node::start(config, env, engine, home, transport).await?;
         Ok(self.slots[index].node.insert(node))
     }

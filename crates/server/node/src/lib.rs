@@ -52,7 +52,7 @@ pub use error::NodeError;
 pub use gateway::Directories;
 pub use home::{Home, MemoryHome, RocksHome};
 pub use keyspace::Locality;
-pub use listeners::{Listeners, ListenersConfig, Process, SetupPort, host_name, scheduler};
+pub use listeners::{Listeners, ListenersConfig, Process, SetupPort, host_name};
 pub use local_cluster::LocalCluster;
 pub use memory::{MemoryPlan, SQL_MEMORY_MIN};
 pub use node::Node;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use env::Env;
 use pgfront::{Front, Limits};
-use rpc::{Scheduler, TcpNetwork, Transport};
+use rpc::{TcpNetwork, Transport};
 use security::{Security, SecurityConfig};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
@@ -337,12 +337,6 @@ pub(crate) async fn accept_clients(
             env.spawn("client", async move { front.serve(stream, Some(client), server).await });
         }
     }
-}
-
-/// `env`'s tasks and timers for `rpc`.
-pub fn scheduler(env: &Env) -> Scheduler {
-    let (tasks, timers) = (env.clone(), env.clone());
-    Scheduler::new(move |name, task| tasks.spawn(name, task), move |duration| timers.sleep(duration))
 }
 
 pub(crate) async fn bind(address: &str) -> Result<TcpListener, NodeError> {

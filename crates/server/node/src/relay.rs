@@ -359,8 +359,7 @@ mod tests {
     #[tokio::test]
     async fn live_nodes_are_tried_as_relays_however_many_are_dead() {
         let env = Env::os();
-        let relay =
-            RelayingTransport::new(env.clone(), rpc::InProcessNetwork::new(crate::scheduler(&env)).endpoint("here"));
+        let relay = RelayingTransport::new(env.clone(), rpc::InProcessNetwork::default().endpoint("here", env.clone()));
         for living in [100, 3] {
             let info = |node| NodeInfo {
                 node: NodeId(node),

@@ -629,7 +629,8 @@ async fn a_node_that_loses_power_as_it_joins_finds_its_cluster_again() {
     let start = |faults| {
         let formation = Formation::Join(vec![cluster.address(0).to_owned()]);
         let config = NodeConfig { formation, ..NodeConfig::default() };
-        let (engine, transport) = (MemoryEngine::open(&disk), cluster.network().endpoint(&config.addresses.rpc));
+        let (engine, transport) =
+            (MemoryEngine::open(&disk), cluster.network().endpoint(&config.addresses.rpc, Env::os()));
         disk.set_faults(faults);
         Node::start(config, Env::new(Arc::new(Os::new()), quick()), Arc::new(engine), Arc::new(home.clone()), transport)
     };

@@ -90,7 +90,7 @@ async fn start_together(
     let config =
         NodeConfig { addresses, join_timeout: formation.default_timeout(), formation, ..NodeConfig::default() };
     let (env, engine) = (Env::new(host, Knobs::default()), Arc::new(MemoryEngine::open(disk)));
-    Node::start(config, env, engine, Arc::new(home.clone()), network.endpoint(name)).await.unwrap()
+    Node::start(config, env.clone(), engine, Arc::new(home.clone()), network.endpoint(name, env)).await.unwrap()
 }
 
 fn empty_directory() -> (MemoryDisk, MemoryHome) {
@@ -100,7 +100,7 @@ fn empty_directory() -> (MemoryDisk, MemoryHome) {
 #[tokio::test(start_paused = true)]
 async fn the_first_node_waits_for_a_peer_that_starts_minutes_later() {
     let host = |seed| Arc::new(TestHost::new(seed));
-    let network = InProcessNetwork::new(node::scheduler(&Env::new(host(0), Knobs::default())));
+    let network = InProcessNetwork::default();
     let directories = [empty_directory(), empty_directory()];
     let late = async {
         sleep(Duration::from_secs(480)).await;

@@ -50,7 +50,7 @@ pub use faults::FaultNumber;
 pub use gateway::{Gateway, Gateways, Outcome};
 pub use host::{Ambush, ClockFaults, DiskDelay, SimHost};
 pub use invariant::LogMatching;
-pub use network::{LinkFaults, SimEndpoint, SimNetwork};
+pub use network::{LinkFaults, SimNetwork};
 pub use processor::Processor;
 pub use random::Random;
 pub use report::{Counts, SimReport};

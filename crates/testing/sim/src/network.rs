@@ -1,36 +1,29 @@
-//! The simulated network.
+//! The simulated network: the delays, the faults and the trace of the messages of an [`InProcessNetwork`].
 //!
-//! Every message is encoded when it is sent and decoded when it arrives. Each has its own latency, so messages are
-//! reordered. One may be lost, arrive twice, or arrive again much later. Calls to a process that crashes fail at once,
-//! as on a closed connection. Lost calls fail after [`SILENCE_TIMEOUT`], unless the caller times out earlier.
+//! Each message has its own latency, so messages are reordered. One may be lost, arrive twice, or arrive again much later.
+//! Calls to a process that crashes fail at once, as on a closed connection. Lost calls fail after [`Message::SILENCE`], unless the
+//! caller times out earlier.
 //!
 //! A partition is a set of directed links that deliver nothing. A process may also lose only its incoming or outgoing
 //! raft messages, because those use separate connections.
 //!
-//! Links and their faults are between *machines*. An address is `machine:port`, and reaches a process only while it listens on
-//! that port. A bare machine name reaches its current process, as a name in the DNS would.
+//! Links and their faults are between *machines*, whatever the ports of their processes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::sync::Mutex;
-use keyspace::NodeId;
-use rpc::cluster::{ClusterRequest, ClusterResponse, NodeInfo};
+use rpc::cluster::ClusterRequest;
 use rpc::range::RangeBody;
-use rpc::{AskError, BoxFuture, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport, codec};
-use tokio::sync::{Notify, oneshot};
+use rpc::{BoxFuture, Content, InProcessEndpoint, InProcessNetwork, Message, Process, Request};
+use tokio::sync::Notify;
 
 use crate::invariant::OneVote;
 use crate::trace::{MessageKind, content_hash};
 use crate::world::{sleep, spawn};
 use crate::{Random, SimHost, TraceEvent, World};
-
-/// How long a connection may be silent before it fails.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The count of recent messages that are kept for replay.
 const REMEMBERED: usize = 64;
@@ -61,6 +54,7 @@ impl Default for LinkFaults {
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct SimNetwork {
+    network: InProcessNetwork,
     wires: Arc<Wires>,
 }
 
@@ -75,7 +69,6 @@ struct Wires {
 struct State {
     random: Random,
     faults: LinkFaults,
-    endpoints: BTreeMap<Arc<str>, Weak<SimEndpoint>>,
     /// The least time that a message to or from a machine takes.
     distances: BTreeMap<Arc<str>, Duration>,
     /// If set, messages arrive only at multiples of this.
@@ -93,68 +86,45 @@ struct State {
     courier_wakes: Option<Duration>,
 }
 
-#[derive(Clone)]
-struct Address {
-    machine: Arc<str>,
-    port: Option<u16>,
-}
-
-impl Address {
-    fn parse(address: &str) -> Address {
-        let (machine, port) = address.split_once(':').unwrap_or((address, ""));
-        Address { machine: machine.into(), port: port.parse().ok() }
-    }
-}
-
 /// A scheduled event.
 enum Delivery {
-    Packet(Packet, Option<AnswerTo>),
-    Answer {
-        label: Label,
-        bytes: Bytes,
-        answer: AnswerTo,
-    },
-    /// The caller stops waiting for this response.
-    Silence(AnswerTo),
+    Packet(Packet),
+    /// The caller stops waiting for the response.
+    Silence(Message),
 }
 
-/// An encoded message in transit.
 #[derive(Clone)]
 struct Packet {
     label: Label,
-    port: Option<u16>,
-    from_node: NodeId,
-    cluster: u64,
-    /// The intended node, or `None` for any listener.
-    expected: Option<NodeId>,
-    content: Content,
+    message: Message,
 }
 
-#[derive(Clone)]
-enum Content {
-    Request(Bytes),
-    Raft(Arc<[Bytes]>),
-}
-
-impl Content {
-    fn hash(&self) -> u64 {
-        match self {
-            Content::Request(bytes) => content_hash(bytes),
-            Content::Raft(messages) => {
-                messages.iter().fold(0, |hash: u64, bytes| hash.rotate_left(7) ^ content_hash(bytes))
-            }
-        }
+impl Packet {
+    /// A duplicate whose response is not sent.
+    fn copy(&self) -> Packet {
+        Packet { label: self.label.clone(), message: self.message.copy() }
     }
 }
 
-/// The channel for the response to a request. The first copy that gets a response takes it.
-type AnswerTo = Arc<Mutex<Option<oneshot::Sender<Result<Response, Lost>>>>>;
+/// A process as the network sees it.
+struct Listener(Arc<SimHost>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lost {
-    /// No node listens, or the connection closed.
-    Refused,
-    Silent,
+impl Process for Listener {
+    fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) {
+        self.0.spawn(name, task);
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(sleep(duration))
+    }
+
+    fn run(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) {
+        self.0.handle(name, work);
+    }
+
+    fn is_running(&self) -> bool {
+        self.0.is_running()
+    }
 }
 
 impl SimNetwork {
@@ -162,7 +132,6 @@ impl SimNetwork {
         let state = State {
             random: world.split_random(),
             faults: LinkFaults::default(),
-            endpoints: BTreeMap::new(),
             distances: BTreeMap::new(),
             burst_interval: None,
             cut: BTreeSet::new(),
@@ -174,25 +143,16 @@ impl SimNetwork {
             courier_wakes: None,
         };
         let (votes, sooner) = (OneVote::default(), Notify::new());
-        let wires = Wires { world: world.clone(), votes, state: Mutex::new(state), sooner };
-        let network = SimNetwork { wires: Arc::new(wires) };
-        spawn(carry(network.wires.clone()));
-        network
+        let wires = Arc::new(Wires { world: world.clone(), votes, state: Mutex::new(state), sooner });
+        let (network, carrier) = (InProcessNetwork::default(), wires.clone());
+        network.set_carrier(move |message| carrier.send(message));
+        spawn(carry(wires.clone()));
+        SimNetwork { network, wires }
     }
 
-    /// Creates a process's endpoint. It replaces that of an earlier process on its machine.
-    pub fn endpoint(&self, address: &str, host: &Arc<SimHost>) -> Arc<SimEndpoint> {
-        let endpoint = Arc::new(SimEndpoint {
-            wires: self.wires.clone(),
-            host: host.clone(),
-            address: Address::parse(address),
-            cluster: AtomicU64::new(0),
-            node: AtomicU64::new(0),
-            service: Mutex::default(),
-            addresses: Mutex::default(),
-        });
-        self.wires.state.lock().endpoints.insert(endpoint.address.machine.clone(), Arc::downgrade(&endpoint));
-        endpoint
+    /// Creates a process's endpoint.
+    pub fn endpoint(&self, address: &str, host: &Arc<SimHost>) -> Arc<InProcessEndpoint> {
+        self.network.endpoint(address, Listener(host.clone()))
     }
 
     pub fn set_faults(&self, faults: LinkFaults) {
@@ -277,45 +237,46 @@ impl Wires {
         [Some(distance + state.delay()), is_doubled.then(|| distance + state.delay())]
     }
 
-    fn is_cut(&self, from: &str, to: &str) -> bool {
-        self.state.lock().is_cut(from, to)
-    }
-
     /// True if the message's link is cut now, or drops raft messages and this is one.
     fn swallows(&self, packet: &Packet) -> bool {
         let state = self.state.lock();
         let now = self.world.elapsed();
         let hangs = |ends: &BTreeMap<String, Duration>, at: &str| ends.get(at).is_some_and(|until| now < *until);
-        let Label { from, to, .. } = &packet.label;
-        let is_raft = matches!(packet.content, Content::Raft(_)) && from != to;
+        let Label { kind, from, to, .. } = &packet.label;
+        let is_raft = matches!(kind, MessageKind::Raft) && from != to;
         state.is_cut(from, to) || is_raft && (hangs(&state.deaf, to) || hangs(&state.mute, from))
     }
 
-    fn at(&self, address: &str) -> Option<Arc<SimEndpoint>> {
-        let endpoint = self.state.lock().endpoints.get(address)?.upgrade()?;
-        endpoint.host.is_running().then_some(endpoint)
-    }
-
-    /// Sends all copies of a message, and may replay an old one.
-    fn send(self: &Arc<Wires>, packet: Packet, answer: Option<AnswerTo>) {
-        let fates = self.fates(&packet.label.from, &packet.label.to);
-        packet.label.sent(&self.world);
-        if fates[0].is_none() {
-            packet.label.lost(&self.world);
-            return self.fall_silent(answer);
+    /// Sends all copies of a message, and may replay an old one. A response is sent only once.
+    fn send(&self, message: Message) {
+        let label = Label::of(&message);
+        let is_response = matches!(label.kind, MessageKind::Answer);
+        if is_response && !message.has_caller() {
+            return;
         }
-        for delay in fates.into_iter().flatten() {
-            self.later(delay, Delivery::Packet(packet.clone(), answer.clone()));
+        if let Content::Raft(envelopes) = message.content() {
+            envelopes.iter().for_each(|envelope| self.votes.look(&self.world, &label.from, &label.to, envelope));
+        }
+        let packet = Packet { label, message };
+        let [first, second] = self.fates(&packet.label.from, &packet.label.to);
+        packet.label.sent(&self.world);
+        let Some(first) = first else { return self.lose(packet) };
+        self.later(first, Delivery::Packet(packet.clone()));
+        if is_response {
+            return;
+        }
+        if let Some(delay) = second {
+            self.later(delay, Delivery::Packet(packet.clone()));
         }
         if let Some(delay) = self.late_copy(&packet) {
-            self.later(delay, Delivery::Packet(packet.clone(), None));
+            self.later(delay, Delivery::Packet(packet.copy()));
         }
-        self.replay(packet);
+        self.replay(&packet);
     }
 
     /// In some seeds a few requests are delivered again, long after their response.
     fn late_copy(&self, packet: &Packet) -> Option<Duration> {
-        if !matches!(packet.content, Content::Request(..)) || !self.world.is_switched_on("late_copies") {
+        if !matches!(packet.label.kind, MessageKind::Request) || !self.world.is_switched_on("late_copies") {
             return None;
         }
         let random = &mut self.state.lock().random;
@@ -325,7 +286,7 @@ impl Wires {
         random.chance(0.15).then(|| Duration::from_millis(random.below(longest)))
     }
 
-    fn replay(self: &Arc<Wires>, packet: Packet) {
+    fn replay(&self, packet: &Packet) {
         let old = {
             let mut state = self.state.lock();
             let probability = state.faults.replay;
@@ -335,7 +296,7 @@ impl Wires {
             if state.remembered.len() == REMEMBERED {
                 state.remembered.pop_front();
             }
-            state.remembered.push_back(packet);
+            state.remembered.push_back(packet.copy());
             if !state.random.chance(probability) {
                 return;
             }
@@ -343,7 +304,7 @@ impl Wires {
             let delay = state.delay();
             (state.remembered[position].clone(), delay)
         };
-        self.later(old.1, Delivery::Packet(old.0, None));
+        self.later(old.1, Delivery::Packet(old.0));
     }
 
     fn later(&self, delay: Duration, delivery: Delivery) {
@@ -360,24 +321,25 @@ impl Wires {
         }
     }
 
-    fn fall_silent(&self, answer: Option<AnswerTo>) {
-        if let Some(answer) = answer {
-            self.later(SILENCE_TIMEOUT, Delivery::Silence(answer));
+    fn lose(&self, Packet { label, message }: Packet) {
+        label.lost(&self.world);
+        if message.has_caller() {
+            self.later(Message::SILENCE, Delivery::Silence(message));
         }
     }
 
-    fn arrive(self: &Arc<Wires>, delivery: Delivery) {
+    fn arrive(&self, delivery: Delivery) {
         match delivery {
-            Delivery::Packet(packet, answer) => deliver(self, packet, answer),
-            Delivery::Answer { label, answer, .. } if self.is_cut(&label.from, &label.to) => {
-                label.lost(&self.world);
-                self.fall_silent(Some(answer));
-            }
-            Delivery::Answer { label, bytes, answer } => {
+            Delivery::Packet(packet) if self.swallows(&packet) => self.lose(packet),
+            Delivery::Packet(Packet { label, message }) if message.has_receiver() => {
                 label.arrived(&self.world);
-                reply(&answer, Ok(codec::decode_response(bytes).expect("what was encoded can be decoded")));
+                message.deliver();
             }
-            Delivery::Silence(answer) => reply(&answer, Err(Lost::Silent)),
+            Delivery::Packet(Packet { label, message }) => {
+                label.lost(&self.world);
+                message.refuse();
+            }
+            Delivery::Silence(message) => message.time_out(),
         }
     }
 }
@@ -440,6 +402,18 @@ struct Label {
 }
 
 impl Label {
+    fn of(message: &Message) -> Label {
+        let (kind, what) = match message.content() {
+            Content::Request(request) => (MessageKind::Request, name_of(request)),
+            Content::Response(request, _) => (MessageKind::Answer, name_of(request)),
+            Content::Raft(_) => (MessageKind::Raft, ""),
+        };
+        let machine = |address: &str| address.split_once(':').map_or(address, |(machine, _)| machine).into();
+        let (from, to) = message.ends();
+        let mix = |hash: u64, frame: &Bytes| hash.rotate_left(7) ^ content_hash(frame);
+        Label { kind, what, from: machine(from), to: machine(to), content: message.frames().iter().fold(0, mix) }
+    }
+
     fn sent(&self, world: &World) {
         let Label { kind, what, from, to, content } = self.clone();
         world.record(TraceEvent::Sent { kind, what, from, to, content });
@@ -490,236 +464,5 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::Changes(_) => "Changes",
             _ => "Admin",
         },
-    }
-}
-
-fn reply(answer: &AnswerTo, outcome: Result<Response, Lost>) {
-    if let Some(answer) = answer.lock().take() {
-        let _caller_gave_up = answer.send(outcome);
-    }
-}
-
-fn deliver(wires: &Arc<Wires>, packet: Packet, answer: Option<AnswerTo>) {
-    if wires.swallows(&packet) {
-        packet.label.lost(&wires.world);
-        return wires.fall_silent(answer);
-    }
-    let Some((endpoint, service)) = receiver(wires, &packet) else {
-        packet.label.lost(&wires.world);
-        if let Some(answer) = answer {
-            reply(&answer, Err(Lost::Refused));
-        }
-        return;
-    };
-    packet.label.arrived(&wires.world);
-    match packet.content {
-        Content::Raft(messages) => {
-            let decode = |bytes: &Bytes| codec::decode_raft(bytes.clone()).expect("what was encoded can be decoded");
-            let envelopes: Vec<RaftEnvelope> = messages.iter().map(decode).collect();
-            endpoint.host.handle("raft messages", move || service.raft(packet.from_node, envelopes));
-        }
-        Content::Request(bytes) => {
-            let request = codec::decode_request(bytes).expect("what was encoded can be decoded");
-            let back = ReturnRoute { what: packet.label.what, from: packet.label.to, to: packet.label.from };
-            let work = answer_request(wires.clone(), service, packet.from_node, request, back, answer);
-            endpoint.host.spawn("request", Box::pin(work));
-        }
-    }
-}
-
-/// The receiver of the message, if it is the intended node.
-fn receiver(wires: &Wires, packet: &Packet) -> Option<(Arc<SimEndpoint>, Arc<dyn Service>)> {
-    let endpoint = wires.at(&packet.label.to).filter(|it| packet.port.is_none() || packet.port == it.address.port)?;
-    let is_meant = match packet.expected {
-        Some(node) => endpoint.node() == node && endpoint.cluster.load(Ordering::Acquire) == packet.cluster,
-        None => true,
-    };
-    let service = endpoint.service.lock().clone().filter(|_| is_meant)?;
-    Some((endpoint, service))
-}
-
-/// The kind and the route of a response.
-struct ReturnRoute {
-    what: &'static str,
-    from: Arc<str>,
-    to: Arc<str>,
-}
-
-impl ReturnRoute {
-    fn label(self, bytes: &Bytes) -> Label {
-        let ReturnRoute { what, from, to } = self;
-        Label { kind: MessageKind::Answer, what, from, to, content: content_hash(bytes) }
-    }
-}
-
-/// Serves a request, in a task of the receiving node. If that node crashes, the caller's connection closes.
-async fn answer_request(
-    wires: Arc<Wires>,
-    service: Arc<dyn Service>,
-    from_node: NodeId,
-    request: Request,
-    back: ReturnRoute,
-    answer: Option<AnswerTo>,
-) {
-    let guard = answer.map(|answer| ClosesOnDrop { answer: Some(answer) });
-    let response = service.call(from_node, request).await;
-    tracing::trace!(target: "sim::requests", from = &*back.from, to = &*back.to, what = back.what, ?response);
-    let Some(guard) = guard else { return };
-    let bytes = codec::encode_response(&response);
-    let label = back.label(&bytes);
-    label.sent(&wires.world);
-    let [fate, _one_copy_is_read] = wires.fates(&label.from, &label.to);
-    let answer = guard.disarm();
-    match fate {
-        Some(delay) => wires.later(delay, Delivery::Answer { label, bytes, answer }),
-        None => {
-            label.lost(&wires.world);
-            wires.fall_silent(Some(answer));
-        }
-    }
-}
-
-/// The server's end of a connection. Dropping it fails the caller.
-struct ClosesOnDrop {
-    answer: Option<AnswerTo>,
-}
-
-impl ClosesOnDrop {
-    fn disarm(mut self) -> AnswerTo {
-        self.answer.take().expect("it is disarmed once")
-    }
-}
-
-impl Drop for ClosesOnDrop {
-    fn drop(&mut self) {
-        if let Some(answer) = self.answer.take() {
-            reply(&answer, Err(Lost::Refused));
-        }
-    }
-}
-
-/// One process's endpoint of the network.
-pub struct SimEndpoint {
-    wires: Arc<Wires>,
-    host: Arc<SimHost>,
-    address: Address,
-    cluster: AtomicU64,
-    node: AtomicU64,
-    service: Mutex<Option<Arc<dyn Service>>>,
-    addresses: Mutex<BTreeMap<NodeId, Address>>,
-}
-
-impl SimEndpoint {
-    pub fn address(&self) -> &str {
-        &self.address.machine
-    }
-
-    fn node(&self) -> NodeId {
-        NodeId(self.node.load(Ordering::Acquire))
-    }
-
-    fn packet(&self, to: Address, expected: Option<NodeId>, what: &'static str, content: Content) -> Packet {
-        let kind = match content {
-            Content::Request(_) => MessageKind::Request,
-            Content::Raft(_) => MessageKind::Raft,
-        };
-        Packet {
-            label: Label { kind, what, from: self.address.machine.clone(), to: to.machine, content: content.hash() },
-            port: to.port,
-            from_node: self.node(),
-            cluster: self.cluster.load(Ordering::Acquire),
-            expected,
-            content,
-        }
-    }
-
-    async fn exchange(&self, to: Address, expected: Option<NodeId>, request: Request) -> Result<Response, Lost> {
-        let (answer, answered) = oneshot::channel();
-        if !self.host.is_running() {
-            return Err(Lost::Refused);
-        }
-        tracing::trace!(target: "sim::requests", from = self.address(), to = &*to.machine, ?request);
-        let content = Content::Request(codec::encode_request(&request));
-        let packet = self.packet(to, expected, name_of(&request), content);
-        self.wires.send(packet, Some(Arc::new(Mutex::new(Some(answer)))));
-        answered.await.unwrap_or(Err(Lost::Refused))
-    }
-}
-
-impl Network for SimEndpoint {
-    fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
-        if to == self.node() {
-            let Some(service) = self.service.lock().clone() else {
-                return Box::pin(future::ready(Err(NetworkError::Unreachable(to))));
-            };
-            tracing::trace!(target: "sim::requests", at = self.address(), ?request);
-            let called = async move {
-                let response = service.call(to, request).await;
-                tracing::trace!(target: "sim::requests", at = self.address(), ?response);
-                Ok(response)
-            };
-            return Box::pin(called);
-        }
-        let Some(address) = self.addresses.lock().get(&to).cloned() else {
-            return Box::pin(future::ready(Err(NetworkError::Unreachable(to))));
-        };
-        Box::pin(
-            async move { self.exchange(address, Some(to), request).await.map_err(|_| NetworkError::Unreachable(to)) },
-        )
-    }
-
-    fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
-        let address =
-            if to == self.node() { Some(self.address.clone()) } else { self.addresses.lock().get(&to).cloned() };
-        let Some(address) = address.filter(|_| self.host.is_running()) else { return };
-        for envelope in &envelopes {
-            self.wires.votes.look(&self.wires.world, &self.address.machine, &address.machine, envelope);
-        }
-        let content = Content::Raft(envelopes.iter().map(codec::encode_raft).collect());
-        self.wires.send(self.packet(address, Some(to), "", content), None);
-    }
-}
-
-impl Transport for SimEndpoint {
-    fn serve(&self, service: Arc<dyn Service>) {
-        *self.service.lock() = Some(service);
-    }
-
-    fn identify(&self, cluster: u64, node: NodeId) {
-        self.cluster.store(cluster, Ordering::Release);
-        self.node.store(node.0, Ordering::Release);
-    }
-
-    /// All nodes of this network are of one build, so there is none to refuse.
-    fn require_floor(&self, _is_required: bool) {}
-
-    fn learn(&self, nodes: &[NodeInfo]) {
-        let mut addresses = self.addresses.lock();
-        for info in nodes {
-            addresses.insert(info.node, Address::parse(&info.rpc_address));
-        }
-    }
-
-    fn ask(&self, address: &str, request: ClusterRequest) -> BoxFuture<'_, Result<ClusterResponse, AskError>> {
-        let address = address.to_owned();
-        Box::pin(async move {
-            match self.exchange(Address::parse(&address), None, Request::Cluster(request)).await {
-                Ok(Response::Cluster(response)) => Ok(response),
-                Ok(Response::Range(_)) => {
-                    Err(AskError::Refused { address, why: "the answer is of another kind".into() })
-                }
-                Err(Lost::Refused) => Err(AskError::NoAnswer { address, why: "connection refused".into() }),
-                Err(Lost::Silent) => Err(AskError::NoAnswer { address, why: "no answer".into() }),
-            }
-        })
-    }
-
-    fn close(&self) {
-        *self.service.lock() = None;
-        let mut state = self.wires.state.lock();
-        // A restarted process may have taken the address already.
-        if state.endpoints.get(self.address()).is_some_and(|there| std::ptr::eq(there.as_ptr(), self)) {
-            state.endpoints.remove(self.address());
-        }
     }
 }

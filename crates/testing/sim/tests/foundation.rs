@@ -8,7 +8,7 @@ use env::{Env, Knobs};
 use keyspace::{NodeId, Timestamp};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, TimestampReply};
 use rpc::{KvError, Network, NetworkError, RaftEnvelope, Request, Response, Service, Transport};
-use sim::{ClockFaults, LinkFaults, SimEndpoint, SimHost, SimNetwork, TraceHash, World};
+use sim::{ClockFaults, LinkFaults, SimHost, SimNetwork, TraceHash, World};
 
 /// Responds to `Timestamps { count }` after `count` milliseconds, with the number of requests that it has seen.
 struct Counter {
@@ -38,7 +38,7 @@ impl Service for Counter {
 struct Process {
     host: Arc<SimHost>,
     env: Env,
-    endpoint: Arc<SimEndpoint>,
+    endpoint: Arc<rpc::InProcessEndpoint>,
     counter: Arc<Counter>,
 }
 
