@@ -1,4 +1,4 @@
-//! Jobs on a fake cluster, under a paused clock.
+//! Jobs on real replicas, under a paused clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use bytes::Bytes;
 use env::BoxFuture;
 use env::sync::Mutex;
 use keyspace::{NodeId, Timestamp};
+use kv_cluster::Cluster;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::watch;
-use txn::fake;
 
 use crate::history::HISTORY_MAX;
 use crate::{BACKUP, JobUpdate, lasting_protection_owner, protection_owner};
@@ -27,7 +27,7 @@ const CONFLICTS: &str = "conflicts";
 /// Takes one step a second. The details may name a step that fails.
 struct Counter {
     jobs: Jobs,
-    cluster: Arc<fake::Fake>,
+    cluster: Arc<Cluster>,
     log: Mutex<Vec<String>>,
 }
 
@@ -63,18 +63,9 @@ impl JobKind for Counter {
 }
 
 impl Counter {
-    fn new() -> Arc<Counter> {
-        let env = fake::env();
-        let cluster = fake::Fake::new(env.clone(), 1, []);
-        let (clock, oracle) = (env.clone(), cluster.oracle());
-        // Leases expire by the physical time in timestamps, which the fake oracle does not advance by itself.
-        env.spawn("clock", async move {
-            loop {
-                oracle.advance_to(Timestamp::new(clock.now().0 / 1_000_000, 0));
-                clock.sleep(Duration::from_millis(100)).await;
-            }
-        });
-        Arc::new(Counter { jobs: Jobs::new(env, cluster.client(NodeId(1))), cluster, log: Mutex::default() })
+    async fn new() -> Arc<Counter> {
+        let cluster = Cluster::start(kv_cluster::env(), 1, []).await;
+        Arc::new(Counter { jobs: Jobs::new(cluster.env(), cluster.gateway()), cluster, log: Mutex::default() })
     }
 
     /// The node stops when the result is dropped.
@@ -111,7 +102,7 @@ impl Counter {
 
 #[tokio::test(start_paused = true)]
 async fn another_node_continues_from_the_checkpoint() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let first = counter.start_node(1);
     let id = counter.create(NewJob::default()).await.id;
     counter.sleep(500).await;
@@ -129,7 +120,7 @@ async fn another_node_continues_from_the_checkpoint() {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_job_makes_no_progress_until_it_is_resumed() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let id = counter.create(NewJob::default()).await.id;
     counter.sleep(3_500).await;
@@ -145,7 +136,7 @@ async fn a_paused_job_makes_no_progress_until_it_is_resumed() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_canceled_and_abandoned_jobs_are_reverted() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let failed = counter.create(NewJob { details: vec![2].into(), ..NewJob::default() }).await.id;
     let canceled = counter.create(NewJob::default()).await.id;
@@ -160,7 +151,7 @@ async fn failed_canceled_and_abandoned_jobs_are_reverted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_whose_nodes_keep_dying_is_paused_for_growing_intervals() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let id = counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
     // Each node dies once it runs the job.
     let mut pauses = Vec::new();
@@ -187,11 +178,11 @@ async fn a_job_whose_nodes_keep_dying_is_paused_for_growing_intervals() {
 
 #[tokio::test(start_paused = true)]
 async fn a_client_can_renew_its_lease_after_a_jump_of_the_oracle() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let job = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await;
     counter.sleep(3_000).await;
-    counter.cluster.oracle().advance_to(Timestamp::new(3_600_000, 0));
+    counter.cluster.oracle().advance_to(counter.jobs.env.wall_ms() + 3_600_000);
     counter.sleep(4_000).await;
     assert_eq!(counter.jobs.update(job.lease(), |_| {}).await.unwrap().state(), JobState::Running);
 }
@@ -199,7 +190,7 @@ async fn a_client_can_renew_its_lease_after_a_jump_of_the_oracle() {
 #[tokio::test(start_paused = true)]
 async fn a_job_beside_one_that_kills_its_nodes_is_not_paused() {
     for killer in 0..2 {
-        let counter = Counter::new();
+        let counter = Counter::new().await;
         let stuck = async || counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
         let ids = [stuck().await, stuck().await];
         let job = async |index: usize| counter.jobs.get(ids[index]).await.unwrap();
@@ -216,7 +207,7 @@ async fn a_job_beside_one_that_kills_its_nodes_is_not_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_keeps_panicking_is_paused() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let id = counter.create(NewJob { details: PANICS.into(), ..NewJob::default() }).await.id;
     counter.sleep(40_000).await;
@@ -225,7 +216,7 @@ async fn a_job_that_keeps_panicking_is_paused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rolling_restart_counts_no_crash() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let id = counter.create(NewJob { details: STUCK.into(), ..NewJob::default() }).await.id;
     for node in 1..=8 {
         let jobs = counter.handle();
@@ -265,7 +256,7 @@ impl ProtectedTimestamps for Owners {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_protection_of_a_job_that_has_ended_is_stale() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let (ended, paused) = (counter.create(NewJob::default()).await.id, counter.create(NewJob::default()).await.id);
     counter.jobs.control(paused, Control::Pause).await.unwrap();
@@ -278,7 +269,7 @@ async fn only_the_protection_of_a_job_that_has_ended_is_stale() {
 
 #[tokio::test(start_paused = true)]
 async fn retries_without_progress_become_persistent() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let _node = counter.start_node(1);
     let id = counter.create(NewJob { details: CONFLICTS.into(), ..NewJob::default() }).await.id;
     for is_persistent in [false, true] {
@@ -292,7 +283,7 @@ async fn retries_without_progress_become_persistent() {
 #[tokio::test(start_paused = true)]
 async fn a_record_holds_only_the_ends_of_a_long_text() {
     let text = format!("<{}>", "é".repeat(100_000));
-    let job = Counter::new().create(NewJob { description: text.clone(), ..NewJob::default() }).await;
+    let job = Counter::new().await.create(NewJob { description: text.clone(), ..NewJob::default() }).await;
     let error = SqlError::new(sqlstate::INTERNAL_ERROR, text.clone()).with_detail(text.clone()).with_hint(text);
     let error = crate::JobError::from(&error);
     for stored in [job.description, error.message, error.detail.unwrap(), error.hint.unwrap()] {
@@ -302,7 +293,7 @@ async fn a_record_holds_only_the_ends_of_a_long_text() {
 
 #[tokio::test(start_paused = true)]
 async fn open_failures_and_last_backups_outlast_the_history() {
-    let (counter, error) = (Counter::new(), SqlError::new(sqlstate::DISK_FULL, "no space"));
+    let (counter, error) = (Counter::new().await, SqlError::new(sqlstate::DISK_FULL, "no space"));
     let jobs = &counter.jobs;
     let run = async |kind: &'static str, description: &str, state: JobState| {
         let job = jobs.create(&NewJob { kind, description: description.to_owned(), ..NewJob::default() }).await;
@@ -335,7 +326,7 @@ async fn open_failures_and_last_backups_outlast_the_history() {
 
 #[tokio::test(start_paused = true)]
 async fn one_job_is_created_for_a_subject_while_other_jobs_keep_changing() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     for _ in 0..8 {
         let lease = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await.lease();
         let jobs = counter.handle();
@@ -350,7 +341,7 @@ async fn one_job_is_created_for_a_subject_while_other_jobs_keep_changing() {
 /// A retry would queue behind the next renewal, which on a slow link has always begun by then.
 #[tokio::test(start_paused = true)]
 async fn an_update_that_has_waited_for_another_continues_from_its_result() {
-    let counter = Counter::new();
+    let counter = Counter::new().await;
     let lease = counter.create(NewJob { is_client_driven: true, ..NewJob::default() }).await.lease();
     let mut first = counter.jobs.begin_update(lease).await.unwrap();
     first.job.checkpoint = "first".into();

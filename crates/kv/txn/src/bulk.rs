@@ -185,32 +185,3 @@ impl Core {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-    use keyspace::NodeId;
-
-    use super::*;
-    use crate::TxnOptions;
-    use crate::fake::{self, Fake};
-
-    #[tokio::test(start_paused = true)]
-    async fn the_commit_relies_on_the_checks_of_a_load_only_if_they_cover_all_inserts() {
-        let fake = Fake::new(fake::env(), 1, []);
-        let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
-        txn.begin_statement().await.unwrap();
-        let prefix = keyspace::index_span(keyspace::FIRST_USER_TABLE, keyspace::IndexId(1)).start;
-        let key = |row: usize| [&prefix[..], &row.to_be_bytes()].concat();
-        let keys: Vec<Vec<u8>> = (0..RUN_KEYS_MIN).map(key).collect();
-        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
-        assert!(txn.may_insert_unlocked(&keys).await.unwrap());
-        let insert = PackedWrite { value: Some(&[]), must_be_absent: true, ..PackedWrite::default() };
-        txn.put_checked_batch(txn.snapshot(), keys.iter().map(|key| (*key, insert))).unwrap();
-        let checked_at = || txn.core().state.lock().inserts_checked_at();
-        assert_eq!(checked_at(), Some(txn.timestamp().at));
-        assert!(txn.core().state.lock().inserts.prefers_runs);
-        txn.put_new(key(RUN_KEYS_MIN).into(), Bytes::new()).unwrap();
-        assert_eq!(checked_at(), None);
-    }
-}

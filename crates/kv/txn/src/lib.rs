@@ -50,7 +50,6 @@
 //! | `placement.rs`, `placement_guard.rs` | keeping constrained data on the nodes that may have it |
 //! | `commit.rs`, `commit/`, `resolve.rs`, `release.rs` | commit, intent resolution and lock release |
 //! | `footprint.rs`, `touched_ranges.rs` | the ranges and nodes that a commit touches |
-//! | `fake/` | an in-process cluster for tests (feature `fake`) |
 
 mod client;
 mod emptied_list;
@@ -134,9 +133,6 @@ mod touched_ranges;
 mod error;
 mod metrics;
 mod sql_error;
-
-#[cfg(any(test, feature = "fake"))]
-pub mod fake;
 
 // Re-exported so that `sql` need not depend on `rpc`.
 pub use rpc::branch::{Base, Link, TypeOid};

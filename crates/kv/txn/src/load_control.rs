@@ -182,7 +182,7 @@ mod tests {
     }
 
     fn limited_to(limit: usize) -> Arc<LoadControl> {
-        let control = LoadControl::new(crate::fake::env(), Counter::default());
+        let control = LoadControl::new(kv_cluster::env(), Counter::default());
         control.limit.store(limit, Relaxed);
         Arc::new(control)
     }

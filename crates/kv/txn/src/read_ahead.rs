@@ -91,7 +91,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_prefetch_finishes_while_its_scan_is_not_polled() {
-        let (env, resource, mut ahead) = (crate::fake::env(), Arc::new(()), ReadAhead::default());
+        let (env, resource, mut ahead) = (kv_cluster::env(), Arc::new(()), ReadAhead::default());
         ahead.push(&env, Span::all(), Timestamp(1), holding(&env, resource.clone()));
         env.sleep(61 * SECOND).await;
         assert_eq!(Arc::strong_count(&resource), 1);
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_prefetch_ends_with_its_scan() {
-        let (env, resource, mut ahead) = (crate::fake::env(), Arc::new(()), ReadAhead::default());
+        let (env, resource, mut ahead) = (kv_cluster::env(), Arc::new(()), ReadAhead::default());
         ahead.push(&env, Span::all(), Timestamp(1), holding(&env, resource.clone()));
         drop(ahead);
         env.sleep(SECOND).await;

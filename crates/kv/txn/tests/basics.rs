@@ -1,12 +1,12 @@
-//! Whole transactions against the fake cluster.
+//! Whole transactions against real replicas.
 #![expect(clippy::disallowed_methods, reason = "a test has a clock and tasks of its own")]
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use keyspace::{Key, NodeId, Span, Timestamp};
+use kv_cluster::Cluster;
 use rpc::range::{LockMode, LockSpec, LockWait};
-use txn::fake::{self, Fake};
 use txn::{CatalogTimestamp, Isolation, ScanSpec, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 fn key(text: &str) -> Key {
@@ -29,8 +29,8 @@ fn number(value: &Bytes) -> i64 {
 #[tokio::test(start_paused = true)]
 async fn a_pin_holds_although_the_span_was_not_read() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
-        let fake = Fake::new(fake::env(), 1, ["m"].map(key));
-        let client = fake.client(NodeId(1));
+        let cluster = Cluster::start(kv_cluster::env(), 1, ["m"].map(key)).await;
+        let client = cluster.gateway();
         let builder = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
         builder.pin(Span::new(key("a"), key("c")));
         put(&builder, "x", "1");
@@ -45,8 +45,8 @@ async fn a_pin_holds_although_the_span_was_not_read() {
 #[tokio::test(start_paused = true)]
 async fn transfers_keep_the_sum() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
-        let fake = Fake::new(fake::env(), 3, ["b", "d", "f"].map(key));
-        let client = fake.client(NodeId(1));
+        let cluster = Cluster::start(kv_cluster::env(), 3, ["b", "d", "f"].map(key)).await;
+        let client = cluster.gateway();
         let accounts = ["a", "b", "c", "d", "e", "f", "g"];
         let fill = client.begin(TxnOptions::default()).await.unwrap();
         accounts.iter().for_each(|name| put(&fill, name, "100"));
@@ -54,7 +54,7 @@ async fn transfers_keep_the_sum() {
 
         let mut tasks = Vec::new();
         for task in 0..8_usize {
-            let client = fake.client(NodeId(task as u64 % 3 + 1));
+            let client = cluster.gateway();
             tasks.push(tokio::spawn(async move {
                 for round in 0..40_usize {
                     let from = accounts[(task * 7 + round * 3) % 7];
@@ -71,7 +71,8 @@ async fn transfers_keep_the_sum() {
         let sum: i64 = rows.iter().map(|row| number(&row.value)).sum();
         assert_eq!(sum, 700, "{isolation:?}");
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let left = fake.describe().into_iter().filter(|line| line.contains("intent") || line.starts_with("lock"));
+        let left =
+            cluster.describe().await.into_iter().filter(|line| line.contains("intent") || line.starts_with("lock"));
         assert_eq!(left.collect::<Vec<_>>(), Vec::<String>::new());
     }
 }
@@ -109,7 +110,7 @@ async fn try_transfer(client: &TxnClient, isolation: Isolation, from: &str, to: 
 /// Two transactions that each read what the other writes cannot both commit (write skew).
 #[tokio::test(start_paused = true)]
 async fn write_skew_is_refused() {
-    let client = fake::cluster(fake::env(), [key("m")]);
+    let client = Cluster::start(kv_cluster::env(), 1, [key("m")]).await.gateway();
     let one = client.begin(TxnOptions::default()).await.unwrap();
     let two = client.begin(TxnOptions::default()).await.unwrap();
     assert_eq!(get(&one, "a", None).await.unwrap(), None);
@@ -124,7 +125,7 @@ async fn write_skew_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_refresh_covers_the_tracked_rest_of_a_scan() {
     for is_tracked in [false, true] {
-        let client = fake::cluster(fake::env(), [key("m")]);
+        let client = Cluster::start(kv_cluster::env(), 1, [key("m")]).await.gateway();
         let one = client.begin(TxnOptions::default()).await.unwrap();
         let two = client.begin(TxnOptions::default()).await.unwrap();
         let scan = one.scan(ScanSpec::new(one.snapshot(), Span::new(key("a"), key("c"))));
@@ -142,23 +143,29 @@ async fn a_refresh_covers_the_tracked_rest_of_a_scan() {
 /// An old timestamp is read on the reader's own node, even while its range has no leader.
 #[tokio::test(start_paused = true)]
 async fn historical_reads_use_the_local_follower() {
-    let fake = Fake::new(fake::env(), 3, []);
-    let at = |seconds: u64| Timestamp::new(seconds * 1000, 0);
-    fake.oracle().advance_to(at(100));
-    let fill = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+    let cluster = Cluster::start(kv_cluster::env(), 3, []).await;
+    let (env, began_ms) = (cluster.env(), cluster.env().wall_ms());
+    let as_of = |seconds: u64| TxnOptions {
+        as_of: Some(Timestamp::new(began_ms + seconds * 1000, 0)),
+        ..TxnOptions::default()
+    };
+    env.sleep(Duration::from_secs(2)).await;
+    let fill = cluster.gateway().begin(TxnOptions::default()).await.unwrap();
     put(&fill, "k", "old");
     fill.commit().await.unwrap();
-    fake.oracle().advance_to(at(110));
-    fake.set_down(NodeId(1), true);
-    let client = fake.client(NodeId(2));
-    for (seconds, expected) in [(101, Some("old")), (99, None)] {
-        let txn = client.begin(TxnOptions { as_of: Some(at(seconds)), ..TxnOptions::default() }).await.unwrap();
+    env.sleep(Duration::from_secs(10)).await;
+    let client = cluster.client(NodeId(2));
+    // The first old read has the leader close its timestamp.
+    get(&client.begin(as_of(3)).await.unwrap(), "k", None).await.unwrap();
+    [1, 3].into_iter().for_each(|node| cluster.set_down(NodeId(node), true));
+    for (seconds, expected) in [(3, Some("old")), (1, None)] {
+        let txn = client.begin(as_of(seconds)).await.unwrap();
         assert_eq!(get(&txn, "k", None).await.unwrap(), expected.map(Bytes::from));
         let rows = txn.scan(everything(&txn, false)).next_page().await.unwrap();
         assert_eq!(rows.len(), usize::from(expected.is_some()));
     }
     // A recent timestamp, at which writers may still commit, needs the leader.
-    let txn = client.begin(TxnOptions { as_of: Some(at(109)), ..TxnOptions::default() }).await.unwrap();
+    let txn = client.begin(as_of(11)).await.unwrap();
     assert!(matches!(get(&txn, "k", None).await, Err(TxnError::Unavailable { .. })));
 }
 
@@ -167,13 +174,13 @@ async fn historical_reads_use_the_local_follower() {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_shared() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead] {
-        let fake = Fake::new(fake::env(), 2, [key("m")]);
-        let (client, elsewhere) = (fake.client(NodeId(1)), fake.client(NodeId(2)));
+        let cluster = Cluster::start(kv_cluster::env(), 2, [key("m")]).await;
+        let (client, elsewhere) = (cluster.gateway(), cluster.gateway());
         let fill = client.begin(TxnOptions::default()).await.unwrap();
         ["a", "b", "z"].iter().for_each(|name| put(&fill, name, "old"));
         fill.commit().await.unwrap();
         // Wait for the intents to be resolved, because a younger writer that meets them fails.
-        fake.env().sleep(Duration::from_millis(10)).await;
+        cluster.env().sleep(Duration::from_millis(10)).await;
 
         let options = TxnOptions { isolation, ..TxnOptions::default() };
         let one = client.begin(options.clone()).await.unwrap();
@@ -215,8 +222,8 @@ async fn reader_at(client: &TxnClient, isolation: Isolation, snapshot: CatalogTi
 /// The writers are returned for keys in any order and in any range.
 #[tokio::test(start_paused = true)]
 async fn rows_have_writers() {
-    let fake = Fake::new(fake::env(), 2, [key("m")]);
-    let client = fake.client(NodeId(1));
+    let cluster = Cluster::start(kv_cluster::env(), 2, [key("m")]).await;
+    let client = cluster.gateway();
     let mut writers = Vec::new();
     for name in ["a", "b", "z"] {
         let txn = client.begin(TxnOptions::default()).await.unwrap();
@@ -236,8 +243,8 @@ async fn rows_have_writers() {
 /// detected.
 #[tokio::test(start_paused = true)]
 async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
-    let fake = Fake::new(fake::env(), 2, []);
-    let client = fake.client(NodeId(1));
+    let cluster = Cluster::start(kv_cluster::env(), 2, []).await;
+    let client = cluster.gateway();
     let fill = client.begin(TxnOptions::default()).await.unwrap();
     put(&fill, "k", "1");
     fill.commit().await.unwrap();
@@ -246,7 +253,7 @@ async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
     txn.begin_statement().await.unwrap();
     assert_eq!(get(&txn, "k", Some(LockMode::Update)).await.unwrap(), Some(Bytes::from("1")));
     put(&txn, "k", "2, made from 1");
-    fake.move_leader(&key("k"), NodeId(2), false);
+    cluster.crash_leader(&key("k"), NodeId(2)).await;
     let other = client.begin(TxnOptions::default()).await.unwrap();
     put(&other, "k", "another's");
     other.commit().await.unwrap();
@@ -258,19 +265,21 @@ async fn a_lost_lock_fails_the_commit_if_the_row_changed() {
 /// A scan over many ranges returns every row once and in order, even during splits, and has several requests in flight.
 #[tokio::test(start_paused = true)]
 async fn long_scans_read_ahead() {
-    let name = |n: u32| Key::from(format!("{n:05}").into_bytes());
+    let name = |n: u32| Key::from(format!("{n:05}.").into_bytes());
     let knobs = env::Knobs { scan_page_rows: 700, ..env::Knobs::default() };
     for reverse in [false, true] {
-        let fake = Fake::new(fake::env_with(knobs.clone()), 3, (1..12).map(|n| name(n * 500)));
-        let client = fake.client(NodeId(1));
+        let cluster = Cluster::start(kv_cluster::env_with(knobs.clone()), 3, (1..12).map(|n| name(n * 500))).await;
+        let client = cluster.gateway();
         let fill = client.begin(TxnOptions::default()).await.unwrap();
         (0..6000).for_each(|n| fill.put(name(n), Some(Bytes::from("x")), false).unwrap());
         fill.commit().await.unwrap();
+        // Lets the intents be resolved.
+        cluster.env().sleep(Duration::from_secs(1)).await;
         let check = client.begin(TxnOptions::default()).await.unwrap();
         check.put(name(3100), None, true).unwrap();
-        check.put(Key::from("03100+"), Some(Bytes::from("y")), false).unwrap();
+        check.put(Key::from("03100:"), Some(Bytes::from("y")), false).unwrap();
         check.begin_statement().await.unwrap();
-        fake.set_latency(Duration::from_millis(20));
+        cluster.set_latency(Duration::from_millis(20));
         let began = tokio::time::Instant::now();
         let mut scan = check.scan(everything(&check, reverse));
         let mut keys = Vec::new();
@@ -281,8 +290,8 @@ async fn long_scans_read_ahead() {
             }
             keys.extend(page.into_iter().map(|row| row.key));
             if keys.len() > 2000 {
-                fake.split(name(2750));
-                fake.split(name(4250));
+                cluster.split(name(2750)).await;
+                cluster.split(name(4250)).await;
             }
         }
         // There are fourteen ranges in the end, and two requests are rerouted. Sent one after the other at about 20 ms
@@ -291,7 +300,7 @@ async fn long_scans_read_ahead() {
         if reverse {
             keys.reverse();
         }
-        let expected: Vec<Key> = (0..6000).map(|n| if n == 3100 { Key::from("03100+") } else { name(n) }).collect();
+        let expected: Vec<Key> = (0..6000).map(|n| if n == 3100 { Key::from("03100:") } else { name(n) }).collect();
         assert!(keys == expected);
     }
 }

@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use env::{FastPathMode, FastPaths};
-use keyspace::{Key, NodeId};
+use keyspace::Key;
+use kv_cluster::Cluster;
 use txn::TxnOptions;
-use txn::fake::{self, Fake};
 
 /// Commits a write to one range and a write to two. Returns how many of these commits took two rounds.
 async fn two_round_commits(mode: FastPathMode) -> u64 {
-    let env = fake::env();
-    let fake = Fake::new(env.clone(), 3, [Key::from("m")]);
-    let client = fake.client(NodeId(1));
+    let env = kv_cluster::env();
+    let cluster = Cluster::start(env.clone(), 3, [Key::from("m")]).await;
+    let client = cluster.gateway();
     for keys in [&["a"][..], &["b", "x"]] {
         let txn = client.begin(TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() }).await.unwrap();
         for key in keys {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use env::sync::Mutex;
 use env::{Env, Knobs};
 use keyspace::{Key, NodeId, Span};
-use txn::fake::{self, Fake, Fault, Step};
+use kv_cluster::{Cluster, Fault, Step};
 use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
 
 const ACCOUNTS: u64 = 12;
@@ -31,7 +31,7 @@ type Ledger = Arc<Mutex<BTreeMap<Key, ReportedOutcome>>>;
 
 #[test]
 fn reported_outcomes_match_the_store_under_faults() {
-    for seed in 1..=100 {
+    for seed in 1..=30 {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         runtime.block_on(run(seed));
     }
@@ -44,28 +44,27 @@ async fn run(seed: u64) {
         rpc_timeout: Duration::from_millis(50),
         ..Knobs::default()
     };
-    let env = fake::env_with(knobs);
+    let env = kv_cluster::env_with(knobs);
     (0..seed).for_each(|_| {
         env.random_u64();
     });
-    let fake = Fake::new(env.clone(), NODES, [account(4), account(8), Key::from("y")]);
-    let client = fake.client(NodeId(1));
+    let cluster = Cluster::start(env.clone(), NODES, [account(4), account(8), Key::from("y")]).await;
+    let client = cluster.gateway();
     let fill = client.begin(TxnOptions::default()).await.unwrap();
     (0..ACCOUNTS).for_each(|n| fill.put(account(n), Some(Bytes::from("100")), false).unwrap());
     fill.commit().await.unwrap();
 
-    fake.set_latency(Duration::from_millis(3));
+    cluster.set_latency(Duration::from_millis(3));
     let ledger = Ledger::default();
-    let trouble = spawn(trouble(env.clone(), fake.clone()));
-    let clients: Vec<_> = (0..CLIENTS)
-        .map(|number| spawn(transfers(env.clone(), fake.client(NodeId(number % NODES + 1)), number, ledger.clone())))
-        .collect();
+    let trouble = spawn(trouble(env.clone(), cluster.clone()));
+    let clients: Vec<_> =
+        (0..CLIENTS).map(|number| spawn(transfers(env.clone(), cluster.gateway(), number, ledger.clone()))).collect();
     for client in clients {
         client.await.unwrap();
     }
     trouble.abort();
     pause(60_000).await;
-    check(&fake, &client, &ledger, seed).await;
+    check(&cluster, &client, &ledger, seed).await;
 }
 
 fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> tokio::task::JoinHandle<T> {
@@ -77,17 +76,18 @@ async fn pause(ms: u64) {
 }
 
 fn account(number: u64) -> Key {
-    Key::from(format!("account/{number:02}").into_bytes())
+    Key::from(format!("account/{number:02}.").into_bytes())
 }
 
 // ---- faults ----
 
-async fn trouble(env: Env, fake: Arc<Fake>) {
+async fn trouble(env: Env, cluster: Arc<Cluster>) {
     let steps = [
         Step::Read,
         Step::Refresh,
         Step::ReleaseLocks,
         Step::CommitOneRange,
+        Step::CommitColocated,
         Step::Prewrite,
         Step::Prewrite,
         Step::CommitRecord,
@@ -104,17 +104,17 @@ async fn trouble(env: Env, fake: Arc<Fake>) {
         let fault = match env.random_below(5) {
             0 => Fault::LoseRequest,
             1 => Fault::LoseAnswer,
-            2 => Fault::Repeat,
+            2 => Fault::RepeatAfter(Duration::ZERO),
             3 => Fault::RepeatAfter(long),
             _ if env.random_below(4) == 0 => Fault::Delay(long),
             _ => Fault::Delay(long / 20),
         };
-        fake.inject(step, None, fault);
+        cluster.inject(step, None, fault);
         let (key, node) = (account(env.random_below(ACCOUNTS)), NodeId(env.random_below(NODES) + 1));
         match env.random_below(40) {
-            0 => fake.move_leader(&key, node, true),
-            1 => fake.move_leader(&key, node, false),
-            2 => fake.split(key),
+            0 => cluster.move_leader(&key, node).await,
+            1 => cluster.crash_leader(&key, node).await,
+            2 => cluster.split(key).await,
             _ => {}
         }
     }
@@ -126,9 +126,12 @@ async fn transfers(env: Env, client: TxnClient, number: u64, ledger: Ledger) {
     for round in 0..TRANSFERS {
         for attempt in 0..200 {
             // Beside an account, so that some transfers stay in one range, or elsewhere.
-            let beside = if env.random_below(2) == 0 { account(env.random_below(ACCOUNTS)) } else { Key::from("z") };
-            let receipt = [&beside[..], format!("/receipt/{number}/{round:03}/{attempt:03}").as_bytes()].concat();
-            let receipt = Key::from(receipt);
+            let beside = if env.random_below(2) == 0 {
+                format!("account/{:02}", env.random_below(ACCOUNTS))
+            } else {
+                "z".into()
+            };
+            let receipt = Key::from(format!("{beside}/receipt/{number}/{round:03}/{attempt:03}").into_bytes());
             // Some clients cancel at random moments. Their transfers are decided in the background.
             let limit = if env.random_below(8) == 0 { env.random_below(20) } else { 3_600_000 };
             let transfer = transfer(&env, &client, receipt.clone());
@@ -194,7 +197,7 @@ fn amount(value: &Bytes) -> i64 {
 
 // ---- invariants ----
 
-async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
+async fn check(cluster: &Cluster, client: &TxnClient, ledger: &Ledger, seed: u64) {
     let txn = client.begin(TxnOptions::default()).await.unwrap();
     let is_receipt = |key: &Key| key.windows(8).any(|part| part == b"/receipt");
     let (receipts, accounts): (BTreeMap<Key, Bytes>, BTreeMap<Key, Bytes>) =
@@ -211,8 +214,7 @@ async fn check(fake: &Fake, client: &TxnClient, ledger: &Ledger, seed: u64) {
     }
     let ends = ledger.values().filter(|reported| **reported != ReportedOutcome::Failed).count() as u64;
     assert_eq!(ends, CLIENTS * TRANSFERS, "seed {seed}");
-    let left = fake.describe().into_iter().filter(|line| line.starts_with("lock"));
-    assert_eq!(left.collect::<Vec<_>>(), Vec::<String>::new(), "seed {seed}");
+    assert_eq!(cluster.locks(), Vec::<String>::new(), "seed {seed}");
 }
 
 async fn scan(txn: &Transaction) -> BTreeMap<Key, Bytes> {

@@ -17,7 +17,7 @@ use rpc::range::{
     ReadResult, ReplicaDescriptor, ReplicaRole, SequenceRequest, Writes,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
-use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult, fake};
+use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult};
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
@@ -130,7 +130,7 @@ struct Cost {
 
 async fn cost<F: Future<Output = TxnResult<()>>>(is_local: bool, run: impl Fn(TxnClient) -> F) -> Cost {
     let world = Arc::new(Instant::default());
-    let client = TxnClient::new(fake::env(), NodeId(1), world.clone(), world.clone(), world.clone());
+    let client = TxnClient::new(kv_cluster::env(), NodeId(1), world.clone(), world.clone(), world.clone());
     let client = if is_local { client.with_local_ranges(world.clone()) } else { client };
     // These fill the range cache, and allocate every shard of the node's list of lock holders.
     client.read_one(Timestamp(1), &Key::from("k")).await.unwrap();

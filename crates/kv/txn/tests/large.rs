@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use env::{Budget, FastPathMode, FastPaths, Knobs, PinnedMemory};
-use keyspace::{Key, NodeId, Span, catalog_changes_key, catalog_version_key};
-use txn::fake::{self, Fake, Fault, Step};
+use keyspace::{
+    FIRST_USER_TABLE, IndexId, Key, NodeId, PackedWrite, Span, catalog_changes_key, catalog_version_key, index_span,
+};
+use kv_cluster::{Cluster, Fault, Step};
 use txn::{AheadRows, Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnClient, TxnOptions};
 
 const ROWS: u32 = 200_000;
@@ -26,9 +28,9 @@ fn value(number: u32) -> Bytes {
 async fn a_large_transaction_stays_within_its_buffer() {
     for isolation in [Isolation::Serializable, Isolation::ReadCommitted] {
         let knobs = Knobs { write_buffer_bytes: BUFFER_BYTES, ..Knobs::default() };
-        let env = fake::env_with(knobs);
-        let fake = Fake::new(env.clone(), 2, [key(ROWS / 3), key(ROWS / 2)]);
-        let client = fake.client(NodeId(1));
+        let env = kv_cluster::env_with(knobs);
+        let cluster = Cluster::start(env.clone(), 1, [key(ROWS / 3), key(ROWS / 2)]).await;
+        let client = cluster.gateway();
         let txn = client.begin(TxnOptions { isolation, ..TxnOptions::default() }).await.unwrap();
         txn.begin_statement().await.unwrap();
         let mut bytes_max = 0;
@@ -57,7 +59,7 @@ async fn a_large_transaction_stays_within_its_buffer() {
         txn.commit().await.unwrap();
 
         env.sleep(Duration::from_secs(1)).await;
-        assert!(fake.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count() > 50);
+        assert!(cluster.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count() > 50);
         let check = client.begin(TxnOptions::default()).await.unwrap();
         assert_eq!(count(&check, true).await, ROWS as usize);
     }
@@ -83,16 +85,16 @@ async fn count(txn: &Transaction, reverse: bool) -> usize {
 #[tokio::test(start_paused = true)]
 async fn owned_spans_are_written_ahead() {
     for isolation in [Isolation::Serializable, Isolation::RepeatableRead, Isolation::ReadCommitted] {
-        let (fake, client) = two_ranges();
+        let (cluster, client) = two_ranges().await;
         let txn = owner(&client, isolation).await;
         // What is read in there is what was written, and no range is asked.
         assert_eq!(owned_rows(&txn).await, OWNED_ROWS as usize);
         let found = txn.get_latest(txn.snapshot(), &[key(3), key(3).successor()], None).await.unwrap();
         assert_eq!(found, [Some(value(3)), None]);
-        assert_eq!(fake.take_traffic(), Vec::<String>::new());
+        assert_eq!(cluster.take_traffic(), Vec::<String>::new());
         txn.commit().await.unwrap();
 
-        let traffic = fake.take_traffic();
+        let traffic = cluster.take_traffic();
         assert!(traffic.iter().all(|message| !message.starts_with("Prewrite")), "{traffic:?}");
         assert!(traffic.iter().filter(|message| message.starts_with("Ingest")).count() >= 2, "{traffic:?}");
         assert_eq!(present(&client).await, (OWNED_ROWS as usize, true, true, true));
@@ -101,7 +103,7 @@ async fn owned_spans_are_written_ahead() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_fails_leaves_a_note_and_no_claim() {
-    let (_fake, client) = two_ranges();
+    let (_cluster, client) = two_ranges().await;
     let txn = owner(&client, Isolation::RepeatableRead).await;
     // Another transaction holds the row that would publish the span.
     let other = client.begin(TxnOptions::default()).await.unwrap();
@@ -113,7 +115,7 @@ async fn a_commit_that_fails_leaves_a_note_and_no_claim() {
 
 #[tokio::test(start_paused = true)]
 async fn cleanup_that_claims_first_stops_the_commit() {
-    let (_fake, client) = two_ranges();
+    let (_cluster, client) = two_ranges().await;
     let txn = owner(&client, Isolation::ReadCommitted).await;
     let cleaner = client.begin(TxnOptions::default()).await.unwrap();
     cleaner.put_new(ahead().claim, Bytes::new()).unwrap();
@@ -124,11 +126,11 @@ async fn cleanup_that_claims_first_stops_the_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_owned_span_is_not_written() {
-    let (fake, client) = two_ranges();
+    let (cluster, client) = two_ranges().await;
     let txn = owner(&client, Isolation::Serializable).await;
     txn.put(ahead().dropped, Some(Bytes::new()), false).unwrap();
     txn.commit().await.unwrap();
-    assert!(fake.take_traffic().iter().filter(|message| message.starts_with("Commit")).count() < 3);
+    assert!(cluster.take_traffic().iter().filter(|message| message.starts_with("Commit")).count() < 3);
     assert_eq!(present(&client).await, (0, false, false, true));
 }
 
@@ -143,10 +145,10 @@ fn ahead() -> AheadRows {
 }
 
 /// The owned rows in one range, and all others after them in the other.
-fn two_ranges() -> (Arc<Fake>, TxnClient) {
-    let fake = Fake::new(fake::env_with(Knobs::default()), 2, [key(OWNED_ROWS)]);
-    let client = fake.client(NodeId(1));
-    (fake, client)
+async fn two_ranges() -> (Arc<Cluster>, TxnClient) {
+    let cluster = Cluster::start(kv_cluster::env_with(Knobs::default()), 2, [key(OWNED_ROWS)]).await;
+    let client = cluster.gateway();
+    (cluster, client)
 }
 
 async fn owner(client: &TxnClient, isolation: Isolation) -> Transaction {
@@ -188,16 +190,16 @@ const PUSHED_KEYS: u32 = 17;
 /// Returns the count of prewrites.
 async fn commit_under_readers() -> usize {
     const ROUND: Duration = Duration::from_millis(400);
-    let env = fake::env();
-    let fake = Fake::new(env.clone(), 1, (1..PUSHED_KEYS).map(|range| key(range * 10)));
-    let client = fake.client(NodeId(1));
+    let env = kv_cluster::env();
+    let cluster = Cluster::start(env.clone(), 1, (1..PUSHED_KEYS).map(|range| key(range * 10))).await;
+    let client = cluster.gateway();
     let not_staged = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
     let writer = client.begin(not_staged).await.unwrap();
     let lock = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: true };
     writer.get(writer.snapshot(), &[key(11)], Some(lock)).await.unwrap();
     for range in 0..PUSHED_KEYS {
         writer.put(key(range * 10), Some(value(range)), false).unwrap();
-        (0..range).for_each(|_| fake.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
+        (0..range).for_each(|_| cluster.inject(Step::Prewrite, Some(key(range * 10)), Fault::Delay(ROUND)));
     }
     let read_late_keys = async {
         let mut reads = Vec::new();
@@ -215,7 +217,7 @@ async fn commit_under_readers() -> usize {
     for (read_at, values) in reads {
         assert!(values.iter().all(|value| value.is_some() == (read_at > committed_at)), "at {read_at}: {values:?}");
     }
-    fake.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count()
+    cluster.take_traffic().iter().filter(|message| message.starts_with("Prewrite")).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -227,15 +229,15 @@ async fn the_fourth_attempt_writes_its_intents_below_reads_and_commits_above_the
 /// With the changes key alone, it would deadlock with a commit that has locked the version key and waits for the changes key.
 #[tokio::test(start_paused = true)]
 async fn a_pushed_catalog_change_writes_its_two_keys_in_one_request() {
-    let env = fake::env();
-    let fake = Fake::new(env.clone(), 1, [catalog_version_key()]);
-    let client = fake.client(NodeId(1));
+    let env = kv_cluster::env();
+    let cluster = Cluster::start(env.clone(), 1, [catalog_version_key()]).await;
+    let client = cluster.gateway();
     let in_two_rounds = TxnOptions { fast_paths: FastPaths::new(FastPathMode::Off), ..TxnOptions::default() };
     let writer = client.begin(in_two_rounds).await.unwrap();
     writer.put(key(0), Some(value(0)), false).unwrap();
     writer.put(catalog_changes_key(), Some(value(1)), false).unwrap();
     writer.mark_catalog_change(catalog_version_key());
-    fake.inject(Step::Prewrite, Some(catalog_version_key()), Fault::Delay(Duration::from_millis(100)));
+    cluster.inject(Step::Prewrite, Some(catalog_version_key()), Fault::Delay(Duration::from_millis(100)));
     let read_changes = || async {
         let reader = client.begin(TxnOptions::default()).await.unwrap();
         reader.get(reader.snapshot(), &[catalog_changes_key()], None).await.unwrap()
@@ -245,8 +247,8 @@ async fn a_pushed_catalog_change_writes_its_two_keys_in_one_request() {
         assert_eq!(read_changes().await, [None]);
     };
     tokio::join!(writer.commit(), push).0.unwrap();
-    let traffic = fake.take_traffic();
-    assert_eq!(traffic.iter().filter(|message| message.starts_with("Prewrite r2")).count(), 2, "{traffic:?}");
+    let traffic = cluster.take_traffic();
+    assert_eq!(traffic.iter().filter(|message| message.starts_with("Prewrite r102")).count(), 2, "{traffic:?}");
     assert_eq!(read_changes().await, [Some(value(1))]);
 }
 
@@ -260,33 +262,34 @@ async fn lock_absent(txn: &Transaction, numbers: std::ops::Range<u32>) -> txn::T
 async fn locks_are_validated_in_pages() {
     const LOCKS: u32 = 25_000;
     for (writes, is_lost) in [(false, false), (false, true), (true, false), (true, true)] {
-        let fake = Fake::new(fake::env(), 3, [key(LOCKS - 1)]);
-        let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+        let cluster = Cluster::start(kv_cluster::env(), 3, [key(LOCKS - 1)]).await;
+        let txn = cluster.gateway().begin(TxnOptions::default()).await.unwrap();
         txn.begin_statement().await.unwrap();
         lock_absent(&txn, 0..LOCKS).await.unwrap();
         if writes {
             txn.put(key(LOCKS / 2), Some(value(0)), false).unwrap();
         }
         if is_lost {
-            fake.move_leader(&key(LOCKS - 1), NodeId(3), false);
-            let other = fake.client(NodeId(2)).begin(TxnOptions::default()).await.unwrap();
+            cluster.crash_leader(&key(LOCKS - 1), NodeId(3)).await;
+            let other = cluster.gateway().begin(TxnOptions::default()).await.unwrap();
             other.put(key(LOCKS - 1), Some(value(1)), false).unwrap();
             other.commit().await.unwrap();
         }
-        fake.take_traffic();
+        cluster.take_traffic();
         match txn.commit().await {
             Err(txn::TxnError::Serialization { why: txn::Conflict::LockLost, .. }) if is_lost => {}
             outcome => assert!(outcome.is_ok() && !is_lost, "{outcome:?}"),
         }
         let request = if writes { "Prewrite" } else { "Commit" };
-        assert!(is_lost || fake.take_traffic().iter().filter(|message| message.starts_with(request)).count() > 3);
+        assert!(is_lost || cluster.take_traffic().iter().filter(|message| message.starts_with(request)).count() > 3);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn beyond_the_limit_only_small_transactions_get_locks() {
     let budget = Budget::new(16 << 20);
-    let client = fake::cluster(fake::env(), []).with_pinned_memory(PinnedMemory::new(budget.clone(), 100_000));
+    let cluster = Cluster::start(kv_cluster::env(), 1, []).await;
+    let client = cluster.gateway_with(|client| client.with_pinned_memory(PinnedMemory::new(budget.clone(), 100_000)));
     let large = client.begin(TxnOptions::default()).await.unwrap();
     lock_absent(&large, 10..20_000).await.unwrap();
     assert!(matches!(lock_absent(&large, 0..1).await, Err(txn::TxnError::OutOfMemory { .. })));
@@ -300,12 +303,42 @@ async fn beyond_the_limit_only_small_transactions_get_locks() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rollback_releases_locks_in_pages() {
-    let fake = Fake::new(fake::env(), 1, []);
-    let txn = fake.client(NodeId(1)).begin(TxnOptions::default()).await.unwrap();
+    let cluster = Cluster::start(kv_cluster::env(), 1, []).await;
+    let txn = cluster.gateway().begin(TxnOptions::default()).await.unwrap();
     lock_absent(&txn, 0..1).await.unwrap();
-    let (savepoint, before) = (txn.savepoint(), fake.describe());
+    let (savepoint, before) = (txn.savepoint(), cluster.describe().await);
     lock_absent(&txn, 0..10_000).await.unwrap();
-    fake.take_traffic();
+    cluster.take_traffic();
     txn.rollback_to(savepoint).await.unwrap();
-    assert_eq!((fake.take_traffic().len(), fake.describe()), (3, before));
+    assert_eq!((cluster.take_traffic().len(), cluster.describe().await), (3, before));
+}
+
+/// The last key exists. A load that claims to have checked it is believed, which shows that the commit does not look again.
+#[tokio::test(start_paused = true)]
+async fn the_commit_relies_on_the_checks_of_a_load_only_if_they_cover_all_inserts() {
+    const KEYS: u32 = 8 << 10;
+    let prefix = index_span(FIRST_USER_TABLE, IndexId(1)).start;
+    let keys = Vec::from_iter((0..=KEYS).map(|row| Key::from([&prefix[..], &row.to_be_bytes()].concat())));
+    let (existing, new) = (&keys[KEYS as usize], Vec::from_iter(keys[..KEYS as usize].iter().map(|key| &key[..])));
+    for is_claimed in [true, false] {
+        let cluster = Cluster::start(kv_cluster::env(), 1, []).await;
+        let client = cluster.gateway();
+        let fill = client.begin(TxnOptions::default()).await.unwrap();
+        fill.put(existing.clone(), Some(Bytes::new()), false).unwrap();
+        fill.commit().await.unwrap();
+
+        let txn = client.begin(TxnOptions::default()).await.unwrap();
+        txn.begin_statement().await.unwrap();
+        assert!(txn.may_insert_unlocked(&new).await.unwrap());
+        let insert = PackedWrite { value: Some(&[]), must_be_absent: true, ..PackedWrite::default() };
+        txn.put_checked_batch(txn.snapshot(), new.iter().map(|key| (*key, insert))).unwrap();
+        if is_claimed {
+            txn.put_checked_batch(txn.snapshot(), [(&existing[..], insert)].into_iter()).unwrap();
+            txn.commit().await.unwrap();
+            assert!(cluster.take_traffic().contains(&"PrewriteRun r101".to_owned()));
+        } else {
+            txn.put_new(existing.clone(), Bytes::new()).unwrap();
+            assert!(matches!(txn.commit().await, Err(txn::TxnError::KeyExists { .. })));
+        }
+    }
 }

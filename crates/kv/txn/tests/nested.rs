@@ -1,10 +1,10 @@
-//! Nested statements and savepoints inside a statement, against the fake cluster.
+//! Nested statements and savepoints inside a statement, against real replicas.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use keyspace::{Key, NodeId, Span};
-use txn::fake::{self, Fake};
+use kv_cluster::Cluster;
 use txn::{
     Isolation, LockMode, LockSpec, LockWait, ScanSpec, Snapshot, Transaction, TxnClient, TxnError, TxnOptions,
     WrittenBy,
@@ -32,14 +32,14 @@ async fn get(txn: &Transaction, snapshot: Snapshot, key: &str) -> Bytes {
     txn.get(snapshot, &[Key::from(key)], None).await.unwrap().remove(0).unwrap_or_default()
 }
 
-fn cluster() -> Arc<Fake> {
-    Fake::new(fake::env(), 1, [Key::from("m")])
+async fn cluster() -> Arc<Cluster> {
+    Cluster::start(kv_cluster::env(), 1, [Key::from("m")]).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_outer_statement_does_not_see_nested_writes() {
-    let fake = cluster();
-    let client = fake.client(NodeId(1));
+    let cluster = cluster().await;
+    let client = cluster.gateway();
     commit(&client, "a", "old").await;
     let txn = begin(&client, Isolation::Serializable).await;
     let outer = txn.snapshot();
@@ -63,8 +63,8 @@ async fn the_outer_statement_does_not_see_nested_writes() {
 #[tokio::test(start_paused = true)]
 async fn only_read_committed_nests_at_a_fresh_timestamp() {
     for isolation in [Isolation::ReadCommitted, Isolation::RepeatableRead, Isolation::Serializable] {
-        let fake = cluster();
-        let client = fake.client(NodeId(1));
+        let cluster = cluster().await;
+        let client = cluster.gateway();
         commit(&client, "a", "old").await;
         let txn = begin(&client, isolation).await;
         let outer = txn.snapshot();
@@ -78,8 +78,8 @@ async fn only_read_committed_nests_at_a_fresh_timestamp() {
 
 #[tokio::test(start_paused = true)]
 async fn a_nested_statement_overwrites_what_it_saw_and_commits_above_it() {
-    let fake = cluster();
-    let client = fake.client(NodeId(1));
+    let cluster = cluster().await;
+    let client = cluster.gateway();
     let txn = begin(&client, Isolation::ReadCommitted).await;
     commit(&client, "a", "new").await;
     let nested = txn.nested_snapshot().await.unwrap();
@@ -90,8 +90,8 @@ async fn a_nested_statement_overwrites_what_it_saw_and_commits_above_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_undoes_nested_work() {
-    let fake = cluster();
-    let client = fake.client(NodeId(1));
+    let cluster = cluster().await;
+    let client = cluster.gateway();
     commit(&client, "a", "old").await;
     let txn = begin(&client, Isolation::Serializable).await;
     put(&txn, txn.snapshot(), "b", "earlier");
@@ -112,8 +112,8 @@ async fn a_restart_undoes_nested_work() {
 
 #[tokio::test(start_paused = true)]
 async fn a_loop_of_subtransactions_on_one_row_takes_constant_memory() {
-    let fake = cluster();
-    let client = fake.client(NodeId(1));
+    let cluster = cluster().await;
+    let client = cluster.gateway();
     commit(&client, "locked", "row").await;
     let txn = begin(&client, Isolation::Serializable).await;
     put(&txn, txn.snapshot(), "a", "first");
@@ -139,12 +139,12 @@ async fn a_loop_of_subtransactions_on_one_row_takes_constant_memory() {
 #[tokio::test(start_paused = true)]
 async fn a_restart_that_relies_on_a_lost_lock_cannot_commit_or_release_it() {
     for rolls_back in [false, true] {
-        let fake = cluster();
-        let client = fake.client(NodeId(1));
+        let cluster = cluster().await;
+        let client = cluster.gateway();
         commit(&client, "a", "old").await;
         let txn = begin(&client, Isolation::Serializable).await;
         txn.get(txn.snapshot(), &[Key::from("a")], Some(FOR_UPDATE)).await.unwrap();
-        fake.move_leader(&Key::from("a"), NodeId(1), false);
+        cluster.crash_leader(&Key::from("a"), NodeId(1)).await;
         commit(&client, "a", "new").await;
         txn.begin_statement().await.unwrap();
         txn.restart_statement().await.unwrap();

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use env::{FastPathMode, FastPaths};
 use keyspace::{Key, Span};
-use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions, fake};
+use kv_cluster::Cluster;
+use txn::{Isolation, LockMode, LockSpec, LockWait, Transaction, TxnClient, TxnOptions};
 
 const LOCK: LockSpec = LockSpec { mode: LockMode::Update, wait: LockWait::Block { timeout: None }, absent_too: true };
 
@@ -22,7 +23,7 @@ fn describe(txn: &Transaction) -> String {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_left_of_the_previous_transaction() {
     for commits in [true, false] {
-        let client = fake::cluster(fake::env(), []);
+        let client = Cluster::start(kv_cluster::env(), 1, []).await.gateway();
         let new = describe(&begin(&client, FastPathMode::Off).await);
 
         let first = begin(&client, FastPathMode::On).await;
@@ -57,7 +58,7 @@ async fn nothing_is_left_of_the_previous_transaction() {
 
 #[tokio::test(start_paused = true)]
 async fn the_options_of_the_previous_transaction_do_not_apply() {
-    let client = fake::cluster(fake::env(), []);
+    let client = Cluster::start(kv_cluster::env(), 1, []).await.gateway();
     let (new, known) = (describe(&begin(&client, FastPathMode::Off).await), client.timestamp().await.unwrap());
     drop(client.begin_undated(known, TxnOptions::default()));
     assert_eq!(describe(&begin(&client, FastPathMode::On).await), new);
@@ -68,7 +69,7 @@ async fn the_options_of_the_previous_transaction_do_not_apply() {
 
 #[tokio::test(start_paused = true)]
 async fn a_handle_does_not_lead_to_a_later_transaction() {
-    let client = fake::cluster(fake::env(), []);
+    let client = Cluster::start(kv_cluster::env(), 1, []).await.gateway();
     let first = begin(&client, FastPathMode::On).await;
     let old = first.lock_handle();
     assert_eq!(old.id(), Some(first.id()));

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{FastPathMode, FastPaths, Knobs};
-use keyspace::{Key, NodeId, Span};
-use txn::fake::{self, Fake};
+use keyspace::{Key, Span};
+use kv_cluster::Cluster;
 use txn::{Isolation, LockMode, LockSpec, LockWait, ScanSpec, Transaction, TxnError, TxnOptions};
 
 fn key(number: u32) -> Key {
@@ -17,23 +17,23 @@ fn spec(txn: &Transaction, numbers: Range<u32>, rows_max: u64) -> ScanSpec {
     ScanSpec { rows_max, ..ScanSpec::new(txn.snapshot(), Span::new(key(numbers.start), key(numbers.end))) }
 }
 
-async fn begin(fake: &Arc<Fake>, options: TxnOptions) -> Transaction {
-    let txn = fake.client(NodeId(1)).begin(options).await.unwrap();
+async fn begin(cluster: &Arc<Cluster>, options: TxnOptions) -> Transaction {
+    let txn = cluster.gateway().begin(options).await.unwrap();
     txn.begin_statement().await.unwrap();
     txn
 }
 
-async fn insert(fake: &Arc<Fake>, numbers: impl IntoIterator<Item = u32>) {
-    let txn = begin(fake, TxnOptions::default()).await;
+async fn insert(cluster: &Arc<Cluster>, numbers: impl IntoIterator<Item = u32>) {
+    let txn = begin(cluster, TxnOptions::default()).await;
     numbers.into_iter().for_each(|number| txn.put(key(number), Some(Bytes::from("row")), false).unwrap());
     txn.commit().await.unwrap();
 }
 
 /// The even numbers below 400, in two ranges.
-async fn filled(knobs: Knobs) -> Arc<Fake> {
-    let fake = Fake::new(fake::env_with(knobs), 3, [key(200)]);
-    insert(&fake, (0..400).step_by(2)).await;
-    fake
+async fn filled(knobs: Knobs) -> Arc<Cluster> {
+    let cluster = Cluster::start(kv_cluster::env_with(knobs), 3, [key(200)]).await;
+    insert(&cluster, (0..400).step_by(2)).await;
+    cluster
 }
 
 async fn keys_of(txn: &Transaction, specs: Vec<ScanSpec>) -> Vec<Vec<Key>> {
@@ -42,10 +42,10 @@ async fn keys_of(txn: &Transaction, specs: Vec<ScanSpec>) -> Vec<Vec<Key>> {
 
 #[tokio::test(start_paused = true)]
 async fn scans_and_checks_take_one_request_for_each_range() {
-    let fake = filled(Knobs::default()).await;
+    let cluster = filled(Knobs::default()).await;
     let share = LockSpec { mode: LockMode::Share, wait: LockWait::Block { timeout: None }, absent_too: false };
     for (untracked, lock) in [(false, None), (true, None), (true, Some(share))] {
-        let txn = begin(&fake, TxnOptions::default()).await;
+        let txn = begin(&cluster, TxnOptions::default()).await;
         let specs = (0..40).map(|n| ScanSpec { untracked, lock, ..spec(&txn, 10 * n..10 * n + 10, 1) }).collect();
         assert_eq!(keys_of(&txn, specs).await, (0..40).map(|n| vec![key(10 * n)]).collect::<Vec<_>>());
         assert_eq!((txn.reads_sent().requests, txn.reads_sent().entries), (2, 40));
@@ -55,8 +55,8 @@ async fn scans_and_checks_take_one_request_for_each_range() {
 
 #[tokio::test(start_paused = true)]
 async fn nested_groups_that_yield_still_share_one_request() {
-    let fake = filled(Knobs::default()).await;
-    let txn = &begin(&fake, TxnOptions::default()).await;
+    let cluster = filled(Knobs::default()).await;
+    let txn = &begin(&cluster, TxnOptions::default()).await;
     let get = |number: u32| async move {
         for _ in 0..number % 3 {
             txn::yield_now().await;
@@ -71,10 +71,10 @@ async fn nested_groups_that_yield_still_share_one_request() {
 #[tokio::test(start_paused = true)]
 async fn short_responses_splits_and_own_writes_change_no_result() {
     for mode in [FastPathMode::On, FastPathMode::Off] {
-        let fake = filled(Knobs { scan_page_bytes: 50, ..Knobs::default() }).await;
-        let txn = begin(&fake, TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() }).await;
+        let cluster = filled(Knobs { scan_page_bytes: 50, ..Knobs::default() }).await;
+        let txn = begin(&cluster, TxnOptions { fast_paths: FastPaths::new(mode), ..TxnOptions::default() }).await;
         txn.get(txn.snapshot(), &[key(0), key(300)], None).await.unwrap();
-        fake.split(key(105));
+        cluster.split(key(105)).await;
         (0..400).step_by(7).for_each(|n| txn.put(key(n), (n % 2 == 1).then(Bytes::new), true).unwrap());
         txn.begin_statement().await.unwrap();
         let (mut specs, mut expected) = (Vec::new(), Vec::new());
@@ -96,10 +96,10 @@ async fn short_responses_splits_and_own_writes_change_no_result() {
 #[tokio::test(start_paused = true)]
 async fn the_read_set_has_each_span_up_to_its_limit() {
     for (inserted, conflicts) in [(11, true), (51, true), (15, false), (31, false)] {
-        let fake = filled(Knobs::default()).await;
-        let txn = begin(&fake, TxnOptions::default()).await;
+        let cluster = filled(Knobs::default()).await;
+        let txn = begin(&cluster, TxnOptions::default()).await;
         keys_of(&txn, vec![spec(&txn, 10..20, 2), spec(&txn, 51..52, 0)]).await;
-        insert(&fake, [inserted]).await;
+        insert(&cluster, [inserted]).await;
         assert_eq!(matches!(txn.check_reads().await, Err(TxnError::Serialization { .. })), conflicts, "{inserted}");
     }
 }
@@ -115,8 +115,8 @@ async fn take_first(txn: &Transaction, reverse: bool) -> Key {
 async fn a_work_list_passes_its_deletions_once() {
     for isolation in [Isolation::Serializable, Isolation::ReadCommitted] {
         for reverse in [false, true] {
-            let fake = filled(Knobs::default()).await;
-            let txn = begin(&fake, TxnOptions { isolation, ..TxnOptions::default() }).await;
+            let cluster = filled(Knobs::default()).await;
+            let txn = begin(&cluster, TxnOptions { isolation, ..TxnOptions::default() }).await;
             let (start, nth) = (txn.savepoint(), |n: u32| key(if reverse { 398 - 2 * n } else { 2 * n }));
             for n in 0..150 {
                 assert_eq!(take_first(&txn, reverse).await, nth(n));
@@ -124,7 +124,7 @@ async fn a_work_list_passes_its_deletions_once() {
             assert!(txn.reads_sent().entries < 4 * 150, "{:?}", txn.reads_sent());
             txn.put(nth(140), Some(Bytes::new()), false).unwrap();
             assert_eq!(take_first(&txn, reverse).await, nth(140));
-            insert(&fake, [201]).await;
+            insert(&cluster, [201]).await;
             let sees_insert = isolation == Isolation::ReadCommitted;
             assert_eq!(take_first(&txn, reverse).await, if sees_insert { key(201) } else { nth(150) });
             txn.rollback_to(start).await.unwrap();

@@ -1,16 +1,17 @@
-//! Runs the scripts in `tests/stories/` against the fake cluster.
+//! Runs the scripts in `tests/stories/` against real replicas.
 //!
 //! Time is paused while any task can make progress. A command runs until it finishes or all tasks wait. A waiting
-//! command prints `…`, and prints its result under a later command.
+//! command prints `…`, and prints its result under a later command. All transactions run on one gateway, and
+//! timestamps are numbered in the order in which it has fetched them. The key `end` is the end of the key space.
 //!
 //! ```text
-//! cluster [nodes=N] [splits=KEY/KEY] [txn knobs: buffer=BYTES]   starts a new cluster; ranges are r1, r2, … and led in turn by n1, n2, …
-//! split KEY · lead KEY NODE [crash] · down NODE · up NODE       cluster events
+//! cluster [nodes=N] [splits=KEY/KEY] [txn knobs: buffer=BYTES]   starts a new cluster; ranges are r101, r102, … and led in turn by n1, n2, …
+//! split KEY · lead KEY NODE [crash] · down NODE… · up NODE…     cluster events
 //! fault STEP lose-request|lose-answer|repeat|repeat-after=MS|delay=MS [key=KEY]   a fault for the next such message
 //! sleep MS                                                     lets time pass
 //! show · traffic · metrics NAME…                               the stored state; the messages so far; counters
 //!
-//! t1: begin [rc|rr|ser] [read-only] [as-of=N] [node=N] [no-fast-paths]   t1 is the transaction's name from here on
+//! t1: begin [rc|rr|ser] [read-only] [no-fast-paths]   t1 is the transaction's name from here on
 //! t1: statement · restart · command                            begin_statement, restart_statement, next_command
 //! t1: get KEY… [LOCK] [nowait|skip|timeout=MS] [everything] [check] [absent]      LOCK: update no-key share key-share
 //! t1: scan FROM TO [limit=N] [reverse] [LOCK…] [everything] [check]
@@ -29,12 +30,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use env::{BoxFuture, Env, FastPathMode, FastPaths, Knobs};
+use env::{BoxFuture, FastPathMode, FastPaths, Knobs};
 use goldenscript::{Argument, Command, Context};
 use keyspace::{Key, NodeId, Span, Timestamp};
+use kv_cluster::{Cluster, Fault, Step};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
-use txn::fake::{self, Fake, Fault, Step};
 use txn::{
     CatalogTimestamp, GuardedTxn, Isolation, LockMode, LockSpec, LockWait, Savepoint, ScanSpec, SchemaGuard,
     Transaction, TxnClient, TxnOptions, TxnResult,
@@ -65,13 +66,15 @@ stories! {
     constraint_checks
 }
 
+/// The time that passes after a commit, because the ranges defer the log entries that clean up after it.
+const CLEANUP: Duration = Duration::from_millis(50);
+
 type Outcome = Result<String, Box<dyn Error>>;
 
 struct Runner {
     runtime: Runtime,
-    env: Env,
-    fake: Arc<Fake>,
-    clients: BTreeMap<NodeId, TxnClient>,
+    cluster: Arc<Cluster>,
+    client: TxnClient,
     open: BTreeMap<String, Open>,
     waiting: BTreeMap<String, JoinHandle<String>>,
 }
@@ -98,23 +101,35 @@ impl goldenscript::Runner for Runner {
 
     fn run(&mut self, command: &Command, context: &Context) -> Outcome {
         let words = Words::of(command);
-        match &context.prefix {
+        let output = match &context.prefix {
             Some(name) => self.transaction(name, &command.name, words),
             None => self.cluster(&command.name, words),
-        }
+        };
+        Ok(self.renumber(&output?))
     }
 
     fn end_command(&mut self, _: &Command, _: &Context) -> Outcome {
-        Ok(self.settle())
+        let output = self.settle();
+        Ok(self.renumber(&output))
     }
 }
 
 impl Runner {
     fn new() -> Runner {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-        let env = runtime.block_on(async { fake::env() });
-        let fake = Fake::new(env.clone(), 1, []);
-        Runner { runtime, env, fake, clients: BTreeMap::new(), open: BTreeMap::new(), waiting: BTreeMap::new() }
+        let cluster = runtime.block_on(async { Cluster::start(kv_cluster::env(), 1, []).await });
+        Runner { runtime, client: cluster.gateway(), cluster, open: BTreeMap::new(), waiting: BTreeMap::new() }
+    }
+
+    /// Replaces each timestamp in `output` by its ordinal. All other numbers are small.
+    fn renumber(&self, output: &str) -> String {
+        let chars = Vec::from_iter(output.chars());
+        let words = chars.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()).map(String::from_iter);
+        let renumber = |word: String| match word.parse().map(Timestamp) {
+            Ok(at) if at.unix_ms() > 0 => self.cluster.oracle().ordinal(at).to_string(),
+            _ => word,
+        };
+        words.map(renumber).collect()
     }
 
     /// Runs all tasks, and prints the results of those that have finished.
@@ -135,7 +150,6 @@ impl Runner {
         let _guard = self.runtime.enter();
         self.open.clear();
         self.waiting.clear();
-        self.clients.clear();
     }
 
     // ---- the cluster ----
@@ -150,30 +164,34 @@ impl Runner {
                     knobs.write_buffer_bytes = bytes.parse()?;
                 }
                 self.forget_all();
-                self.env = self.runtime.block_on(async { fake::env_with(knobs) });
                 let splits = splits.split('/').filter(|key| !key.is_empty()).map(Key::from);
-                self.fake = Fake::new(self.env.clone(), nodes, splits);
+                self.cluster =
+                    self.runtime.block_on(async { Cluster::start(kv_cluster::env_with(knobs), nodes, splits).await });
+                self.client = self.cluster.gateway();
             }
-            "split" => self.fake.split(words.key()?),
-            "lead" => {
-                let (key, node) = (words.key()?, words.node()?);
-                self.fake.move_leader(&key, node, !words.has("crash"));
+            "split" => self.runtime.block_on(self.cluster.split(words.key()?)),
+            "lead" => match (words.key()?, words.node()?, words.has("crash")) {
+                (key, node, true) => self.runtime.block_on(self.cluster.crash_leader(&key, node)),
+                (key, node, false) => self.runtime.block_on(self.cluster.move_leader(&key, node)),
+            },
+            "down" | "up" => {
+                while !words.positional.is_empty() {
+                    self.cluster.set_down(words.node()?, name == "down");
+                }
             }
-            "down" => self.fake.set_down(words.node()?, true),
-            "up" => self.fake.set_down(words.node()?, false),
             "fault" => {
                 let step = step(&words.next()?)?;
                 let key = words.option("key").map(|key| Key::from(key.as_str()));
-                self.fake.inject(step, key, words.fault()?);
+                self.cluster.inject(step, key, words.fault()?);
             }
             "sleep" => {
                 let pause = Duration::from_millis(words.next()?.parse()?);
                 self.runtime.block_on(async { tokio::time::sleep(pause).await });
             }
-            "show" => return Ok(lines(self.fake.describe())),
-            "traffic" => return Ok(lines(self.fake.take_traffic())),
+            "show" => return Ok(lines(self.runtime.block_on(self.cluster.describe()))),
+            "traffic" => return Ok(lines(self.cluster.take_traffic())),
             "metrics" => {
-                let metrics = self.env.metrics().render();
+                let metrics = self.cluster.env().metrics().render();
                 let value = |name: &String| {
                     let name = format!("cairn_txn_{name}_total ");
                     let total = metrics
@@ -280,7 +298,9 @@ impl Runner {
             "timestamp" => return Ok(format!("{} catalog {}", txn.timestamp().at, txn.timestamp().catalog)),
             "bytes" => return Ok(txn.buffered_bytes().to_string()),
             "catalog" => {
-                txn.mark_catalog_change(words.key()?);
+                let key = words.key()?;
+                self.cluster.oracle().set_version_key(key.clone());
+                txn.mark_catalog_change(key);
                 return words.end();
             }
             "guard" => {
@@ -305,14 +325,12 @@ impl Runner {
             isolation,
             read_only: words.has("read-only"),
             reads_for: None,
-            as_of: words.option("as-of").map(|at| at.parse().map(Timestamp)).transpose()?,
+            as_of: None,
             lock_timeout: None,
             fast_paths: FastPaths::new(mode),
         };
-        let node = words.option("node").map_or(Ok(1), |node| node.parse())?;
         words.end()?;
-        let client = self.clients.entry(NodeId(node)).or_insert_with(|| self.fake.client(NodeId(node)));
-        let txn = self.runtime.block_on(client.begin(options))?;
+        let txn = self.runtime.block_on(self.client.begin(options))?;
         let guard = Arc::new(Guard::default());
         txn.set_schema_guard(guard.clone());
         let id = txn.id();
@@ -326,14 +344,18 @@ impl Runner {
         match how {
             "commit" => {
                 let guard = open.guard;
-                self.start(
+                let output = self.start(
                     name,
                     Box::pin(async move {
                         let at = txn.commit().await;
                         drop(guard);
                         Ok(format!("committed {}", at?))
                     }),
-                )
+                );
+                if !self.waiting.contains_key(name) {
+                    self.runtime.block_on(async { tokio::time::sleep(CLEANUP).await });
+                }
+                output
             }
             "rollback" => self.start(
                 name,
@@ -459,7 +481,10 @@ impl Words {
     }
 
     fn key(&mut self) -> Result<Key, Box<dyn Error>> {
-        Ok(Key::from(self.next()?.as_str()))
+        Ok(match self.next()?.as_str() {
+            "end" => Key::MAX,
+            key => Key::from(key),
+        })
     }
 
     fn node(&mut self) -> Result<NodeId, Box<dyn Error>> {
@@ -507,7 +532,7 @@ impl Words {
         Ok(match self.next()?.as_str() {
             "lose-request" => Fault::LoseRequest,
             "lose-answer" => Fault::LoseAnswer,
-            "repeat" => Fault::Repeat,
+            "repeat" => Fault::RepeatAfter(Duration::ZERO),
             other => return Err(format!("unknown fault {other}").into()),
         })
     }

@@ -24,9 +24,6 @@ mod fuzz_targets;
 mod global_tables;
 mod healing;
 mod health;
-#[path = "../../../kv/ranges/tests/cluster/host.rs"]
-#[expect(dead_code, reason = "these tests do not crash nodes")]
-mod host;
 mod incremental_views;
 mod index_advice;
 mod large_values;
@@ -68,3 +65,5 @@ mod validated_commits;
 mod vector_indexes;
 mod version_hold;
 mod view_fuzzer;
+
+use kv_cluster::host;

@@ -50,7 +50,7 @@ async fn counts_of_session(client: &Client, session: usize, text: &str) -> Count
     for acquisition in acquisitions {
         let file = acquisition.caller.file().trim_start_matches("crates/");
         // These stand in for the operating system and RocksDB.
-        if !file.contains("/tests/") && !file.contains("storage/src/memory/") {
+        if !file.starts_with("testing/") && !file.contains("/tests/") && !file.contains("storage/src/memory/") {
             *counts.entry((acquisition.lock, acquisition.is_exclusive, file)).or_default() += 1;
         }
     }

@@ -1,4 +1,4 @@
-//! BACKUP and RESTORE on fake clusters that share one archive in memory.
+//! BACKUP and RESTORE on clusters that share one archive in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,22 +8,21 @@ use backup::driver::{self, Driver};
 use backup::protocol::{BackupPlan, Call, PlanBackup, Request, Start, Started};
 use backup::{Archive, Scope, SourceCluster};
 use bytes::Bytes;
+use env::BoxFuture;
 use env::sync::Mutex;
-use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
 use gateway::{JobsConfig, Server};
 use jobs::{Lease, ProtectedTimestamps, Protection};
-use keyspace::{NodeId, Timestamp};
+use keyspace::Timestamp;
 use prost::Message;
 use sql::session::{Session, Startup};
 use sql::{SqlError, SqlResult};
 use tokio::sync::watch;
-use txn::fake::FakeOracle;
 use txn::{IDS_PER_REQUEST_MAX, IdKind, TxnClient};
 
 use crate::support;
 
-/// The fake never collects garbage, so this only records the holds, and can pretend that history is gone.
+/// The cluster never collects garbage, so this only records the holds, and can pretend that history is gone.
 #[derive(Default)]
 struct Protections {
     holds: Mutex<BTreeMap<String, Timestamp>>,
@@ -57,9 +56,8 @@ impl ProtectedTimestamps for Protections {
 
 /// A node that runs jobs, with a session of `root`.
 pub struct Cluster {
-    env: Env,
+    below: Arc<kv_cluster::Cluster>,
     txn: TxnClient,
-    oracle: Arc<FakeOracle>,
     server: Arc<Server>,
     session: Session,
     protections: Arc<Protections>,
@@ -68,8 +66,15 @@ pub struct Cluster {
 
 impl Cluster {
     pub async fn start(id: u64, files: &ExternalDir) -> Cluster {
-        let (server, fake) = support::cluster(Vec::new()).await;
-        let (env, txn) = (fake.env(), fake.client(NodeId(1)));
+        Cluster::start_on(support::cluster(Vec::new()).await, id, files).await
+    }
+
+    async fn start_on(
+        (server, below): (Arc<Server>, Arc<kv_cluster::Cluster>),
+        id: u64,
+        files: &ExternalDir,
+    ) -> Cluster {
+        let txn = server.catalogs().client().clone();
         let (protections, stopping) = (Arc::new(Protections::default()), watch::Sender::new(false));
         let (cluster, external_dir) = (id, Some(files.clone()));
         background::start(
@@ -78,7 +83,7 @@ impl Cluster {
             stopping.subscribe(),
         );
         let session = support::connect(&server).await;
-        Cluster { env, txn, oracle: fake.oracle(), server, session, protections, _stopping: stopping }
+        Cluster { below, txn, server, session, protections, _stopping: stopping }
     }
 
     pub async fn connect(&mut self, user: &str, database: &str) {
@@ -99,12 +104,8 @@ impl Cluster {
         format!("{}: {}", error.state(), error.0.message)
     }
 
-    /// Jobs take the time from timestamps, which the fake only counts.
     pub async fn sleep(&self, seconds: u64) {
-        for _ in 0..seconds {
-            self.env.sleep(Duration::from_secs(1)).await;
-            self.oracle.advance_to(Timestamp::new(self.oracle.last().unix_ms() + 1000, 0));
-        }
+        self.below.env().sleep(Duration::from_secs(seconds)).await;
     }
 
     async fn now(&self) -> Timestamp {
@@ -608,11 +609,12 @@ async fn the_command_of_cluster_version_7_cannot_restore() {
     other.run("CREATE ROLE eve; CREATE ROLE alice").await;
     for cluster in [&source, &other] {
         let store = Store::of_url("file:a", Some(&files), false).unwrap();
-        let archive = Archive::open(&cluster.env, store, None).await.unwrap();
+        let env = cluster.below.env();
+        let archive = Archive::open(&env, store, None).await.unwrap();
         let point = archive.restore_point(None, SourceCluster::Named(1)).await.unwrap();
         let (client, scope) = (OlderClient(cluster.server.clone()), Scope::database("cairn", Some("copy")).unwrap());
         let lease = driver::start(&client, true, String::new()).await.unwrap().job.lease();
-        let restored = Driver::new(&cluster.env, &client, &archive, lease).restore(&point, &scope).await;
+        let restored = Driver::new(&env, &client, &archive, lease).restore(&point, &scope).await;
         assert_eq!(restored.as_ref().err().map(SqlError::state), Some("0A000"));
     }
 }
@@ -736,7 +738,8 @@ async fn a_destination_passes_only_to_a_cluster_that_takes_it_over() {
     let (mut first, mut second) = two_clusters().await;
     let refusal = "55006: the backups in \"file:a\" belong to another cluster";
     first.run("BACKUP TO 'file:a'").await;
-    second.sleep(10).await;
+    // The second cluster's clock is ahead.
+    second.below.oracle().advance_to(first.now().await.unix_ms() + 15_000);
     assert_eq!(second.fails("BACKUP TO 'file:a' WITH (every = '1h')").await, refusal);
     second.run("RESTORE FROM 'file:a'").await;
     assert_eq!(second.fails("BACKUP TO 'file:a'").await, refusal, "it may be a test copy");
@@ -756,12 +759,16 @@ async fn a_destination_passes_only_to_a_cluster_that_takes_it_over() {
 #[tokio::test(start_paused = true)]
 async fn jobs_outlast_an_hour_without_their_storage() {
     let files = Arc::new(external::MemoryFiles::default());
-    let mut cluster = Cluster::start(1, &ExternalDir::Memory(files.clone())).await;
+    let remote = support::remote_cluster(Vec::new()).await;
+    let mut cluster = Cluster::start_on(remote, 1, &ExternalDir::Memory(files.clone())).await;
     cluster.run("CREATE TABLE t AS SELECT 7 AS n").await;
     let job = "SELECT state, error FROM cairn.jobs ORDER BY job_id DESC LIMIT 1";
     for (statement, seconds) in [("BACKUP TO", 3700), ("RESTORE TABLE t AS u FROM", 100)] {
+        // The job must not end before its statement does.
+        cluster.below.set_latency(Duration::from_millis(50));
         cluster.run(&format!("{statement} 'file:a' WITH (detached)")).await;
         files.set_outage("a", true);
+        cluster.below.set_latency(Duration::ZERO);
         cluster.sleep(seconds).await;
         assert_eq!(cluster.run(job).await, "running|could not reach \"file:a\". The storage is unavailable.");
         files.set_outage("a", false);

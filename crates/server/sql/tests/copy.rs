@@ -229,7 +229,7 @@ async fn a_cancelled_parallel_load_stores_nothing_and_can_be_repeated() {
         let before = last_value(&mut loader, uses).await;
         let mut answer = Answer { copy_in: vec![data.clone().into()], ..Answer::default() };
         let cancel_later = async {
-            txn::fake::env().sleep(std::time::Duration::from_secs(1)).await;
+            kv_cluster::env().sleep(std::time::Duration::from_secs(1)).await;
             run(&mut other, &cancel).await.unwrap();
         };
         let (loaded, ()) = tokio::join!(loader.simple(statement, &mut answer), cancel_later);

@@ -15,7 +15,7 @@ use gateway::Server;
 use sql::session::{Session, Startup};
 use sqlstate::SqlError;
 use tokio::sync::mpsc;
-use txn::{ScanSpec, TxnOptions, fake};
+use txn::{ScanSpec, TxnOptions};
 
 use crate::support;
 
@@ -61,7 +61,7 @@ async fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
     // A crash ends a session without running any of its code.
     std::mem::forget(session);
 
-    let restarted = support::server_of(fake::env(), crashed.catalogs().client().clone()).await;
+    let restarted = support::server_of(kv_cluster::env(), crashed.catalogs().client().clone()).await;
     assert_eq!(count_dropped(&restarted).await, 0);
     restarted.prepare_for_sessions().await.unwrap();
     assert_eq!(count_dropped(&restarted).await, 3, "two tables and a sequence");
@@ -69,7 +69,7 @@ async fn a_restart_frees_the_temporary_tables_of_a_crashed_node() {
 
 #[tokio::test(start_paused = true)]
 async fn a_validated_check_saves_the_scan() {
-    let (server, cluster) = support::cluster(Vec::new()).await;
+    let (server, cluster) = support::remote_cluster(Vec::new()).await;
     let mut session = support::connect(&server).await;
     for statement in [
         "CREATE TABLE whole (n int) PARTITION BY RANGE (n)",
@@ -141,9 +141,9 @@ impl Runner {
     /// Collects the results that arrive before all sessions have been idle or blocked for a second.
     fn collect(&mut self, out: &mut String, of: &str) {
         let (runtime, local, results) = (&self.runtime, &self.local, &mut self.results);
-        let mut all = Vec::new();
+        let mut all: Vec<(String, String)> = Vec::new();
         local.block_on(runtime, async {
-            let deadline = fake::env().sleep(Duration::from_secs(1));
+            let deadline = kv_cluster::env().sleep(Duration::from_secs(1));
             tokio::pin!(deadline);
             loop {
                 tokio::select! {
@@ -153,6 +153,8 @@ impl Runner {
                 }
             }
         });
+        // A session that a commit wakes may finish before the committing one.
+        all.sort_by_key(|(name, _)| name != of);
         for (name, result) in &all {
             if name != of || self.waiting.contains(name) {
                 writeln!(out, "({name} resumes)").unwrap();

@@ -54,7 +54,7 @@ fn create_table_costs_about_the_same_with_100_and_10000_tables() {
 #[tokio::test(start_paused = true)]
 async fn changes_without_a_record_are_loaded_and_converted() {
     let server = server(Vec::new()).await;
-    let other = crate::support::server_of(txn::fake::env(), server.catalogs().client().clone()).await;
+    let other = crate::support::server_of(kv_cluster::env(), server.catalogs().client().clone()).await;
     let (mut writer, mut reader) = (connect(&server).await, connect(&other).await);
     // The reader's node misses three versions, and only the one in the middle has no record.
     run(&mut writer, "CREATE TABLE before (a int)").await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Answer, cluster, connect, run};
+use crate::support::{Answer, connect, remote_cluster, run};
 use bytes::Bytes;
 use keyspace::{FIRST_USER_TABLE, Key, encoding};
 use sql::session::Session;
@@ -66,7 +66,7 @@ async fn count(session: &mut Session, table: &str) -> Option<[usize; 2]> {
 
 #[tokio::test(start_paused = true)]
 async fn a_load_is_done_or_undone() {
-    let (server, below) = cluster(split_keys()).await;
+    let (server, below) = remote_cluster(split_keys()).await;
     let mut session = connect(&server).await;
     // Lets background work finish too.
     let settle = || below.env().sleep(Duration::from_millis(50));

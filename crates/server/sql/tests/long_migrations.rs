@@ -44,7 +44,7 @@ fn a_partition_costs_about_the_same_beside_60_and_600_others() {
 #[tokio::test(start_paused = true)]
 async fn other_nodes_find_the_partitions_in_their_order() {
     let server = server(Vec::new()).await;
-    let node = || server_of(txn::fake::env(), server.catalogs().client().clone());
+    let node = || server_of(kv_cluster::env(), server.catalogs().client().clone());
     let (mut writer, follower) = (connect(&server).await, node().await);
     must(&mut writer, &format!("CREATE TABLE older (day int NOT NULL, id int NOT NULL); {READING}")).await;
     must(&mut writer, &[3, 1, 2].map(partition).join(";")).await;

@@ -57,7 +57,7 @@ async fn a_relation_that_needs_a_newer_build_is_refused_and_others_work() {
 
 #[tokio::test(start_paused = true)]
 async fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_locks() {
-    let (server, _fake) = crate::support::cluster(Vec::new()).await;
+    let server = crate::support::server(Vec::new()).await;
     let (mut session, client) = (crate::support::connect(&server).await, server.catalogs().client());
     run(&mut session, "SELECT pg_advisory_lock(1)").await.unwrap();
     let internal = client.begin(txn::TxnOptions::default()).await.unwrap();
@@ -70,10 +70,10 @@ async fn every_transaction_holds_the_gc_threshold_except_the_owner_of_advisory_l
 
 #[tokio::test(start_paused = true)]
 async fn a_read_that_loses_its_protection_is_a_serialization_failure() {
-    let (_server, fake) = crate::support::cluster(Vec::new()).await;
-    let catalogs = catalog_store::CatalogCache::new(fake.client(keyspace::NodeId(1)));
+    let (_server, cluster) = crate::support::cluster(Vec::new()).await;
+    let catalogs = catalog_store::CatalogCache::new(cluster.gateway());
+    cluster.raise_gc_threshold(keyspace::Timestamp::new(cluster.env().wall_ms() + 60_000, 0)).await;
     for expected in ["72000", "40001"] {
-        fake.inject(txn::fake::Step::Read, None, txn::fake::Fault::TooOld);
         assert_eq!(sql::SqlError::from(catalogs.latest(None).await.err().unwrap()).state(), expected);
         catalogs.client().advance_read_horizon().await.unwrap();
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use keyspace::{IndexId, NodeId, TableId, Timestamp, index_span};
+use keyspace::{IndexId, NodeId, TableId, index_span};
 use sql::session::{Session, Startup};
 use txn::{ScanSpec, TxnOptions};
 
@@ -99,7 +99,6 @@ async fn notifications_continue_after_the_log_is_trimmed() {
     let mut session = connect(&server).await;
     run(&mut session, "NOTIFY c, 'old'").await.unwrap();
     assert_eq!(rows().await, 1);
-    below.oracle().advance_to(Timestamp::new(below.oracle().last().unix_ms() + 60_000, 0));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(rows().await, 0);
     run(&mut session, "LISTEN c; NOTIFY c, 'new'").await.unwrap();

@@ -88,7 +88,7 @@ impl Conditions<'_> {
 async fn a_filter_returns_the_rows_for_which_it_is_true() {
     let mut session = new_session().await;
     run(&mut session, TABLES).await.unwrap();
-    let env = txn::fake::env();
+    let env = kv_cluster::env();
     let mut found = 0;
     for round in 0..200 {
         if round == 100 {
@@ -123,7 +123,7 @@ async fn a_filter_returns_the_rows_for_which_it_is_true() {
 async fn a_limit_over_an_index_agrees_with_a_full_sort() {
     let mut session = new_session().await;
     run(&mut session, TABLES).await.unwrap();
-    let env = txn::fake::env();
+    let env = kv_cluster::env();
     let conditions = Conditions { env: &env, tables: &["a"] };
     let orders = [
         ("a.k, a.v", "a.k + 0, a.v + 0"),
@@ -145,8 +145,8 @@ async fn a_limit_over_an_index_agrees_with_a_full_sort() {
 
 #[tokio::test(start_paused = true)]
 async fn temporary_files_are_limited_and_their_space_is_reused() {
-    let env = txn::fake::env_with(Knobs { spill_bytes_max: 64 << 10, ..Knobs::default() });
-    let server = server_of(env.clone(), txn::fake::cluster(env, Vec::new())).await;
+    let env = kv_cluster::env_with(Knobs { spill_bytes_max: 64 << 10, ..Knobs::default() });
+    let server = server_of(env.clone(), kv_cluster::Cluster::start(env, 1, []).await.gateway()).await;
     let mut session = connect(&server).await;
     run(&mut session, "SET statement_memory = '64kB'").await.unwrap();
     let sort = |count| format!("SELECT n FROM generate_series(1, {count}) AS n ORDER BY n DESC OFFSET {count} - 1");

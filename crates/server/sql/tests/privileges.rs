@@ -3,7 +3,6 @@
 
 use catalog::{Acl, Descriptor};
 use catalog_store::rows::descriptor_key;
-use keyspace::Timestamp;
 use sql::session::Session;
 use txn::TxnOptions;
 
@@ -46,9 +45,9 @@ async fn a_revocation_binds_the_next_statement_on_another_node() {
 async fn the_past_is_read_under_todays_privileges_and_policies() {
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    cluster.oracle().advance_to(START_MS);
     must(&mut root, SETUP).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    cluster.oracle().advance_to(START_MS + 10_000);
     let (mut ann, past) = (connect_as(&server, "ann").await, "SELECT id FROM t AS OF SYSTEM TIME '-5s'");
     assert_eq!(outcome(&mut ann, past).await, "1 2");
     must(&mut root, "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (id = 2)").await;
@@ -61,10 +60,10 @@ async fn the_past_is_read_under_todays_privileges_and_policies() {
 async fn a_new_grant_does_not_open_the_past() {
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    cluster.oracle().advance_to(START_MS);
     must(&mut root, SETUP).await;
     must(&mut root, "CREATE TABLE u (id int, secret int); INSERT INTO u VALUES (1, 7)").await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    cluster.oracle().advance_to(START_MS + 10_000);
     must(&mut root, "ALTER TABLE u DROP secret; GRANT SELECT ON u TO ann").await;
     must(&mut root, "REVOKE ALL ON t FROM ann; DROP TABLE t").await;
     let mut ann = connect_as(&server, "ann").await;
@@ -79,11 +78,11 @@ fn outcome_in_the_past(before: &str, after: &str, query: &str) -> String {
     block_on(async {
         let (server, cluster) = cluster(Vec::new()).await;
         let mut root = connect(&server).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+        cluster.oracle().advance_to(START_MS);
         must(&mut root, SETUP).await;
         must(&mut root, "CREATE TABLE other (n int); GRANT SELECT ON other TO ann; CREATE SCHEMA closed").await;
         must(&mut root, before).await;
-        cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+        cluster.oracle().advance_to(START_MS + 10_000);
         let mut ann = connect_as(&server, "ann").await;
         must(&mut ann, "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class").await;
         must(&mut root, after).await;
@@ -183,10 +182,10 @@ fn the_past_needs_execute_on_a_definer_of_then_and_now() {
 async fn an_imported_snapshot_of_the_past_needs_the_privileges_of_then() {
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    cluster.oracle().advance_to(START_MS);
     must(&mut root, SETUP).await;
     must(&mut root, "CREATE TABLE u AS TABLE t").await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    cluster.oracle().advance_to(START_MS + 10_000);
     must(&mut root, "DELETE FROM t; DELETE FROM u; GRANT SELECT ON u TO ann").await;
     let (mut exporter, mut importer) = (connect_as(&server, "ann").await, connect_as(&server, "ann").await);
     must(&mut exporter, "BEGIN AS OF SYSTEM TIME '-5s'").await;
@@ -211,9 +210,9 @@ fn a_function_in_a_closed_schema_is_not_found_by_its_old_name() {
 async fn a_grant_that_was_revoked_in_between_opens_the_past_again() {
     let (server, cluster) = cluster(Vec::new()).await;
     let mut root = connect(&server).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS, 0));
+    cluster.oracle().advance_to(START_MS);
     must(&mut root, SETUP).await;
-    cluster.oracle().advance_to(Timestamp::new(START_MS + 10_000, 0));
+    cluster.oracle().advance_to(START_MS + 10_000);
     let mut ann = connect_as(&server, "ann").await;
     for (change, expected) in [("REVOKE ALL ON t FROM ann", "42501"), ("GRANT ALL ON t TO ann", "1 2")] {
         must(&mut root, change).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use gateway::Server;
 use sql::session::Session;
 
-use crate::support::{Answer, block_on, cluster, commit_later, connect, must, run, server};
+use crate::support::{Answer, block_on, commit_later, connect, must, remote_cluster, run, server};
 
 async fn session(server: &Arc<Server>) -> Session {
     let mut session = connect(server).await;
@@ -32,20 +32,21 @@ fn restarts(plan: &[String]) -> u32 {
 /// Another session keeps changing a row in each batch that the statement has not locked yet.
 #[test]
 fn a_long_statement_does_not_restart_for_each_batch() {
+    // The third attempt locks all rows before it restarts.
     let statements = [
-        ("READ COMMITTED", "UPDATE item SET n = n + 1", 2),
-        ("SERIALIZABLE", "UPDATE item SET n = n + 1", 2),
-        ("READ COMMITTED", "UPDATE item SET n = n + step FROM one", 3),
-        ("READ COMMITTED", "SELECT * FROM item, one FOR UPDATE OF item", 3),
-        ("READ COMMITTED", "DELETE FROM item USING one", 3),
+        ("READ COMMITTED", "UPDATE item SET n = n + 1"),
+        ("SERIALIZABLE", "UPDATE item SET n = n + 1"),
+        ("READ COMMITTED", "UPDATE item SET n = n + step FROM one"),
+        ("READ COMMITTED", "SELECT * FROM item, one FOR UPDATE OF item"),
+        ("READ COMMITTED", "DELETE FROM item USING one"),
     ];
-    for (level, statement, expected_restarts) in statements {
+    for (level, statement) in statements {
         block_on(async {
-            let (server, below) = cluster(Vec::new()).await;
+            let (server, below) = remote_cluster(Vec::new()).await;
             let (mut long, mut short) = (session(&server).await, session(&server).await);
             ask(&mut long, "CREATE TABLE item (id int PRIMARY KEY, n int); CREATE TABLE one AS SELECT 1 AS step").await;
             ask(&mut long, "INSERT INTO item SELECT g, 0 FROM generate_series(1, 20000) g").await;
-            // Lets the load's intents be resolved. The fake would repeat a whole scan for each of them.
+            // Lets the load's intents be resolved.
             ask(&mut long, "SELECT pg_sleep(1)").await;
             below.set_latency(Duration::from_millis(1));
             let (is_done, changed) = (Cell::new(false), Cell::new(0));
@@ -67,7 +68,7 @@ fn a_long_statement_does_not_restart_for_each_batch() {
                 }
             };
             let (plan, ()) = tokio::join!(explain, change);
-            assert_eq!(restarts(&plan), expected_restarts, "{level}, {statement}: {plan:?}");
+            assert_eq!(restarts(&plan), 3, "{level}, {statement}: {plan:?}");
             let by_the_long_one = match statement.split(' ').next() {
                 Some("UPDATE") => 20000,
                 Some("SELECT") => 0,

@@ -327,7 +327,7 @@ async fn a_point_read_returns_the_current_row() {
 /// A table that is being created is either invisible or complete, so a concurrent insert gets its defaults.
 #[tokio::test(start_paused = true)]
 async fn a_new_table_is_there_as_a_whole() {
-    let (server, below) = support::cluster(Vec::new()).await;
+    let (server, below) = support::remote_cluster(Vec::new()).await;
     below.set_latency(Duration::from_millis(2));
     let (mut maker, mut writer) = (connect(&server).await, connect(&server).await);
     for round in 0..5 {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::BoxFuture;
 use keyspace::{Key, NodeId};
+use kv_cluster::Cluster;
 use peers::{ClusterView, NodeRow, RangeRow};
 use proptest::prelude::*;
 use sql::SqlResult;
 use sql::session::Session;
-use txn::fake::Fake;
 
 use crate::pair::live_node;
 use crate::support::{Answer, block_on, cluster, connect, new_session, run, two_sessions};
@@ -152,11 +152,10 @@ impl ClusterView for View {
     }
 }
 
-async fn ranges(cluster: &Arc<Fake>) -> usize {
-    let directory = cluster.directory();
+fn ranges(cluster: &Cluster) -> usize {
     let (mut at, mut count) = (Key::MIN, 0);
     while at < Key::MAX {
-        let (range, _) = directory.locate(&at).await.unwrap();
+        let (range, _) = cluster.range_of(&at);
         at = range.spans.end().clone();
         count += 1;
     }
@@ -170,10 +169,10 @@ async fn shards_are_ranges_where_several_nodes_can_serve_them() {
         let (server, cluster) = cluster(Vec::new()).await;
         server.register_cluster(Arc::new(View { nodes }));
         let mut session = connect(&server).await;
-        let before = ranges(&cluster).await;
+        let before = ranges(&cluster);
         let table = format!("CREATE TABLE t (a int PRIMARY KEY WITH (hash_shards = {shards}))");
         run(&mut session, &table).await.unwrap();
-        assert_eq!(ranges(&cluster).await, before + more, "{shards} shards, {nodes} nodes");
+        assert_eq!(ranges(&cluster), before + more, "{shards} shards, {nodes} nodes");
         run(&mut session, "INSERT INTO t SELECT generate_series(1, 100)").await.unwrap();
         let answer = run(&mut session, "SELECT a FROM t ORDER BY a DESC LIMIT 1").await.unwrap();
         assert_eq!(answer.rows, [[Some("100".to_owned())]]);

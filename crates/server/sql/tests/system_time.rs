@@ -2,15 +2,15 @@
 
 use crate::support::{Answer, cluster, connect, must, refused, run};
 use keyspace::Timestamp;
+use kv_cluster::Cluster;
 use sql::SqlError;
 use sql::session::Session;
-use txn::fake::Fake;
 
 /// 2026-11-21 04:00:00 UTC.
 const FOUR_MS: u64 = 1_795_233_600_000;
 
-fn advance(cluster: &Fake, minutes: u64) {
-    cluster.oracle().advance_to(Timestamp::new(FOUR_MS + minutes * 60_000, 0));
+fn advance(cluster: &Cluster, minutes: u64) {
+    cluster.oracle().advance_to(FOUR_MS + minutes * 60_000);
 }
 
 async fn texts(session: &mut Session, text: &str) -> Vec<String> {
@@ -24,7 +24,7 @@ async fn texts(session: &mut Session, text: &str) -> Vec<String> {
 
 /// At 4:00 a table is created with a row, at 4:10 its rows change, at 4:20 a column is added, and at 4:30 it is
 /// dropped.
-async fn history(cluster: &Fake, session: &mut Session) {
+async fn history(cluster: &Cluster, session: &mut Session) {
     let steps = [
         "CREATE TABLE t (a int PRIMARY KEY, b text); INSERT INTO t VALUES (1, 'old')",
         "UPDATE t SET b = 'new'; INSERT INTO t VALUES (2, 'more')",
@@ -68,7 +68,7 @@ async fn the_follower_read_timestamp_is_a_few_seconds_old() {
     advance(&cluster, 1);
     run(session, "UPDATE t SET b = 'new'").await.unwrap();
     for (ms_later, seen) in [(4_000, "old"), (4_300, "new")] {
-        cluster.oracle().advance_to(Timestamp::new(FOUR_MS + 60_000 + ms_later, 0));
+        cluster.oracle().advance_to(FOUR_MS + 60_000 + ms_later);
         let query = "SELECT b FROM t AS OF SYSTEM TIME follower_read_timestamp()";
         assert_eq!(texts(session, query).await, [seen], "{ms_later} ms after the change");
     }

@@ -39,7 +39,7 @@ async fn a_copy_has_the_content_of_its_template_and_is_independent() {
     cluster.run(CONTENT).await;
     cluster.run("ALTER DATABASE template1 SET work_mem = '9MB'; COMMENT ON DATABASE template1 IS 'own'").await;
     cluster.run("COMMENT ON LANGUAGE sql IS 'queries'").await;
-    // The fake cluster has no branches, so the strategy asks for copies.
+    // This strategy asks for a copy instead of a branch.
     for create in ["first", "second TEMPLATE first STRATEGY wal_log", "empty TEMPLATE template0"] {
         cluster.run(&format!("CREATE DATABASE {create}")).await;
     }

@@ -1,4 +1,4 @@
-//! Row TTL on a fake cluster.
+//! Row TTL.
 
 use external::ExternalDir;
 

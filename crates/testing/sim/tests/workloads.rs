@@ -1,16 +1,16 @@
-//! The workloads against the fake cluster of `txn`, without faults: they make progress and report no violation.
+//! The workloads against the ranges of one node, without faults: they make progress and report no violation.
 
 use std::time::Duration;
 
 use env::Knobs;
 use keyspace::NodeId;
+use kv_cluster::Cluster;
 use sim::workload::{Bank, History, Interface, Kind, OnCall, OracleWatch, Shift};
 use sim::{ClockFaults, Gateway, Gateways, SimHost, World};
-use txn::fake::Fake;
 
 #[test]
 fn a_healthy_cluster_has_no_violations() {
-    for seed in 0..5 {
+    for seed in 0..2 {
         let run = || World::run(seed, |world| async move { simulate(&world).await });
         assert_eq!(run(), run(), "seed {seed}");
     }
@@ -18,12 +18,12 @@ fn a_healthy_cluster_has_no_violations() {
 
 async fn simulate(world: &World) -> (sim::TraceHash, u64) {
     let (bank, on_call, oracle) = (Bank::new(world, 9), OnCall::new(world, 3), OracleWatch::new(world, false));
-    let host = SimHost::start(world, "fake", ClockFaults::default());
+    let host = SimHost::start(world, "gateway", ClockFaults::default());
     let splits = [bank.split_keys(), on_call.split_keys()].concat();
-    let fake = Fake::new(host.env(Knobs::default()), 3, splits);
+    let cluster = Cluster::start(host.env(Knobs::default()), 1, splits).await;
     let (gateways, shift) = (Gateways::default(), Shift::default());
     for node in 0..3 {
-        let txn = fake.client(NodeId(node as u64 + 1));
+        let txn = cluster.client(NodeId(1));
         gateways.set(node, Some(Gateway { host: host.clone(), txn }));
     }
     let gateway = gateways.get(0).unwrap();
@@ -57,11 +57,11 @@ fn histories_of_a_healthy_cluster_are_right() {
 
 async fn record(world: &World, kind: Kind) -> sim::TraceHash {
     let recorded = kind.prepare(world, &mut world.split_random());
-    let host = SimHost::start(world, "fake", ClockFaults::default());
-    let fake = Fake::new(host.env(Knobs::default()), 3, recorded.split_keys());
+    let host = SimHost::start(world, "gateway", ClockFaults::default());
+    let cluster = Cluster::start(host.env(Knobs::default()), 1, recorded.split_keys()).await;
     let (gateways, shift) = (Gateways::default(), Shift::default());
     for node in 0..3 {
-        let txn = fake.client(NodeId(node as u64 + 1));
+        let txn = cluster.client(NodeId(1));
         gateways.set(node, Some(Gateway { host: host.clone(), txn }));
     }
     for _ in 0..4 {

@@ -20,7 +20,7 @@ fn name(at: u64) -> String {
 
 async fn archive() -> Archive {
     let store = Store::of_url("file:a", Some(&ExternalDir::in_memory()), true).unwrap();
-    Archive::create(&txn::fake::env(), store, None).await.unwrap()
+    Archive::create(&kv_cluster::env(), store, None).await.unwrap()
 }
 
 async fn add(archive: &Archive, since: u64, at: u64, is_increment: bool) {

@@ -73,7 +73,7 @@ impl Cluster for FakeCluster<'_> {
 
 impl Site {
     async fn new() -> Site {
-        let (env, store) = (txn::fake::env(), Store::of_url("file:a", Some(&ExternalDir::in_memory()), true).unwrap());
+        let (env, store) = (kv_cluster::env(), Store::of_url("file:a", Some(&ExternalDir::in_memory()), true).unwrap());
         let archive = Archive::create(&env, store.clone(), None).await.unwrap();
         let clock_ms = AtomicU64::new(1_795_233_600_000);
         Site { env, store, archive, clock_ms, active: Mutex::default(), resume: Notify::new() }

@@ -128,16 +128,17 @@ mod tests {
     use bytes::Bytes;
     use env::Knobs;
     use keyspace::{IndexId, TableId, index_span};
-    use txn::{TxnOptions, fake};
+    use kv_cluster::Cluster;
+    use txn::TxnOptions;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn small_blocks_hold_each_moment_once_although_they_end_within_a_key() {
-        let env = fake::env_with(Knobs { scan_page_bytes: 1, ..Knobs::default() });
+        let env = kv_cluster::env_with(Knobs { scan_page_bytes: 1, ..Knobs::default() });
         let span = index_span(TableId(1000), IndexId::PRIMARY);
         let key = |row: u8| Key::from([&span.start[..], &[row]].concat());
-        let client = fake::cluster(env.clone(), [key(2)]);
+        let client = Cluster::start(env.clone(), 1, [key(2)]).await.gateway();
         let since = client.timestamp().await.unwrap().at;
         let (mut rows, mut moments) = (BTreeMap::new(), Vec::new());
         for step in 0..50_u8 {

@@ -22,7 +22,8 @@ use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
 use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
 use rpc::range::{
-    Allocation, RangeDescriptor, RangeRequest, RangeResponse, ReadOp, ReadResult, ReplicaRole, SequenceRequest, Writes,
+    Allocation, LockMode, RangeDescriptor, RangeRequest, RangeResponse, ReadOp, ReadResult, ReplicaRole,
+    SequenceRequest, Writes,
 };
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
@@ -360,6 +361,11 @@ impl Store {
     }
 
     // ---- locks ----
+
+    /// The locks of all ranges that are led here, each with its key and its holder.
+    pub fn held_locks(&self) -> Vec<(Key, TxnId, LockMode)> {
+        self.shared.all_replicas().iter().flat_map(|replica| replica.locks.held()).collect()
+    }
 
     /// Edges of the waits-for graph of this node, for the detection of deadlocks across nodes.
     pub fn wait_edges(&self) -> Vec<WaitEdge> {

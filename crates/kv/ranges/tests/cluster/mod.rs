@@ -3,7 +3,6 @@
 #![expect(clippy::disallowed_methods, reason = "the tests stand where the operating system stands")]
 #![allow(dead_code, reason = "each test uses some of it")]
 
-pub mod host;
 mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{Env, Host as _, Knobs};
-use host::TestHost;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use kv_cluster::StoreService;
+use kv_cluster::host::TestHost;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use ranges::format::state;
@@ -24,7 +24,7 @@ use ranges::{ClusterAccess, Store, StoreConfig};
 use rpc::cluster::TimestampReply;
 use rpc::fetch_log::FetchLog;
 use rpc::range::*;
-use rpc::{BoxFuture, KvError, KvResult, Lane, Network, NetworkError, RaftEnvelope, Request, Response};
+use rpc::{BoxFuture, Content, InProcessNetwork, KvError, KvResult, Lane, Message, RaftEnvelope, Transport};
 use storage::memory::Faults;
 use storage::{Batch, Durability, Engine as _, Family, FreeSpace, MemoryDisk, MemoryEngine};
 use watched::WatchedEngine;
@@ -64,6 +64,7 @@ pub struct Cluster {
     /// All nodes share it. Its limit is 1 GiB.
     pub pinned_memory: env::PinnedMemory,
     pub world: Arc<World>,
+    network: InProcessNetwork,
     nodes: BTreeMap<NodeId, TestNode>,
     knobs: Knobs,
     lives: u64,
@@ -74,6 +75,7 @@ struct TestNode {
     disk: MemoryDisk,
     engine: Option<Arc<WatchedEngine>>,
     host: Option<Arc<TestHost>>,
+    endpoint: Option<Arc<dyn Transport>>,
     metrics: env::Metrics,
 }
 
@@ -120,6 +122,39 @@ impl World {
         Some(((*descriptor).clone(), nodes))
     }
 
+    fn carry(&self, message: Message) {
+        let (from, to) = message.ends();
+        let [from, to] = [from, to].map(|address| NodeId(address.parse().expect("an address is a node's number")));
+        let is_cut = self.cut.lock().contains(&(from, to));
+        match message.content() {
+            Content::Request(_) if is_cut => message.refuse(),
+            Content::Request(_) => message.deliver(),
+            Content::Response(..) => message.deliver_after(*self.answers_take.lock()),
+            Content::Raft(envelopes) => {
+                let bytes = envelopes.iter().map(|envelope| envelope.message.len() as u64).sum();
+                self.largest_burst.fetch_max(bytes, Ordering::SeqCst);
+                let is_urgent = envelopes.iter().any(|envelope| envelope.lane == Lane::Log);
+                self.urgent_batches.fetch_add(u64::from(is_urgent), Ordering::SeqCst);
+                for (envelope, message) in envelopes.iter().zip(message.split()) {
+                    self.raft_messages.fetch_add(u64::from(envelope.range != RangeId(0)), Ordering::SeqCst);
+                    if let Some(delay) = self.delay_of(envelope, to).filter(|_| !is_cut) {
+                        message.deliver_after(delay);
+                    }
+                }
+            }
+        }
+    }
+
+    /// `None` if the envelope is lost.
+    fn delay_of(&self, envelope: &RaftEnvelope, to: NodeId) -> Option<Duration> {
+        let mut random = self.random.lock();
+        let is_lost = random.random_range(0..1000) < self.loss_permille.load(Ordering::SeqCst)
+            || matches!(envelope.lane, Lane::Log | Lane::DeferredLog) && self.lost_appends.lock().contains(&to)
+            || self.is_lost_part(envelope);
+        let delay = Duration::from_micros(random.random_range(200..3_000));
+        (!is_lost).then(|| delay + self.latencies.lock().get(&to).copied().unwrap_or_default())
+    }
+
     async fn carry_answer(&self) {
         let under_way = *self.answers_take.lock();
         if !under_way.is_zero() {
@@ -152,57 +187,6 @@ impl World {
 }
 
 pub const CLIENT: NodeId = NodeId(99);
-
-struct Wires {
-    from: NodeId,
-    world: Arc<World>,
-}
-
-impl Network for Wires {
-    fn call(&self, to: NodeId, request: Request) -> BoxFuture<'_, Result<Response, NetworkError>> {
-        Box::pin(async move {
-            let store = self.world.stores.lock().get(&to).cloned();
-            match (store, request) {
-                (Some(store), Request::Range(request)) if !self.world.cut.lock().contains(&(self.from, to)) => {
-                    let answer = store.handle(self.from, request).await;
-                    self.world.carry_answer().await;
-                    Ok(Response::Range(answer))
-                }
-                _ => Err(NetworkError::Unreachable(to)),
-            }
-        })
-    }
-
-    fn send_raft(&self, to: NodeId, envelopes: Vec<RaftEnvelope>) {
-        let bytes = envelopes.iter().map(|envelope| envelope.message.len() as u64).sum();
-        self.world.largest_burst.fetch_max(bytes, Ordering::SeqCst);
-        let is_urgent = envelopes.iter().any(|envelope| envelope.lane == Lane::Log);
-        self.world.urgent_batches.fetch_add(u64::from(is_urgent), Ordering::SeqCst);
-        for envelope in envelopes {
-            self.world.raft_messages.fetch_add(u64::from(envelope.range != RangeId(0)), Ordering::SeqCst);
-            let (lost, delay) = {
-                let mut random = self.world.random.lock();
-                let lost = random.random_range(0..1000) < self.world.loss_permille.load(Ordering::SeqCst);
-                (lost, Duration::from_micros(random.random_range(200..3_000)))
-            };
-            let lost = lost
-                || matches!(envelope.lane, Lane::Log | Lane::DeferredLog)
-                    && self.world.lost_appends.lock().contains(&to);
-            if lost || self.world.cut.lock().contains(&(self.from, to)) || self.world.is_lost_part(&envelope) {
-                continue;
-            }
-            let delay = delay + self.world.latencies.lock().get(&to).copied().unwrap_or_default();
-            let world = self.world.clone();
-            tokio::spawn(async move {
-                tokio::time::sleep(delay).await;
-                let store = world.stores.lock().get(&to).cloned();
-                if let Some(store) = store {
-                    store.raft(vec![envelope]);
-                }
-            });
-        }
-    }
-}
 
 struct Around(Arc<World>, Env, FetchLog);
 
@@ -273,14 +257,30 @@ impl Cluster {
             gone: Mutex::default(),
         });
         let pinned_memory = env::PinnedMemory::new(env::Budget::new(0), 1 << 30);
-        let mut cluster = Cluster { pinned_memory, world, nodes: BTreeMap::new(), knobs: all, lives: 0, seed };
-        for node in 1..=nodes {
-            cluster.nodes.insert(
-                NodeId(node),
-                TestNode { disk: MemoryDisk::new(), engine: None, host: None, metrics: env::Metrics::default() },
-            );
-            cluster.start(node);
-        }
+        let (network, carrier) = (InProcessNetwork::default(), world.clone());
+        network.set_carrier(move |message| carrier.carry(message));
+        let node = |id| {
+            (
+                id,
+                TestNode {
+                    disk: MemoryDisk::new(),
+                    engine: None,
+                    host: None,
+                    endpoint: None,
+                    metrics: env::Metrics::default(),
+                },
+            )
+        };
+        let mut cluster = Cluster {
+            pinned_memory,
+            world,
+            network,
+            nodes: (1..=nodes).map(NodeId).map(node).collect(),
+            knobs: all,
+            lives: 0,
+            seed,
+        };
+        (1..=nodes).for_each(|node| cluster.start(node));
         cluster
     }
 
@@ -288,6 +288,8 @@ impl Cluster {
         self.lives += 1;
         let id = NodeId(node);
         let seed = self.seed * 1000 + self.lives;
+        // With a host of its own, so that messages in transit outlive their sender.
+        let endpoint = kv_cluster::join(&self.network, kv_cluster::env(), id, self.nodes.len() as u64);
         let entry = self.nodes.get_mut(&id).expect("a known node");
         assert!(entry.host.is_none(), "it runs already");
         let host = Arc::new(TestHost::new(seed));
@@ -300,7 +302,7 @@ impl Cluster {
             env: Env::new(host.clone(), self.knobs.clone()),
             node: id,
             engine,
-            network: Arc::new(Wires { from: id, world: self.world.clone() }),
+            network: endpoint.clone(),
             on_fatal: Box::new(move |error| match &mut *world.ended.lock() {
                 Some(ended) => ended.push(error.to_string()),
                 None => panic!("node {node}: {error}"),
@@ -311,6 +313,8 @@ impl Cluster {
         entry.metrics = env.metrics().clone();
         let store = Store::open(config).expect("the store opens");
         store.connect(Arc::new(Around(self.world.clone(), env, FetchLog::default())));
+        endpoint.serve(Arc::new(StoreService(store.clone())));
+        entry.endpoint = Some(endpoint);
         self.world.stores.lock().insert(id, store);
     }
 
@@ -417,6 +421,7 @@ impl Cluster {
         let entry = self.nodes.get_mut(&NodeId(node)).expect("a known node");
         entry.host.take().expect("it runs").crash();
         self.world.stores.lock().remove(&NodeId(node));
+        entry.endpoint.take().expect("it runs").close();
         entry.disk.clone()
     }
 

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::sync::Mutex;
+use kv_cluster::host::MAY_BLOCK;
 use storage::{
     Batch, Durability, Engine, Family, FreeSpace, LogEntry, LogState, LogStore, MemoryEngine, Pressure, Result,
     SUFFIX_LEN, Snapshot, SortedBatch, Stats,
 };
-
-use super::host::MAY_BLOCK;
 
 pub struct WatchedEngine {
     engine: MemoryEngine,

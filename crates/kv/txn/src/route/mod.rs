@@ -615,7 +615,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stalled_node_is_abandoned_for_the_new_leader() {
-        let env = crate::fake::env();
+        let env = kv_cluster::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env.clone(), NodeId(3), Arc::new(OneStandsStill), Arc::new(OneStandsStill), metrics);
         let mut range = descriptor(2, 2, ("a", "m"));
@@ -637,7 +637,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn long_keys_of_one_range_take_several_requests() {
-        let env = crate::fake::env();
+        let env = kv_cluster::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env, NodeId(3), Arc::new(OneStandsStill), Arc::new(OneStandsStill), metrics);
         let mut range = descriptor(2, 2, ("a", "m"));
@@ -669,7 +669,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_deposed_leader_is_abandoned_although_it_returns_descriptors() {
-        let env = crate::fake::env();
+        let env = kv_cluster::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env, NodeId(1), Arc::new(OneIsDeposed), Arc::new(Nowhere), metrics);
         let mut range = descriptor(2, 2, ("a", "g"));
@@ -693,7 +693,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_request_that_is_too_large_is_not_retried() {
-        let env = crate::fake::env();
+        let env = kv_cluster::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env, NodeId(2), Arc::new(RejectsTheSize), Arc::new(Nowhere), metrics);
         router.learn(descriptor(2, 1, ("a", "m")), Some(NodeId(1)));
@@ -734,7 +734,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_request_outlasts_its_deadline_only_during_a_replay() {
         for knows_of_replay in [false, true] {
-            let env = crate::fake::env();
+            let env = kv_cluster::env();
             let node = Arc::new(Replays { env: env.clone(), until: env.now() + env.knobs().range_unavailable * 5 / 2 });
             let directory: Arc<dyn Directory> = if knows_of_replay { node.clone() } else { Arc::new(Nowhere) };
             let metrics = Arc::new(Metrics::new(env.metrics()));
@@ -760,7 +760,7 @@ mod tests {
     /// A node that has missed the merge still reports the subsumed range.
     #[test]
     fn a_range_that_was_taken_in_does_not_come_back() {
-        let env = crate::fake::env();
+        let env = kv_cluster::env();
         let metrics = Arc::new(Metrics::new(env.metrics()));
         let router = Router::new(env, NodeId(1), Arc::new(Nowhere), Arc::new(Nowhere), metrics);
         let at = |key: &str| router.cached(key.as_bytes()).map(|route| route.descriptor.id.0);

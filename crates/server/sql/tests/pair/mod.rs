@@ -8,7 +8,6 @@ use gateway::{Server, ServerConfig};
 use keyspace::NodeId;
 use peers::{ClusterView, NodeRow, RangeRow};
 use sql::SqlResult;
-use txn::fake;
 
 use crate::support::cluster;
 
@@ -48,9 +47,9 @@ impl ClusterView for Member {
 pub async fn pair() -> [Arc<Server>; 2] {
     let (first, below) = cluster(Vec::new()).await;
     let second = Server::new(ServerConfig {
-        env: fake::env(),
+        env: kv_cluster::env(),
         node: NodeId(2),
-        txn: below.client(NodeId(2)),
+        txn: below.gateway(),
         version: "0.1.0".into(),
         memory: Budget::new(1 << 30),
     });

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use columnar::program::{Program, Runner};
 use env::{BoxFuture, Budget, Env};
 use gateway::{Server, ServerConfig};
 use keyspace::{Key, NodeId};
+use kv_cluster::Cluster;
 use planner::plan::Field;
 use sql::session::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup};
 use sql::{SqlError, SqlResult};
-use txn::{KeyValue, TxnClient, fake};
+use txn::TxnClient;
 use types::EvalContext;
 
 /// A new cluster whose ranges begin at `split_keys`, with the catalog's first rows.
@@ -29,66 +29,16 @@ pub async fn two_sessions() -> (Session, Session) {
     (connect(&server).await, connect(&server).await)
 }
 
-/// A new cluster, with what is below the server.
-pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<fake::Fake>) {
-    let env = fake::env();
-    let cluster = fake::Fake::new(env.clone(), 1, split_keys);
-    cluster.set_evaluator(Arc::new(Programs));
-    (server_of(env, cluster.client(NodeId(1))).await, cluster)
+/// A new cluster of one node, with what is below the server.
+pub async fn cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<Cluster>) {
+    let cluster = Cluster::start(kv_cluster::env(), 1, split_keys).await;
+    (server_of(cluster.env(), cluster.client(NodeId(1))).await, cluster)
 }
 
-/// One result for the rows, or several if their groups become full. Each has the key of its first row.
-fn reduce(fragment: &columnar::fragment::Fragment, mut rows: &[KeyValue]) -> SqlResult<Vec<KeyValue>> {
-    let mut results = Vec::new();
-    while let Some(first) = rows.first() {
-        let mut reducer = columnar::fragment::Reducer::new(fragment)?;
-        loop {
-            let chunk = &rows[..rows.len().min(columnar::BLOCK_ROWS_MAX)];
-            let mut block = columnar::BlockBuilder::new(&fragment.program.layout);
-            chunk.iter().try_for_each(|row| block.push(&row.key, &row.value))?;
-            let added = reducer.add_until_full(block.finish()?)?;
-            rows = &rows[added..];
-            if rows.is_empty() || added < chunk.len() {
-                break;
-            }
-        }
-        results.extend(reducer.finish()?.map(|value| KeyValue { value: value.into(), ..first.clone() }));
-    }
-    Ok(results)
-}
-
-/// Runs push-down programs as the real ranges do.
-struct Programs;
-
-impl fake::Evaluator for Programs {
-    fn merge_own_writes(&self, scan: &txn::ScanOp, rows: &mut Vec<KeyValue>) {
-        let decode = |program: &Bytes| columnar::fragment::Fragment::decode(program).expect("a whole fragment");
-        let Some(fragment) = scan.program.as_ref().and_then(decode) else { return };
-        let writes = fragment.own_writes_in(&scan.span);
-        rows.retain(|row| writes.binary_search_by(|(key, _)| (**key).cmp(&row.key[..])).is_err());
-        for (key, value) in writes {
-            let (key, at) = (Key::from(key), keyspace::Timestamp::ZERO);
-            rows.extend(value.map(|value| KeyValue { key, value: Bytes::copy_from_slice(value), at }));
-        }
-        rows.sort_by(|a, b| if scan.reverse { b.key.cmp(&a.key) } else { a.key.cmp(&b.key) });
-    }
-
-    fn evaluate(&self, program: &Bytes, rows: Vec<KeyValue>) -> Result<Vec<KeyValue>, Bytes> {
-        if let Some(fragment) = columnar::fragment::Fragment::decode(program).expect("a whole fragment") {
-            return reduce(&fragment, &rows).map_err(|error| Bytes::from(error.encode()));
-        }
-        let program = Program::decode(program).expect("a whole program").expect("of this version");
-        let mut runner = Runner::new(program);
-        let mut out = Vec::new();
-        for mut row in rows {
-            let mut tuple = Vec::new();
-            if runner.run(&row.key, &row.value, &mut tuple).map_err(|error| Bytes::from(error.encode()))? {
-                row.value = tuple.into();
-                out.push(row);
-            }
-        }
-        Ok(out)
-    }
+/// Like [`cluster`], with the server on a gateway, so that all its requests are messages.
+pub async fn remote_cluster(split_keys: Vec<Key>) -> (Arc<Server>, Arc<Cluster>) {
+    let cluster = Cluster::start(kv_cluster::env(), 1, split_keys).await;
+    (server_of(cluster.env(), cluster.gateway()).await, cluster)
 }
 
 pub async fn server_of(env: Env, txn: TxnClient) -> Arc<Server> {

@@ -489,6 +489,12 @@ impl Locks {
         self.state.lock().table.is_large(txn)
     }
 
+    /// All locks, each with its key and its holder.
+    pub fn held(&self) -> Vec<(Key, TxnId, LockMode)> {
+        let holders = self.state.lock().table.holders();
+        holders.iter().flat_map(|(key, held)| held.iter().map(|(txn, (_, mode))| (key.clone(), *txn, *mode))).collect()
+    }
+
     /// Keys with a lock or a wait.
     pub fn len(&self) -> usize {
         self.state.lock().table.len()

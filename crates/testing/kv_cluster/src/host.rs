@@ -2,11 +2,12 @@
 #![expect(clippy::disallowed_methods, reason = "this is the world outside of the tests")]
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use env::sync::Mutex;
-use env::{BoxFuture, Host, Mono};
+use env::{BoxFuture, Env, Host, Knobs, Mono};
 use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use tokio::task::AbortHandle;
@@ -14,6 +15,15 @@ use tokio::task::AbortHandle;
 thread_local! {
     /// True while the work of [`Host::blocking`] runs.
     pub static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
+}
+
+/// An environment in the current runtime, with random numbers from a fixed seed.
+pub fn env() -> Env {
+    env_with(Knobs::default())
+}
+
+pub fn env_with(knobs: Knobs) -> Env {
+    Env::new(Arc::new(TestHost::with_instant_disk(1)), knobs)
 }
 
 pub struct TestHost {
@@ -42,6 +52,11 @@ impl TestHost {
             blocking_time: Mutex::new(Duration::from_millis(2)),
             choices: Mutex::default(),
         }
+    }
+
+    /// A host on which blocking work takes no time.
+    pub fn with_instant_disk(seed: u64) -> TestHost {
+        TestHost { blocking_time: Mutex::default(), ..TestHost::new(seed) }
     }
 
     pub fn set_blocking_time(&self, time: Duration) {
@@ -83,7 +98,12 @@ impl Host for TestHost {
 
     fn spawn(&self, _: &'static str, task: BoxFuture<'static, ()>) {
         if !self.crashed.load(Ordering::SeqCst) {
-            self.tasks.lock().push(tokio::spawn(task).abort_handle());
+            let task = tokio::spawn(task).abort_handle();
+            let mut tasks = self.tasks.lock();
+            if tasks.len() == tasks.capacity() {
+                tasks.retain(|task| !task.is_finished());
+            }
+            tasks.push(task);
         }
     }
 
@@ -94,7 +114,9 @@ impl Host for TestHost {
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let time = *self.blocking_time.lock();
         Box::pin(async move {
-            tokio::time::sleep(time).await;
+            if !time.is_zero() {
+                tokio::time::sleep(time).await;
+            }
             MAY_BLOCK.set(true);
             work();
             MAY_BLOCK.set(false);
