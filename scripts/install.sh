@@ -114,8 +114,10 @@ need_python() {
     PATH=$venv/bin:$PATH
 }
 
-# need_benchmark_programs ARGUMENT...: installs PostgreSQL, sysbench and ss, and TPC-H's data generator if an argument is `tpch`.
+# need_benchmark_programs ARGUMENT...: installs PostgreSQL, sysbench and ss, and what the arguments `tpch`, `vectors` and `maps` need.
 need_benchmark_programs() {
+    if [[ " $* " == *" maps "* ]]; then need_postgis && PG_BIN=$CAIRN_POSTGIS_BIN; fi
+    if [[ " $* " == *" vectors "* ]]; then need_postgres_18 && PG_BIN=$PG18_BIN; fi
     need_postgres
     export PG_BIN
     need_program sysbench

@@ -16,6 +16,8 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
+    Http(#[from] reqwest::Error),
+    #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error(transparent)]
     Workload(#[from] workloads::Error),
@@ -26,7 +28,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
-            Error::Failed(_) | Error::Io(_) | Error::Json(_) | Error::Workload(_) => 1,
+            Error::Failed(_) | Error::Io(_) | Error::Http(_) | Error::Json(_) | Error::Workload(_) => 1,
             Error::Usage(_) => 2,
             Error::Unsupported(_) => 3,
             Error::Interrupted => 130,

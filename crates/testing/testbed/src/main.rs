@@ -31,7 +31,7 @@ use crate::error::{Context, Result};
 #[command(name = "testbed", max_term_width = 100, args_override_self = true)]
 struct Arguments {
     /// The binary under test [default: `cairn` beside this program; `measure` builds one]
-    #[arg(long, global = true, alias = "cairn", env = "CAIRN", value_name = "FILE")]
+    #[arg(long, global = true, env = "CAIRN", value_name = "FILE")]
     binary: Option<PathBuf>,
     /// On loopback, node N listens at this port plus N, plus 100 + N and plus 200 + N [default: 17400 for `cluster`,
     /// 25400 for `bench`, 31700 for `training`, else 27400]
@@ -58,6 +58,8 @@ enum Verb {
 }
 
 fn run(Arguments { binary, base_port, options, verb }: Arguments) -> Result<()> {
+    // reqwest needs one even for plain HTTP.
+    let _is_installed_already = rustls::crypto::ring::default_provider().install_default();
     let given = binary.map(std::path::absolute).transpose()?;
     let this_program = std::env::current_exe().context("cannot find this program")?;
     let binary = given.clone().unwrap_or_else(|| this_program.with_file_name("cairn"));

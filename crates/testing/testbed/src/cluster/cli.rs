@@ -110,7 +110,6 @@ enum Action {
     /// End all faults of the network and the disks, and resume paused nodes
     Heal,
     /// Wait until every range has its replicas
-    #[command(alias = "whole")]
     Wait,
 }
 

@@ -1,7 +1,5 @@
 //! Asks a running cluster about its state, and runs the operator's commands on it.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -45,18 +43,17 @@ impl Cluster {
     /// Waits until a node has a quorum and has caught up, so that another one may be stopped.
     pub fn until_healthy(&self, node: Node) -> Result<()> {
         wait::until(format_args!("/health/ready of node {node}"), RECOVERY_TIMEOUT_SECONDS, || {
-            Ok(self.http_get(node, "/health/ready").is_ok_and(|response| response.split(' ').nth(1) == Some("200")))
+            Ok(self.http_get(node, "/health/ready").is_ok())
         })
     }
 
-    /// The whole response, with its header.
-    fn http_get(&self, node: Node, path: &str) -> std::io::Result<String> {
-        let mut stream = TcpStream::connect_timeout(&self.shape.address(node, Port::Http), PROBE_TIMEOUT)?;
-        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
-        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        Ok(response)
+    /// The body of a successful response.
+    fn http_get(&self, node: Node, path: &str) -> Result<String> {
+        wait::block_on(&wait::runtime()?, async {
+            let client = reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(PROBE_TIMEOUT).build()?;
+            let url = format!("http://{}{path}", self.shape.address(node, Port::Http));
+            client.get(url).send().await?.error_for_status()?.text().await
+        })
     }
 
     /// The sum of a counter over all nodes.

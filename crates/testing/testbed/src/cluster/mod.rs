@@ -28,7 +28,7 @@ use self::raft_threads::RaftThreads;
 pub use self::session::Session;
 pub use self::shape::{Node, PORT_STEP, Port, Shape};
 pub use self::storage::SyncFault;
-use crate::error::{Context, Error, Result, ensure};
+use crate::error::{Context, Result, ensure};
 use crate::system::daemon::Lifetime;
 use crate::system::{remove_file, wait};
 
@@ -66,8 +66,7 @@ impl Cluster {
     pub fn open(dir: &Path) -> Result<Option<Cluster>> {
         let path = dir.join(SHAPE_FILE);
         let Ok(text) = std::fs::read_to_string(&path) else { return Ok(None) };
-        let shape = serde_json::from_str(&text).ok().as_ref().and_then(Shape::from_json);
-        let shape = shape.ok_or_else(|| Error::Failed(format!("{} is damaged", path.display())))?;
+        let shape = serde_json::from_str(&text).context(format_args!("{} is damaged", path.display()))?;
         Ok(Some(Cluster { shape, dir: dir.to_owned(), lifetime: Lifetime::Detached, raft_threads: None }))
     }
 
@@ -77,7 +76,7 @@ impl Cluster {
     }
 
     fn save(&self) -> Result<()> {
-        Ok(std::fs::write(self.dir.join(SHAPE_FILE), format!("{:#}\n", self.shape.to_json()))?)
+        Ok(std::fs::write(self.dir.join(SHAPE_FILE), serde_json::to_string_pretty(&self.shape)? + "\n")?)
     }
 
     pub fn dir(&self) -> &Path {

@@ -27,6 +27,11 @@ impl Cluster {
         self.shape.nodes().filter_map(|node| self.process(node).pid()).collect()
     }
 
+    /// The processor time that each node has used.
+    pub fn cpu_seconds(&self) -> Result<Vec<f64>> {
+        self.shape.nodes().map(|node| self.process(node).cpu_seconds()).collect()
+    }
+
     pub fn log_path(&self, node: Node) -> PathBuf {
         self.path("log", node)
     }
@@ -63,7 +68,8 @@ impl Cluster {
         for peer in peers.into_iter().take(2) {
             command.args(["--join", &self.shape.address(peer, Port::Rpc).to_string()]);
         }
-        command.args(self.shape.subnet.map(|_| "--insecure")).args(&self.shape.flags);
+        command.args(self.shape.subnet.map(|_| "--insecure"));
+        command.args(self.shape.flags.iter().map(|flag| flag.replace("{node}", &node.to_string())));
         if let Some(count) = self.raft_threads.as_ref().map(|threads| threads.choose(node)) {
             println!("{:11}node {node} starts with --raft-threads {count}", "");
             command.args(["--raft-threads", &count.to_string()]);

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 /// Nodes are numbered from 1. A node that was wiped keeps its number, and gets a new id in the cluster.
 pub type Node = u8;
@@ -14,11 +14,11 @@ pub const NODES_MAX: Node = 99;
 /// Leaves room for the ports of [`NODES_MAX`] nodes.
 pub const PORT_STEP: u16 = 100;
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Shape {
     pub count: Node,
     pub binary: PathBuf,
-    /// Further flags of `cairn start`.
+    /// Further flags of `cairn start`, in which `{node}` stands for the node's number.
     pub flags: Vec<String>,
     pub base_port: u16,
     /// On loopback, the distance between the SQL, RPC and HTTP ports of a node. It must exceed `count`.
@@ -61,27 +61,5 @@ impl Shape {
 
     pub fn url(&self, node: Node) -> String {
         format!("postgresql://root@{}/cairn", self.address(node, Port::Sql))
-    }
-
-    pub fn to_json(&self) -> Value {
-        let Shape { count, binary, flags, base_port, port_step, subnet, disk_mib } = self;
-        let binary = binary.to_string_lossy();
-        json!({
-            "count": count, "binary": binary, "flags": flags, "base_port": base_port, "port_step": port_step,
-            "subnet": subnet, "disk_mib": disk_mib,
-        })
-    }
-
-    pub fn from_json(value: &Value) -> Option<Shape> {
-        let flags = value["flags"].as_array()?.iter().map(|flag| flag.as_str().map(str::to_owned));
-        Some(Shape {
-            count: value["count"].as_u64()?.try_into().ok()?,
-            binary: value["binary"].as_str()?.into(),
-            flags: flags.collect::<Option<_>>()?,
-            base_port: value["base_port"].as_u64()?.try_into().ok()?,
-            port_step: value["port_step"].as_u64().map_or(Ok(PORT_STEP), u16::try_from).ok()?,
-            subnet: value["subnet"].as_u64().and_then(|subnet| subnet.try_into().ok()),
-            disk_mib: value["disk_mib"].as_u64(),
-        })
     }
 }

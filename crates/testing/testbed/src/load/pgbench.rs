@@ -22,6 +22,13 @@ pub struct Pgbench {
 
 pub struct Running(Job);
 
+/// What a running pgbench had done at its latest report.
+#[derive(Default)]
+pub struct Progress {
+    seconds: f64,
+    transactions: f64,
+}
+
 pub struct Summary {
     pub transactions: u64,
     pub failed: u64,
@@ -103,10 +110,30 @@ impl Pgbench {
 }
 
 impl Running {
+    /// Adds up lines such as `progress: 3.0 s, 971.5 tps`.
+    pub fn progress(&self) -> Result<Progress> {
+        let report = |line: &str| {
+            let (seconds, rest) = line.strip_prefix("progress: ")?.split_once(" s, ")?;
+            Some((seconds.parse::<f64>().ok()?, rest.split_once(" tps")?.0.parse::<f64>().ok()?))
+        };
+        let add = |sum: Progress, (seconds, rate): (f64, f64)| Progress {
+            seconds,
+            transactions: sum.transactions + rate * (seconds - sum.seconds),
+        };
+        Ok(self.0.output()?.lines().filter_map(report).fold(Progress::default(), add))
+    }
+
     pub fn stop(mut self) -> Result<Summary> {
         // This is the signal of its own timer. Any other one would end it without a summary.
         self.0.signal(Signal::ALARM)?;
         Summary::of(self.0)
+    }
+}
+
+impl Progress {
+    /// In transactions per second.
+    pub fn rate_since(&self, earlier: &Progress) -> f64 {
+        (self.transactions - earlier.transactions) / (self.seconds - earlier.seconds).max(f64::MIN_POSITIVE)
     }
 }
 

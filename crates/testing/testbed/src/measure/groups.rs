@@ -13,8 +13,7 @@ pub const GROUPS: &[Group] = &[
     Group { name: "pgbench", arguments: "bench --rounds 1 --seconds 8 pgbench" },
     Group { name: "pgbench-3", arguments: "bench --nodes 3 --rounds 1 --seconds 8 pgbench" },
     Group { name: "spread-3", arguments: "bench --nodes 3 --rounds 1 --seconds 8 spread" },
-    // The busiest node depends on where the ranges and the oracle happen to be led, so rounds differ.
-    Group { name: "capacity", arguments: "capacity --nodes 7 --warm 40 --seconds 8" },
+    Group { name: "throughput", arguments: "throughput --warm 70 --seconds 20" },
     Group { name: "tpch", arguments: "bench tpch" },
 ];
 

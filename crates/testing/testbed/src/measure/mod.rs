@@ -130,8 +130,6 @@ fn publish(docs: &Path, results: &Results) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
@@ -143,8 +141,13 @@ mod tests {
     }
 
     #[test]
-    fn the_results_have_every_group_and_no_other() {
-        let groups: BTreeSet<String> = GROUPS.iter().map(|group| group.name.to_owned()).collect();
-        assert_eq!(groups, Results::stored().0.into_keys().collect());
+    fn every_result_has_a_group_and_every_group_has_results_or_is_named_as_unmeasured() {
+        let results = Results::stored();
+        assert!(results.0.keys().all(|name| GROUPS.iter().any(|group| group.name == name)));
+        let page = std::fs::read_to_string(Path::new(results::DOCS).join(tables::PERFORMANCE)).unwrap();
+        for group in GROUPS.iter().filter(|group| !results.0.contains_key(group.name)) {
+            let names_it = |line: &str| line.contains("not been measured") && line.contains(group.name);
+            assert!(page.lines().any(names_it), "{}", group.name);
+        }
     }
 }

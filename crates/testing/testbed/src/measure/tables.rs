@@ -16,8 +16,7 @@ pub type Row = (&'static str, &'static str, &'static str, Columns);
 pub type Columns = &'static [Option<&'static str>];
 
 /// The path of each page, relative to the directory of the docs, and its tables.
-pub const PAGES: [(&str, &[Table]); 2] =
-    [("../README.md", &[MAIN_RATES, MAIN_CAPACITY]), (PERFORMANCE, &[RATES, COSTS, CAPACITY])];
+pub const PAGES: [(&str, &[Table]); 2] = [("../README.md", &[MAIN_RATES]), (PERFORMANCE, &[RATES, COSTS, THROUGHPUT])];
 
 /// This page also names the groups that failed a check.
 pub const PERFORMANCE: &str = "operations/performance.md";
@@ -28,7 +27,7 @@ const FIRST_RUNS: Columns = &[None, None, Some("ratio of the first runs")];
 
 const COST: Columns = &[Some(ENTRIES), Some(PACKETS), Some(SYNCS), Some(CONTEXT_SWITCHES), Some("CPU time in Cairn")];
 
-const SIZES: Columns = &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 5"), Some("cluster of 7")];
+const SIZES: Columns = &[Some("cluster of 1"), Some("cluster of 3"), Some("cluster of 9")];
 
 const MAIN_RATES: Table = Table {
     name: "rates",
@@ -40,16 +39,6 @@ const MAIN_RATES: Table = Table {
         ("three nodes, one range: TPC-B", "pgbench-3", "tpcb", BOTH),
         ("three nodes, several ranges: reads", "spread-3", "spread-select-prepared", BOTH),
         ("three nodes, several ranges: TPC-B", "spread-3", "spread-tpcb", BOTH),
-    ],
-};
-
-const MAIN_CAPACITY: Table = Table {
-    name: "capacity",
-    headings: &["capacity", "1 node", "3 nodes", "5 nodes", "7 nodes"],
-    rows: &[
-        ("reads", "capacity", "select-prepared, capacity", SIZES),
-        ("simple-update", "capacity", "simple-update, capacity", SIZES),
-        ("TPC-C", "capacity", "tpcc, capacity", SIZES),
     ],
 };
 
@@ -88,16 +77,11 @@ const COSTS: Table = Table {
     ],
 };
 
-const CAPACITY: Table = Table {
-    name: "capacity",
-    headings: &["transaction", "1 node", "3 nodes", "5 nodes", "7 nodes"],
+const THROUGHPUT: Table = Table {
+    name: "throughput",
+    headings: &["times the rate of one node", "1 node", "3 nodes", "9 nodes"],
     rows: &[
-        ("prepared read: time of all nodes", "capacity", "select-prepared, all nodes", SIZES),
-        ("prepared read: **capacity**", "capacity", "select-prepared, capacity", SIZES),
-        ("simple-update: time of all nodes", "capacity", "simple-update, all nodes", SIZES),
-        ("simple-update: **capacity**", "capacity", "simple-update, capacity", SIZES),
-        ("TPC-C: time of all nodes", "capacity", "tpcc, all nodes", SIZES),
-        ("TPC-C: commits in one range", "capacity", "tpcc, commits in one range", SIZES),
-        ("TPC-C: **capacity**", "capacity", "tpcc, capacity", SIZES),
+        ("reading a row", "throughput", "read, speed-up", SIZES),
+        ("a transaction that writes three rows", "throughput", "sale, speed-up", SIZES),
     ],
 };

@@ -130,13 +130,17 @@ impl Bed {
         self.start(self.shape(count))
     }
 
-    /// Starts `count` servers from the directory `programs`, at ports between those of the nodes.
+    /// Starts `count` servers from the directory `programs`, at ports between those of the nodes. Earlier ones must have ended.
     pub fn start_postgres(&self, programs: &Path, base_port: u16, count: u8) -> Result<Postgres> {
         if is_root() {
             // The servers run as another user.
             std::fs::set_permissions(self.dir(), PermissionsExt::from_mode(0o711))?;
         }
-        let postgres = Postgres::start(programs, self.dir().join("postgres"), base_port + 50, count)?;
+        let dir = self.dir().join("postgres");
+        if dir.exists() {
+            std::fs::remove_dir_all(&dir)?;
+        }
+        let postgres = Postgres::start(programs, dir, base_port + 50, count)?;
         let version: String = Session::connect(&postgres.url())?.value("SHOW server_version")?;
         self.report.borrow_mut().origin.postgres = version.split(' ').next().map(str::to_owned);
         Ok(postgres)

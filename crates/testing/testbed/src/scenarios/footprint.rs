@@ -79,7 +79,7 @@ pub fn ranges(bed: &Bed, arguments: &RangesArguments) -> Result<()> {
 
 fn measure_idle(bed: &Bed, cluster: &Cluster, timing: &Timing, memory_bar_mib: f64) -> Result<()> {
     wait::seconds(timing.settle.into())?;
-    let before = cluster.shape.nodes().map(|node| cluster.process(node).cpu_seconds()).collect::<Result<Vec<_>>>()?;
+    let before = cluster.cpu_seconds()?;
     wait::seconds(timing.seconds.into())?;
     for (node, before) in cluster.shape.nodes().zip(before) {
         let process = cluster.process(node);

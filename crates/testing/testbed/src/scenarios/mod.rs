@@ -36,8 +36,7 @@ use crate::error::Result;
 #[derive(clap::Subcommand)]
 pub enum Scenario {
     Bench(bench::Arguments),
-    Capacity(bench::capacity::Arguments),
-    Join(bench::join::Arguments),
+    Throughput(bench::throughput::Arguments),
     Nemesis(nemesis::Arguments),
     Soak(soak::Arguments),
     Outage(outage::Arguments),
@@ -117,8 +116,7 @@ pub fn run(scenario: Scenario, options: Options, binary: PathBuf, base_port: Opt
     let bed = Bed::new(options, binary, base_port.unwrap_or(default_port))?;
     let outcome = match scenario {
         Scenario::Bench(arguments) => bench::run(&bed, &arguments),
-        Scenario::Capacity(arguments) => bench::capacity::run(&bed, &arguments),
-        Scenario::Join(arguments) => bench::join::run(&bed, &arguments),
+        Scenario::Throughput(arguments) => bench::throughput::run(&bed, &arguments),
         Scenario::Nemesis(arguments) => nemesis::run(&bed, &arguments),
         Scenario::Soak(arguments) => soak::run(&bed, &arguments),
         Scenario::Outage(arguments) => outage::run(&bed, &arguments),

@@ -5,6 +5,7 @@ pub mod daemon;
 pub mod job;
 pub mod namespace;
 pub mod procfs;
+pub mod quota;
 pub mod threads;
 pub mod wait;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::comparison::Comparison;
 use super::server::{DATABASE, Server};
 use crate::cluster::Session;
-use crate::error::Result;
+use crate::error::{Result, ensure};
 use crate::load::{Pgbench, client};
 use crate::report::Role;
 use crate::system::job;
@@ -14,7 +14,8 @@ const RESTORED: &str = "restored";
 const CONTENTS: &str = "select count(*), sum(aid::bigint * bid + abalance) from pgbench_accounts";
 
 pub fn run(comparison: &Comparison) -> Result<()> {
-    let Comparison { bed, options, cluster, cairn, .. } = comparison;
+    let (Comparison { bed, options, .. }, cluster, cairn) = (comparison, comparison.cluster(), &comparison.sides.cairn);
+    ensure(options.against.is_none(), "a backup is only compared with PostgreSQL's")?;
     let (dump, folder) = (bed.dir().join("bench.dump"), bed.dir().join("backups"));
     let program = |name: &str| client(options.postgres.join(name));
     // Only a superuser may back up and restore in Cairn.
@@ -38,7 +39,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
         }
     };
 
-    for server in comparison.servers() {
+    for server in comparison.sides.both() {
         Pgbench::initialize_by_steps(&server.url(), options.backup_scale, "dtpg")?;
     }
     if !comparison.duration_and_memory("backup", back_up)? {
@@ -52,7 +53,7 @@ pub fn run(comparison: &Comparison) -> Result<()> {
     if !comparison.duration_and_memory("restore", restore)? {
         return Ok(());
     }
-    for server in comparison.servers() {
+    for server in comparison.sides.both() {
         if server.run(CONTENTS)? != Session::connect(&server.with_superuser().url_of(RESTORED))?.rows(CONTENTS)? {
             comparison.fail("restore", format_args!("{}: the restored rows differ", server.name));
         }

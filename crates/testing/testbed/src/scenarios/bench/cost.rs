@@ -20,7 +20,6 @@ pub struct Counters {
     syncs: f64,
     connections: Connections,
     threads: Threads,
-    cpu_seconds_by_node: Vec<f64>,
 }
 
 /// The cost of one transaction, with processor time in microseconds.
@@ -28,7 +27,6 @@ pub struct Cost {
     /// In the order of [`COUNTS`].
     counts: [f64; COUNTS.len()],
     cpu_by_thread: BTreeMap<String, f64>,
-    pub cpu_by_node: Vec<f64>,
 }
 
 const COUNTS: [&str; 4] = [ENTRIES, PACKETS, SYNCS, CONTEXT_SWITCHES];
@@ -42,7 +40,6 @@ impl Counters {
             syncs: cluster.metric("log_sync_seconds_count")?,
             connections: if shape.count > 1 { Connections::to(&listeners)? } else { Connections::default() },
             threads: Threads::read(&cluster.pids()),
-            cpu_seconds_by_node: cpu_seconds_by_node(cluster)?,
         })
     }
 
@@ -56,17 +53,11 @@ impl Counters {
             self.syncs - earlier.syncs,
             threads.values().map(|usage| usage.context_switches).sum(),
         ];
-        let nodes = self.cpu_seconds_by_node.iter().zip(&earlier.cpu_seconds_by_node);
         Cost {
             counts: counts.map(|count| count / transactions),
             cpu_by_thread: threads.into_iter().map(|(name, usage)| (name, microseconds(usage.cpu_seconds))).collect(),
-            cpu_by_node: nodes.map(|(now, before)| microseconds(now - before)).collect(),
         }
     }
-}
-
-pub fn cpu_seconds_by_node(cluster: &Cluster) -> Result<Vec<f64>> {
-    cluster.shape.nodes().map(|node| cluster.process(node).cpu_seconds()).collect()
 }
 
 /// Prints and records the medians of the counts, and of the time of each kind of thread unless that rounds to zero.

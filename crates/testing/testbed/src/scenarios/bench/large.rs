@@ -1,4 +1,4 @@
-//! Statements that exceed their memory, and the distribution of large queries over the nodes.
+//! A very large COPY, and the distribution of large queries over the nodes.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -13,17 +13,6 @@ use super::comparison::Comparison;
 use crate::error::{Error, Result};
 use crate::system::{procfs, wait};
 
-/// PostgreSQL's `work_mem` is the same. The rows have ten times that.
-const STATEMENT_MEMORY: &str = "64MB";
-
-const SPILLING: [(&str, &str); 5] = [
-    ("sort", "select count(*) from (select payload from wide order by payload offset 1) sorted"),
-    ("join", "select count(a.payload), count(b.payload) from wide a join wide b on a.k = b.k + 1"),
-    ("group", "select count(*), sum(total) from (select sum(k) as total from wide group by payload) groups"),
-    ("distinct", "select count(distinct payload), percentile_disc(0.5) within group (order by k) from wide"),
-    ("array-agg", "select sum(cardinality(list)) from (select array_agg(payload) list from wide group by k % 1000) g"),
-];
-
 /// So many rows of 512 bytes make 2 GiB.
 const COPIED_ROWS: u64 = 1 << 22;
 
@@ -31,27 +20,6 @@ const DISTRIBUTED: [(&str, &str); 2] = [
     ("aggregate", "select k % 100, count(*), sum(id) from facts group by 1 order by 1"),
     ("join", "select count(*), sum(a.id - b.id) from facts a join others b on a.k = b.k"),
 ];
-
-pub fn spill(comparison: &Comparison) -> Result<()> {
-    let rows = comparison.options.rows(3_200_000);
-    let columns = format!("i as id, i * 7919::bigint % {rows} as k, rpad('', 200, md5(i::text)) as payload");
-    comparison.prepare(&format!("create table wide as select {columns} from generate_series(1, {rows}) i"))?;
-    comparison.prepare("analyze wide")?;
-    // This fills the caches, which are not part of a statement's memory.
-    comparison.prepare("select max(payload), max(k) from wide")?;
-    for (name, query) in SPILLING {
-        // The allocator returns what the last statement has freed.
-        comparison.options.pause(3.0)?;
-        comparison.duration_and_memory(&format!("spill-{name}"), |server| {
-            let session = server.session()?;
-            if server.is_cairn() {
-                session.execute(&format!("set statement_memory = '{STATEMENT_MEMORY}'"))?;
-            }
-            session.rows(query)
-        })?;
-    }
-    Ok(())
-}
 
 /// One COPY into an existing table, with the first scan after it, which waits for any work that is left.
 pub fn copy(comparison: &Comparison) -> Result<()> {
@@ -89,7 +57,9 @@ pub fn distribution(comparison: &Comparison) -> Result<()> {
     let rows = comparison.options.rows(1_000_000);
     for table in ["facts", "others"] {
         comparison.prepare(&format!("create table {table} (id int primary key, k bigint)"))?;
-        comparison.cairn.run(&format!("alter table {table} split at values ({}), ({})", rows / 3, rows / 3 * 2))?;
+        for cairn in comparison.sides.both().into_iter().filter(|server| server.is_cairn()) {
+            cairn.run(&format!("alter table {table} split at values ({}), ({})", rows / 3, rows / 3 * 2))?;
+        }
         comparison.prepare(&format!(
             "insert into {table} select i, i * 7919::bigint % {rows} from generate_series(1, {rows}) i"
         ))?;
@@ -109,14 +79,12 @@ pub fn distribution(comparison: &Comparison) -> Result<()> {
 /// Measures the traffic of a query, and each node's share of its processor time.
 fn measure_spread(comparison: &Comparison, name: &str, query: &str) -> Result<()> {
     const REPEATS: u32 = 5;
-    let Comparison { bed, cluster, cairn, .. } = comparison;
-    let cpu_seconds =
-        || cluster.shape.nodes().map(|node| cluster.process(node).cpu_seconds()).collect::<Result<Vec<_>>>();
+    let (bed, cluster, cairn) = (comparison.bed, comparison.cluster(), &comparison.sides.cairn);
     let bytes = || procfs::loopback_bytes().ok_or_else(|| Error::Unsupported("/proc has no network counters".into()));
-    let (bytes_before, cpu_before) = (bytes()?, cpu_seconds()?);
+    let (bytes_before, cpu_before) = (bytes()?, cluster.cpu_seconds()?);
     (0..REPEATS).try_for_each(|_| cairn.run(query).map(drop))?;
     let kilobytes = (bytes()? - bytes_before) as f64 / f64::from(REPEATS) / 1000.0;
-    let used: Vec<f64> = cpu_seconds()?.iter().zip(cpu_before).map(|(after, before)| after - before).collect();
+    let used: Vec<f64> = cluster.cpu_seconds()?.iter().zip(cpu_before).map(|(after, before)| after - before).collect();
     let total = used.iter().sum::<f64>().max(f64::MIN_POSITIVE);
     let shares: Vec<f64> = used.iter().map(|seconds| 100.0 * seconds / total).collect();
     println!("  {kilobytes:.0} kB a query; shares of the CPU time: {shares:.0?}%");

@@ -1,28 +1,46 @@
-//! Benchmarks that run the same work on Cairn and on PostgreSQL, in alternation.
+//! Benchmarks that run the same work on two sides, in alternation.
+//!
+//! Most are SQL files, which `file.rs` runs. Those that need other programs than psql and pgbench are functions.
 
 mod backup;
-mod bulk;
-pub mod capacity;
 mod comparison;
 mod cost;
+mod file;
 pub mod groups;
-mod growth;
-pub mod join;
 mod large;
 mod options;
 mod server;
+mod sides;
 mod spread;
-mod tpcc;
+pub mod throughput;
 mod tpch;
 mod transactions;
 
-use self::comparison::Comparison;
+use std::path::{Path, PathBuf};
+
+use self::comparison::{Comparison, Totals};
+use self::file::Case;
 use self::options::Options;
 pub use self::server::{Server, create_database};
+use self::sides::Setup;
 use super::bed::Bed;
-use crate::cluster::Shape;
-use crate::error::Result;
-use crate::report::Role;
+use crate::error::{Context, Error, Result};
+
+/// The SQL files, relative to the root of the repository.
+const FOLDER: &str = "sql-tests/benchmarks";
+
+type Function = fn(&Comparison) -> Result<()>;
+
+const FUNCTIONS: [(&str, Function); 8] = [
+    ("pgbench", transactions::pgbench),
+    ("sysbench", transactions::sysbench),
+    ("tpcc", transactions::tpcc),
+    ("tpch", tpch::run),
+    ("spread", spread::run),
+    ("backup", backup::run),
+    ("large-copy", large::copy),
+    ("distribution", large::distribution),
+];
 
 /// Run the same workloads on Cairn and on PostgreSQL, in alternation. A ratio above 1 means that Cairn is faster
 ///
@@ -33,77 +51,60 @@ use crate::report::Role;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Arguments {
-    #[arg(value_enum, value_name = "GROUP", default_values = ["pgbench", "scan", "bulk", "sysbench", "orm", "queue", "spread"])]
-    groups: Vec<Group>,
+    /// pgbench, sysbench, tpcc, tpch, spread, backup, large-copy, distribution, the name of a file in sql-tests/benchmarks,
+    /// or a path that ends in .sql. Each gets new servers
+    #[arg(value_name = "BENCHMARK", default_values = ["pgbench", "scan", "bulk", "sysbench", "orm", "queue", "spread"])]
+    benchmarks: Vec<String>,
+    /// Run only this case of the files. It may be repeated
+    #[arg(long, value_name = "CASE")]
+    only: Vec<String>,
     #[command(flatten)]
     options: Options,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Group {
-    Pgbench,
-    Scan,
-    Bulk,
-    Sysbench,
-    Orm,
-    Queue,
-    QueueEndurance,
-    Tpcc,
-    Tpch,
-    Backup,
-    GrowthTransactions,
-    GrowthQueries,
-    BulkScattered,
-    Spill,
-    LargeCopy,
-    Distribution,
-    /// Tables in ranges of their own, meant for --nodes 3. It runs last, because its splits stay
-    Spread,
+enum Benchmark {
+    Function(Function),
+    Case(Case),
 }
 
-impl Group {
-    fn run(self, comparison: &Comparison) -> Result<()> {
-        match self {
-            Group::Pgbench => transactions::pgbench(comparison),
-            Group::Scan => bulk::scan(comparison),
-            Group::Bulk => bulk::writes(comparison),
-            Group::Sysbench => transactions::sysbench(comparison),
-            Group::Orm => transactions::orm(comparison),
-            Group::Queue => transactions::queue(comparison),
-            Group::QueueEndurance => transactions::queue_endurance(comparison),
-            Group::Tpcc => transactions::tpcc(comparison),
-            Group::Tpch => tpch::run(comparison),
-            Group::Backup => backup::run(comparison),
-            Group::GrowthTransactions => growth::transactions(comparison),
-            Group::GrowthQueries => growth::queries(comparison),
-            Group::BulkScattered => bulk::scattered(comparison),
-            Group::Spill => large::spill(comparison),
-            Group::LargeCopy => large::copy(comparison),
-            Group::Distribution => large::distribution(comparison),
-            Group::Spread => spread::run(comparison),
-        }
+pub fn run(bed: &Bed, Arguments { benchmarks, only, options }: &Arguments) -> Result<()> {
+    let totals = Totals::default();
+    for benchmark in choose(benchmarks, only)? {
+        let comparison = match benchmark {
+            Benchmark::Function(function) => {
+                let comparison = Comparison::start(bed, options, &Setup::default(), &totals)?;
+                function(&comparison)?;
+                comparison
+            }
+            Benchmark::Case(case) => {
+                let mut comparison = Comparison::start(bed, options, &case.setup, &totals)?;
+                let outcome = case.run(&mut comparison);
+                comparison.unless_failed(&case.name, outcome)?;
+                comparison
+            }
+        };
+        comparison.sides.discard()?;
     }
-}
-
-pub fn run(bed: &Bed, Arguments { groups, options }: &Arguments) -> Result<()> {
-    let shape = bed.shape(options.nodes);
-    let base_port = options.port.unwrap_or(shape.base_port);
-    let postgres = bed.start_postgres(&options.postgres, base_port, options.nodes)?;
-    let cluster =
-        bed.start(Shape { flags: vec![format!("--cache={}", options.cache)], base_port, port_step: 10, ..shape })?;
-    create_database(&postgres.url())?;
-    create_database(&cluster.shape.url(1))?;
-    bed.record_role(Role::Ordinary);
-    let comparison =
-        Comparison::new(bed, options, &cluster, Server::of_postgres(&postgres), Server::of_cairn(&cluster));
-    let mut groups = groups.clone();
-    groups.sort_by_key(|group| *group == Group::Spread);
-    comparison.print_heading();
-    for (position, group) in groups.iter().enumerate() {
-        if !groups[..position].contains(group) {
-            group.run(&comparison)?;
-        }
-    }
-    comparison.print_summary();
+    println!("{totals}");
     Ok(())
+}
+
+/// Reads all files first, so that a mistake in one is reported at once.
+fn choose(names: &[String], only: &[String]) -> Result<Vec<Benchmark>> {
+    let (mut chosen, mut unknown) = (Vec::new(), only.to_vec());
+    for name in names {
+        if let Some((_, function)) = FUNCTIONS.iter().find(|(known, _)| known == name) {
+            chosen.push(Benchmark::Function(*function));
+            continue;
+        }
+        let is_path = Path::new(name).extension().is_some_and(|extension| extension == "sql");
+        let path = PathBuf::from(if is_path { name.clone() } else { format!("{FOLDER}/{name}.sql") });
+        let text = std::fs::read_to_string(&path).context(path.display())?;
+        let cases = file::parse(&path.file_stem().unwrap_or_default().to_string_lossy(), &text);
+        for case in cases.context(path.display())? {
+            unknown.retain(|name| *name != case.name);
+            chosen.extend((only.is_empty() || only.contains(&case.name)).then_some(Benchmark::Case(case)));
+        }
+    }
+    unknown.first().map_or(Ok(chosen), |name| Err(Error::Usage(format!("there is no case {name:?}"))))
 }

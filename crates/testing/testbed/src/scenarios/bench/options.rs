@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::value_parser;
 
 use crate::cluster::Node;
@@ -15,8 +14,10 @@ pub struct Options {
     /// Directory of PostgreSQL's programs
     #[arg(long, env = "PG_BIN", default_value = "/usr/lib/postgresql/15/bin", value_name = "DIR")]
     pub postgres: PathBuf,
-    #[arg(long, default_value = "1")]
-    #[arg(value_parser = PossibleValuesParser::new(["1", "3"]).try_map(|count| count.parse::<Node>()))]
+    /// Compare with this binary of Cairn, and not with PostgreSQL
+    #[arg(long, value_name = "BINARY")]
+    pub against: Option<PathBuf>,
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(Node).range(1..=9))]
     pub nodes: Node,
     /// The cache of each Cairn node
     #[arg(long, default_value = "1GiB")]
@@ -24,12 +25,9 @@ pub struct Options {
     /// Length of one round
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..))]
     pub seconds: u32,
-    /// Runs of each rate on each server, in turn
+    /// Runs of each measurement on each server, in turn
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..))]
     pub rounds: u32,
-    /// Seconds in each fifth of queue-endurance
-    #[arg(long, default_value_t = 60, value_parser = value_parser!(u32).range(1..))]
-    pub interval: u32,
     /// pgbench's scale
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..=100_000))]
     pub scale: u32,
@@ -49,7 +47,7 @@ pub struct Options {
     pub port: Option<u16>,
     /// Divide the pauses, and the sizes that have no flag, by this. It is for trying the benchmarks, not for figures
     #[arg(long, default_value_t = 1, value_name = "FACTOR", value_parser = value_parser!(u64).range(1..=1000))]
-    shrink: u64,
+    pub shrink: u64,
 }
 
 impl Options {

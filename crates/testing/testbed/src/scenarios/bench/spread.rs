@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use super::comparison::Comparison;
 use super::server::{CLIENTS, Server};
-use super::transactions::{SCRIPTS, script_rate};
 use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::scenarios::bed::Bed;
@@ -23,7 +22,7 @@ const SETTLE_TIMEOUT_SECONDS: u64 = 25;
 
 /// Runs pgbench's scripts, and an INSERT with a serial key, a unique index and a foreign key.
 pub fn run(comparison: &Comparison) -> Result<()> {
-    let Comparison { bed, options, cluster, cairn, .. } = comparison;
+    let Comparison { bed, options, sides, .. } = comparison;
     let customers = options.rows(10_000);
     comparison.load_accounts()?;
     for statement in [
@@ -35,20 +34,25 @@ pub fn run(comparison: &Comparison) -> Result<()> {
     ] {
         comparison.prepare(statement)?;
     }
-    split_pgbench_tables(cairn)?;
-    split(cairn, "customer", [0])?;
-    // The indexes follow the rows, so the second key separates them.
-    split(cairn, "payment", [0, i64::MAX.cast_unsigned()])?;
-    until_spread(bed, cluster)?;
+    for cairn in sides.both().into_iter().filter(|server| server.is_cairn()) {
+        split_pgbench_tables(cairn)?;
+        split(cairn, "customer", [0])?;
+        // The indexes follow the rows, so the second key separates them.
+        split(cairn, "payment", [0, i64::MAX.cast_unsigned()])?;
+    }
+    sides.clusters.iter().try_for_each(|cluster| until_spread(bed, cluster))?;
 
-    for (name, flags) in SCRIPTS {
-        comparison.rate(&format!("spread-{name}"), |server, seconds| server.pgbench(seconds, CLIENTS, flags, None))?;
+    for (name, script) in
+        [("select-prepared", "select-only"), ("simple-update", "simple-update"), ("tpcb", "tpcb-like")]
+    {
+        let flags = format!("-M prepared -b {script}");
+        comparison.rate(&format!("spread-{name}"), |server, seconds| server.pgbench(seconds, CLIENTS, &flags, None))?;
     }
     let insert = format!(
         "\\set c random(1, {customers})\n\
          insert into payment (customer_id, reference) values (:c, gen_random_uuid()) returning id;"
     );
-    script_rate(comparison, "spread-insert", "-M prepared", &insert)
+    comparison.rate("spread-insert", |server, seconds| server.pgbench(seconds, CLIENTS, "-M prepared", Some(&insert)))
 }
 
 /// Gives each of pgbench's tables a range of its own, and divides the accounts evenly into several.

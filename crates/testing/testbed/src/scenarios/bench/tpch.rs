@@ -70,10 +70,10 @@ pub(super) fn load(server: &Server, data: &Path) -> Result<()> {
 
 /// Measures Cairn's latency for one client that reads customers by key, while another runs each query once.
 fn point_reads_beside_queries(comparison: &Comparison) -> Result<()> {
-    let session = comparison.cairn.session()?;
+    let session = comparison.sides.cairn.session()?;
     let read = session.prepare("select c_name from customer where c_custkey = $1")?;
     let mut queries =
-        Job::start(psql(&comparison.cairn.url()).args(statements("select").flat_map(|query| ["-c", query])))?;
+        Job::start(psql(&comparison.sides.cairn.url()).args(statements("select").flat_map(|query| ["-c", query])))?;
     let mut latencies = Vec::new();
     while queries.is_running()? {
         let began = Instant::now();
