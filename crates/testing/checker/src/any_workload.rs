@@ -3,8 +3,7 @@
 use crate::checked::Checked;
 use crate::text::workload;
 use crate::{
-    BadText, History, Operation, Verdict, append, bank, causal, g2, long_fork, monotonic, register, sequential, set,
-    upsert,
+    BadText, History, Operation, Verdict, append, causal, g2, long_fork, monotonic, register, sequential, set, upsert,
 };
 
 /// Checks a history that was written with [`History::write_to`].
@@ -14,7 +13,6 @@ pub fn check_text(text: &str) -> Result<Verdict, BadText> {
     }
     match workload(text)? {
         append::Txn::WORKLOAD => check_as::<append::Txn>(text),
-        bank::BankOp::WORKLOAD => check_as::<bank::BankOp>(text),
         causal::CausalOp::WORKLOAD => check_as::<causal::CausalOp>(text),
         g2::G2Op::WORKLOAD => check_as::<g2::G2Op>(text),
         long_fork::ForkOp::WORKLOAD => check_as::<long_fork::ForkOp>(text),

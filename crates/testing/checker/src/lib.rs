@@ -31,7 +31,6 @@
 //! | --- | --- | --- |
 //! | [`append`] | transactions that read lists and append to them | strict serializability, and each weaker level |
 //! | [`register`] | reads, writes, deletions and compare-and-set of single keys | linearizability |
-//! | [`bank`] | transfers, reads of all accounts | every read finds the initial total |
 //! | [`set`] | inserts, reads of whole sets | an element that was acknowledged or read is in all later reads |
 //! | [`long_fork`] | single writes, reads of several keys | all readers see the writes in one order |
 //! | [`causal`] | blind inserts, reads of whole groups | a read that sees a write sees all that were acknowledged before that write began |
@@ -53,7 +52,6 @@ mod text;
 mod verdict;
 
 pub mod append;
-pub mod bank;
 pub mod causal;
 pub mod g2;
 pub mod index;
