@@ -148,7 +148,7 @@ enum Run {
     /// Parts written one after the other, read in the opposite order: a later part is never seen without the earlier ones
     #[command(after_help = RECORDED_HELP)]
     Sequential(RecordedArguments),
-    /// INSERT … ON CONFLICT and read-then-INSERT on one unique key: there is one row, which counts every client
+    /// Reads, then inserts or updates of one unique key: there is one row, which counts every client
     #[command(after_help = RECORDED_HELP)]
     Upsert(RecordedArguments),
 }

@@ -88,7 +88,7 @@ pub async fn run(servers: &Servers, options: &Options, control: &Control) -> Res
     let [p50, p99, max] = [50, 99, 100].map(|percent| percentile(&latencies, percent).as_secs_f64() * 1000.0);
     let details = vec![format!("bank: latency ms: p50 {p50:.2}, p99 {p99:.2}, max {max:.2}; {sums} sums read")];
     let log = run.log.into_inner();
-    Ok(Report { workload: "bank", tally, details, verdict: audit::check(servers, log.outcomes()).await })
+    Ok(Report { workload: "bank".to_owned(), tally, details, verdict: audit::check(servers, log.outcomes()).await })
 }
 
 /// Checks the balances, the ledger, and every transfer in the `log` of earlier runs. Returns what was checked.
@@ -171,7 +171,7 @@ async fn transfer(session: &Session, id: i64, source: i32, target: i32, amount: 
     const DEBIT: &str = "UPDATE bank_accounts SET balance = balance - $2 WHERE id = $1 AND balance >= $2";
     const CREDIT: &str = "UPDATE bank_accounts SET balance = balance + $2 WHERE id = $1";
     const RECORD: &str = "INSERT INTO bank_ledger VALUES ($1, $2, $3, $4)";
-    let body = async |session: &Session| {
+    let body = async {
         let client = session.client();
         if client.execute(DEBIT, &[&source, &amount]).await? == 0 {
             return Err(Stop::RolledBack);
@@ -182,7 +182,7 @@ async fn transfer(session: &Session, id: i64, source: i32, target: i32, amount: 
     };
     // This is stricter than the other workloads: an error must either say that the outcome is unknown, or be final.
     let proves_failure = |code: &str| !matches!(code, "40003" | "57P01" | "57P02") && !code.starts_with("08");
-    session.transact_with("BEGIN", proves_failure, body).await
+    session.in_block_with("BEGIN", proves_failure, body).await
 }
 
 /// Unique transfer ids: the upper bits hold the run's start time, and each client takes every `clients`-th number.

@@ -7,6 +7,7 @@
 pub mod bank;
 mod control;
 mod error;
+pub mod history;
 pub mod recorded;
 mod report;
 mod servers;

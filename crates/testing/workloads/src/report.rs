@@ -10,7 +10,7 @@ use crate::session::Ended;
 use crate::{Control, Error};
 
 pub struct Report {
-    pub workload: &'static str,
+    pub workload: String,
     pub tally: Tally,
     /// Further lines for the reader.
     pub details: Vec<String>,

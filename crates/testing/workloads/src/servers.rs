@@ -64,7 +64,7 @@ impl Servers {
 
     /// The connection of client `number`. Clients are spread evenly over the servers.
     pub(crate) fn link(&self, number: u32) -> Link<'_> {
-        Link { servers: self, turn: number as usize, session: None }
+        Link { servers: self, turn: number as usize, setup: String::new(), session: None }
     }
 
     /// Runs a final check, and repeats it on other connections until a server responds.
@@ -89,17 +89,30 @@ impl Servers {
 pub(crate) struct Link<'s> {
     servers: &'s Servers,
     turn: usize,
+    /// Commands for each new connection.
+    setup: String,
     session: Option<Session>,
 }
 
 impl Link<'_> {
+    pub fn with_setup(self, setup: String) -> Self {
+        Link { setup, ..self }
+    }
+
     /// `None`, after a short pause, if the next server did not accept a connection.
     pub async fn session(&mut self) -> Option<&Session> {
         if self.session.as_ref().is_none_or(Session::is_broken) {
             self.disconnect();
             let server = self.servers.at(self.turn);
             self.turn += 1;
-            match tokio::time::timeout(CONNECT_TIMEOUT, server.connect()).await {
+            let connect = async {
+                let client = server.connect().await?;
+                if !self.setup.is_empty() {
+                    client.batch_execute(&self.setup).await?;
+                }
+                Ok::<Client, Error>(client)
+            };
+            match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
                 Ok(Ok(client)) => self.session = Some(Session::new(client)),
                 Ok(Err(_)) | Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
             }

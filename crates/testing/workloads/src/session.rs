@@ -1,7 +1,7 @@
 //! A workload client's connection, which tells a failed operation from one with an unknown outcome.
 
-use std::cell::Cell;
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio_postgres::error::SqlState;
@@ -38,6 +38,16 @@ impl From<Error> for Stop {
     }
 }
 
+/// Before the COMMIT is sent, every failure is definite.
+impl From<Stop> for Ended {
+    fn from(stop: Stop) -> Ended {
+        match stop {
+            Stop::RolledBack => Ended::RolledBack,
+            stop => Ended::Failed(stop.to_string()),
+        }
+    }
+}
+
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -50,7 +60,7 @@ impl fmt::Display for Stop {
 
 pub struct Session {
     client: Client,
-    broken: Cell<bool>,
+    broken: AtomicBool,
 }
 
 /// The result of a statement.
@@ -61,12 +71,12 @@ pub struct Response {
 
 impl Session {
     pub fn new(client: Client) -> Session {
-        Session { client, broken: Cell::new(false) }
+        Session { client, broken: AtomicBool::new(false) }
     }
 
     /// True if the connection must be replaced.
     pub fn is_broken(&self) -> bool {
-        self.broken.get() || self.client.is_closed()
+        self.broken.load(Ordering::Relaxed) || self.client.is_closed()
     }
 
     /// For statements with parameters.
@@ -89,37 +99,34 @@ impl Session {
         Ok(response)
     }
 
-    /// Runs a transaction block. Any error before COMMIT is sent is a definite failure.
-    pub async fn transact<T>(
+    /// Runs a transaction block, whose `body` uses this session.
+    pub async fn in_block<T, E: Into<Ended>>(
         &self,
         begin: &str,
-        body: impl AsyncFnOnce(&Session) -> Result<T, Stop>,
+        body: impl Future<Output = Result<T, E>>,
     ) -> Result<T, Ended> {
-        self.transact_with(begin, proves_failure, body).await
+        self.in_block_with(begin, proves_failure, body).await
     }
 
-    /// Like [`Session::transact`], with another test of the SQLSTATE with which COMMIT fails.
-    pub async fn transact_with<T>(
+    /// Like [`Session::in_block`], with another test of the SQLSTATE with which COMMIT fails.
+    pub async fn in_block_with<T, E: Into<Ended>>(
         &self,
         begin: &str,
         proves_failure: fn(&str) -> bool,
-        body: impl AsyncFnOnce(&Session) -> Result<T, Stop>,
+        body: impl Future<Output = Result<T, E>>,
     ) -> Result<T, Ended> {
         let work = async {
             self.query(begin).await?;
-            body(self).await
+            body.await.map_err(Into::<Ended>::into)
         };
         let value = match tokio::time::timeout(TIMEOUT, work).await {
             Ok(Ok(value)) => value,
-            Ok(Err(stop)) => {
+            Ok(Err(ended)) => {
                 self.roll_back().await;
-                return Err(match stop {
-                    Stop::RolledBack => Ended::RolledBack,
-                    stop => Ended::Failed(stop.to_string()),
-                });
+                return Err(ended);
             }
             Err(_) => {
-                self.broken.set(true);
+                self.broken.store(true, Ordering::Relaxed);
                 return Err(Ended::Failed("no response to a statement".to_owned()));
             }
         };
@@ -139,11 +146,11 @@ impl Session {
                 Err(Ended::Failed(describe(&error)))
             }
             Ok(Err(stop)) => {
-                self.broken.set(true);
+                self.broken.store(true, Ordering::Relaxed);
                 Err(Ended::Unknown(stop.to_string()))
             }
             Err(_) => {
-                self.broken.set(true);
+                self.broken.store(true, Ordering::Relaxed);
                 Err(Ended::Unknown(format!("no response to {statement}")))
             }
         }
@@ -153,7 +160,7 @@ impl Session {
     async fn roll_back(&self) {
         let rolled_back = tokio::time::timeout(TIMEOUT, self.client.batch_execute("ROLLBACK")).await;
         if !matches!(rolled_back, Ok(Ok(()))) {
-            self.broken.set(true);
+            self.broken.store(true, Ordering::Relaxed);
         }
     }
 }

@@ -100,7 +100,7 @@ pub async fn run(servers: &Servers, options: Options, control: &Control) -> Resu
     let (cancelled, sum_checks) = (outcomes.cancelled.len(), shop.sum_checks.get());
     let details = vec![format!("shop: {cancelled} orders cancelled, sums checked {sum_checks} times")];
     let verdict = servers.finally(FinalState::read).await.and_then(|state| state.check(&outcomes));
-    Ok(Report { workload: "shop", tally, details, verdict })
+    Ok(Report { workload: "shop".to_owned(), tally, details, verdict })
 }
 
 async fn count_items_and_customers(servers: &Servers) -> Result<(i32, i32), Error> {
@@ -151,7 +151,7 @@ impl Shop<'_> {
         let item = if rng.random_bool(0.5) { 0 } else { rng.random_range(0..self.items) };
         let (customer, quantity) = (rng.random_range(0..self.customers), rng.random_range(1..=3));
         let placed = session
-            .transact(SERIALIZABLE, async |session| {
+            .in_block(SERIALIZABLE, async {
                 let take = format!(
                     "UPDATE shop_items SET stock = stock - {quantity} WHERE id = {item} AND stock >= {quantity} RETURNING price"
                 );
@@ -186,7 +186,7 @@ impl Shop<'_> {
         let Some(order) = self.open_order(rng) else { return };
         let id = rng.random_range(0..IDS);
         let paid = session
-            .transact(SERIALIZABLE, async |session| {
+            .in_block(SERIALIZABLE, async {
                 let find = format!(
                     "SELECT customer, total FROM shop_orders WHERE id = {order} AND state = 'placed' FOR UPDATE"
                 );
@@ -210,7 +210,7 @@ impl Shop<'_> {
     async fn cancel(&self, session: &Session, rng: &mut StdRng) {
         let Some(order) = self.open_order(rng) else { return };
         let cancelled = session
-            .transact(SERIALIZABLE, async |session| {
+            .in_block(SERIALIZABLE, async {
                 let find = format!(
                     "UPDATE shop_orders SET state = 'cancelled' WHERE id = {order} AND state = 'placed' RETURNING item, quantity"
                 );
@@ -230,7 +230,7 @@ impl Shop<'_> {
     /// Checks the sums at one snapshot.
     async fn check_sums(&self, session: &Session) -> Result<(), Error> {
         let seen = session
-            .transact(READ_ONLY, async |session| {
+            .in_block::<_, Stop>(READ_ONLY, async {
                 let pieces = session
                     .query(
                         "SELECT (SELECT min(stock) FROM shop_items), (SELECT sum(stock - first_stock) FROM shop_items),

@@ -3,27 +3,23 @@
 use std::fmt;
 use std::str::FromStr;
 
+use checker::append::{Generator, Sizes};
 use checker::load::{Comments, Forks, Numbers, Parts, Registers, Sets, Skews, Upserts};
+use workloads::history::{Append, Causal, G2, Isolation, LongFork, Monotonic, Register, Sequential, Set, Upsert};
 
-use super::append::Append;
 use super::backups::Backups;
 use super::branches;
 use super::bulk;
-use super::causal::Causal;
 use super::client::Interface;
 use super::families::Families;
 use super::feed::Feed;
-use super::g2::G2;
 use super::listen::Listen;
-use super::long_fork::LongFork;
 use super::migrations;
-use super::monotonic::Monotonic;
 use super::notices::Notices;
 use super::prepared::Prepared;
 use super::queue::Queue;
 use super::recorder::{Recorded, Recorder};
 use super::regions::Regions;
-use super::register::Register;
 use super::replicas;
 use super::reports::Reports;
 use super::residency;
@@ -31,14 +27,11 @@ use super::revocations::Revocations;
 use super::rewrites;
 use super::scripted::Scripted;
 use super::sequence::Sequence;
-use super::sequential::Sequential;
 use super::serials::Serials;
-use super::set::Set;
 use super::slot::Slot;
 use super::tenants;
 use super::triggers::Triggers;
 use super::undated::Undated;
-use super::upsert::Upsert;
 use super::vectors;
 use super::views;
 use crate::{Random, World};
@@ -107,8 +100,14 @@ impl History {
         let name = self.name(interface);
         match self {
             History::Append => {
-                let (append, generator) = Append::draw(random);
-                Recorder::boxed(world, name, interface, append, generator)
+                let isolation = match random.below(8) {
+                    0 => Isolation::ReadCommitted,
+                    1 => Isolation::RepeatableRead,
+                    _ => Isolation::Serializable,
+                };
+                let (keys, appends_max) = (random.between(4, 12) as u32, random.between(8, 64) as u32);
+                let generator = Generator::new(Sizes { keys, steps_max: 4, appends_max });
+                Recorder::boxed(world, name, interface, Append { isolation }, generator)
             }
             History::Register => Recorder::boxed(world, name, interface, Register, Registers::default()),
             History::Set => Recorder::boxed(world, name, interface, Set, Sets::default()),

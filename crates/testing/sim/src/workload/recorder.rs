@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use checker::{Checked, History, Level, Load, Operation, Outcome, Process, Verdict};
+use checker::{History, Load, Operation, Outcome, Process, Verdict};
 use env::sync::Mutex;
 use futures::future::BoxFuture;
 use keyspace::Key;
-use txn::Isolation;
+use workloads::history::{Ended, RowKey, Workload};
 
-use super::client::{Access, Client, Failure, Interface, Profile, RowKey};
+use super::client::{Access, Client, Interface, Profile, key_of};
 use super::errors::PermittedErrors;
 use super::sql_client::reserve_raw_table_ids;
 use super::tokens::Tokens;
@@ -28,38 +28,6 @@ use crate::{Random, World};
 const STALE_CHANCE: f64 = 0.15;
 /// The chance that a SQL client splits its table after an operation. The faults know only the key-value interface's keys.
 const SPLIT_CHANCE: f64 = 0.005;
-
-/// The operations of one kind of client.
-pub(super) trait Workload: Send + Sync + 'static {
-    type Op: Checked + Send + Sync + 'static;
-    type Load: Load<Op = Self::Op> + Send + 'static;
-
-    /// The SQLSTATEs that its operations may fail with, beside those of any faulty cluster.
-    const ERRORS: &'static [&'static str];
-    /// False if an operation has several transactions. Their reads then cannot be stale.
-    const IS_ONE_TRANSACTION: bool = true;
-
-    /// Keys at which the tables are split before anything happens.
-    fn split_keys(&self) -> Vec<RowKey>;
-
-    /// More of them, for splits in the middle of everything.
-    fn more_split_keys(&self) -> Vec<RowKey>;
-
-    fn only_reads(op: &Self::Op) -> bool;
-
-    /// Returns the operation with what it has read.
-    fn perform(
-        &self,
-        client: &mut Client,
-        op: Self::Op,
-        random: &mut Random,
-    ) -> impl Future<Output = Result<Self::Op, Failure>> + Send;
-
-    /// The isolation level of this run's transactions.
-    fn isolation(&self) -> Isolation {
-        Isolation::Serializable
-    }
-}
 
 /// A workload of any kind, as a run sees it. The defaults suit one that reports violations as it sees them, and keeps no history.
 pub trait Recorded: Send + Sync {
@@ -165,13 +133,13 @@ impl<W: Workload> Inner<W> {
 
     /// The keys at which the run splits ranges. Those of a SQL table are not known in advance, so its clients split it.
     fn raw_keys(&self, keys: &[RowKey]) -> Vec<Key> {
-        if self.uses_sql() { Vec::new() } else { keys.iter().map(RowKey::encode).collect() }
+        if self.uses_sql() { Vec::new() } else { keys.iter().map(key_of).collect() }
     }
 
     async fn create_table(&self, gateways: &Gateways) -> bool {
         let is_created = reserve_raw_table_ids(gateways, 0).await.is_some()
             && self.profile.create_table(gateways, 0).await
-            && self.profile.split_table(gateways, 0, &self.workload.split_keys()).await;
+            && self.profile.split_table(gateways, 0, &W::split_keys()).await;
         *self.created.lock() = Some(self.world.elapsed());
         is_created
     }
@@ -205,16 +173,16 @@ impl<W: Workload> Inner<W> {
     }
 
     /// Runs one operation of `own_process`, which gets a new id if the outcome is unknown.
-    async fn run(&self, own_process: &mut Process, client: &mut Client, op: W::Op, random: &mut Random) -> bool {
+    async fn run(&self, own_process: &mut Process, client: &mut Client, op: W::Op) -> bool {
         let (name, process) = (self.name, self.invoke(*own_process, op.clone(), client.access()));
-        let (done, outcome) = match self.workload.perform(client, op.clone(), random).await {
+        let (done, outcome) = match self.workload.perform(client, op.clone()).await {
             Ok(done) => (done, Outcome::Ok),
-            Err(Failure::Error(error)) => {
+            Err(Ended::Failed(error)) => {
                 self.world.note(format!("{name} {process} failed: {error}"));
                 (op, Outcome::Fail)
             }
-            Err(Failure::RolledBack) => (op, Outcome::Fail),
-            Err(Failure::Unknown) => (op, Outcome::Info),
+            Err(Ended::RolledBack) => (op, Outcome::Fail),
+            Err(Ended::Unknown(_)) => (op, Outcome::Info),
         };
         self.world.note(format!("{name} {process} {outcome:?}: {}", done.text()));
         let mut history = self.history.lock();
@@ -240,9 +208,9 @@ impl<W: Workload> Inner<W> {
             }
             let op = self.load.lock().next_op(&mut |bound| random.below(bound));
             client.begin_operation(nodes, self.choose_access(&op, &mut random));
-            self.run(&mut process, &mut client, op, &mut random).await;
+            self.run(&mut process, &mut client, op).await;
             if self.uses_sql() && random.chance(SPLIT_CHANCE) {
-                let at = random.pick(&self.workload.more_split_keys()).expect("there are split keys").clone();
+                let at = random.pick(&W::more_split_keys()).expect("there are split keys").clone();
                 self.profile.split_table(gateways, random.below(gateways.len() as u64) as usize, &[at]).await;
             }
             shift.turn().await;
@@ -253,11 +221,10 @@ impl<W: Workload> Inner<W> {
     async fn read_all(&self, gateway: &Gateway) -> bool {
         let mut open = self.open.lock().take().unwrap_or_else(|| self.load.lock().last_reads());
         let mut process = self.history.lock().new_process();
-        let mut random = self.world.split_random();
-        let mut client = Client::new(self.profile.clone(), self.gateways.lock().clone(), random.split());
+        let mut client = Client::new(self.profile.clone(), self.gateways.lock().clone(), self.world.split_random());
         client.begin_operation(vec![gateway.clone()], Access::ReadOnly);
         while let Some(op) = open.pop() {
-            if !self.run(&mut process, &mut client, op.clone(), &mut random).await {
+            if !self.run(&mut process, &mut client, op.clone()).await {
                 open.push(op);
                 break;
             }
@@ -278,11 +245,11 @@ impl<W: Workload> Recorded for Recorder<W> {
     }
 
     fn split_keys(&self) -> Vec<Key> {
-        self.inner.raw_keys(&self.inner.workload.split_keys())
+        self.inner.raw_keys(&W::split_keys())
     }
 
     fn more_split_keys(&self) -> Vec<Key> {
-        self.inner.raw_keys(&self.inner.workload.more_split_keys())
+        self.inner.raw_keys(&W::more_split_keys())
     }
 
     fn start_client(&self, gateways: &Gateways, shift: &Shift) {
@@ -302,12 +269,7 @@ impl<W: Workload> Recorded for Recorder<W> {
 
     fn check(&self) {
         let verdict = self.inner.history.lock().check();
-        let promise = match self.inner.profile.isolation {
-            Isolation::ReadCommitted => Level::ReadCommitted,
-            Isolation::RepeatableRead => Level::SnapshotIsolation,
-            Isolation::Serializable => Level::StrictSerializable,
-        };
-        if !verdict.holds(promise) {
+        if !verdict.holds(self.inner.profile.isolation.guarantee()) {
             self.inner.world.violation(self.inner.name, verdict.to_string());
         }
         *self.inner.verdict.lock() = Some(verdict);

@@ -12,6 +12,7 @@ use sql::session::replication::Decoder;
 use sql::session::{CopyFormat, Mark, Notice, Output, ResultRows, Session, Startup};
 use txn::IdKind;
 use types::{Datum, EvalContext, Row};
+pub(super) use workloads::history::sql::Parameter;
 
 use super::errors::PermittedErrors;
 use crate::World;
@@ -168,29 +169,6 @@ impl Drop for Timer<'_> {
         let Timer { world, text, began, outcome } = self;
         let (began_ms, took_ms) = (began.as_millis(), world.elapsed().saturating_sub(*began).as_millis());
         tracing::debug!(target: "sim::statements", began_ms, took_ms, %outcome, ?text);
-    }
-}
-
-pub(super) enum Parameter {
-    Integer(i64),
-    /// It has no quote.
-    Text(String),
-}
-
-impl Parameter {
-    /// The statement with literals in place of its parameters.
-    pub fn substitute(statement: &str, parameters: &[Parameter]) -> String {
-        parameters.iter().enumerate().rev().fold(statement.to_owned(), |statement, (index, parameter)| {
-            let quote = if matches!(parameter, Parameter::Text(_)) { "'" } else { "" };
-            statement.replace(&format!("${}", index + 1), &format!("{quote}{}{quote}", parameter.text()))
-        })
-    }
-
-    fn text(&self) -> String {
-        match self {
-            Parameter::Integer(integer) => integer.to_string(),
-            Parameter::Text(text) => text.clone(),
-        }
     }
 }
 

@@ -1,27 +1,20 @@
-//! Workloads that record a history for `checker`.
+//! Runs the [history workloads](crate::history) on real servers.
 //!
-//! `checker` generates the operations. One file per workload maps them to tables and statements. `run.rs` has the clients, which
-//! reconnect, record each invocation and its outcome, and never treat an unknown outcome as a failure.
+//! `tables.rs` maps their statements to SQL tables. `run.rs` has the clients, which reconnect, record each invocation and its
+//! outcome, and never treat an unknown outcome as a failure.
 
-mod append;
-mod causal;
-mod ddl_append;
-mod g2;
-mod long_fork;
-mod monotonic;
-mod register;
+mod ddl;
 mod run;
-mod sequential;
-mod set;
-mod upsert;
-mod workload;
+mod tables;
 
+use std::fmt;
+
+use checker::Level;
 use clap::ValueEnum;
 
-pub use self::append::Append;
 pub use self::run::Options;
-pub use self::workload::Isolation;
-use self::workload::Workload;
+pub use self::tables::Schema;
+use crate::history::{self, Causal, G2, Isolation, LongFork, Monotonic, Register, Sequential, Set, Upsert};
 use crate::session::create_tables;
 use crate::{Control, Error, Report, Servers};
 
@@ -40,45 +33,68 @@ pub enum Name {
     Upsert,
 }
 
+#[derive(Clone, Copy, Default, clap::Args)]
+#[group(skip)]
+pub struct Append {
+    /// Isolation level of the transactions; the history is checked against its guarantee
+    #[arg(long, value_enum, default_value_t)]
+    pub isolation: Isolation,
+    /// Check only serializability, ignoring real-time and session order
+    #[arg(long)]
+    pub not_strict: bool,
+}
+
+impl Name {
+    pub fn schema(self) -> Schema {
+        match self {
+            Name::Append | Name::DdlAppend => Schema::of::<history::Append>(self),
+            Name::Register => Schema::of::<Register>(self),
+            Name::Set => Schema::of::<Set>(self),
+            Name::LongFork => Schema::of::<LongFork>(self),
+            Name::Causal => Schema::of::<Causal>(self),
+            Name::G2 => Schema::of::<G2>(self),
+            Name::Monotonic => Schema::of::<Monotonic>(self),
+            Name::Sequential => Schema::of::<Sequential>(self),
+            Name::Upsert => Schema::of::<Upsert>(self),
+        }
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.to_possible_value().unwrap_or_default().get_name())
+    }
+}
+
 /// Returns a sentence that says what was created.
 pub async fn init(servers: &Servers, name: Name) -> Result<String, Error> {
-    let schema = match name {
-        Name::Append => Append::schema(),
-        Name::DdlAppend => ddl_append::DdlAppend::schema(),
-        Name::Register => register::Register::schema(),
-        Name::Set => set::Set::schema(),
-        Name::LongFork => long_fork::LongFork::schema(),
-        Name::Causal => causal::Causal::schema(),
-        Name::G2 => g2::G2::schema(),
-        Name::Monotonic => monotonic::Monotonic::schema(),
-        Name::Sequential => sequential::Sequential::schema(),
-        Name::Upsert => upsert::Upsert::schema(),
-    };
-    let is_split = create_tables(&servers.connect().await?, &schema).await?;
-    Ok(format!("tables are ready{}", if is_split { ", each split into ranges" } else { "" }))
+    let is_split = create_tables(&servers.connect().await?, &name.schema().statements()).await?;
+    Ok(format!("tables are ready{}", if is_split { ", and split into ranges" } else { "" }))
 }
 
 pub async fn run(servers: &Servers, name: Name, options: &Options, control: &Control) -> Result<Report, Error> {
+    let plan = run::Plan { name, guarantee: Level::StrictSerializable, servers, options, control };
     match name {
-        Name::Append => run_append(servers, Append::default(), options, control).await,
-        Name::DdlAppend => run::run(servers, ddl_append::DdlAppend, options, control).await,
-        Name::Register => run::run(servers, register::Register, options, control).await,
-        Name::Set => run::run(servers, set::Set, options, control).await,
-        Name::LongFork => run::run(servers, long_fork::LongFork, options, control).await,
-        Name::Causal => run::run(servers, causal::Causal, options, control).await,
-        Name::G2 => run::run(servers, g2::G2, options, control).await,
-        Name::Monotonic => run::run(servers, monotonic::Monotonic, options, control).await,
-        Name::Sequential => run::run(servers, sequential::Sequential, options, control).await,
-        Name::Upsert => run::run(servers, upsert::Upsert, options, control).await,
+        Name::Append | Name::DdlAppend => plan.run(history::Append { isolation: Isolation::Serializable }).await,
+        Name::Register => plan.run(Register).await,
+        Name::Set => plan.run(Set).await,
+        Name::LongFork => plan.run(LongFork).await,
+        Name::Causal => plan.run(Causal).await,
+        Name::G2 => plan.run(G2).await,
+        Name::Monotonic => plan.run(Monotonic).await,
+        Name::Sequential => plan.run(Sequential).await,
+        Name::Upsert => plan.run(Upsert).await,
     }
 }
 
 /// Runs `append` at a chosen isolation level.
 pub async fn run_append(
     servers: &Servers,
-    append: Append,
+    Append { isolation, not_strict }: Append,
     options: &Options,
     control: &Control,
 ) -> Result<Report, Error> {
-    run::run(servers, append, options, control).await
+    let is_relaxed = not_strict && isolation == Isolation::Serializable;
+    let guarantee = if is_relaxed { Level::Serializable } else { isolation.guarantee() };
+    run::Plan { name: Name::Append, guarantee, servers, options, control }.run(history::Append { isolation }).await
 }

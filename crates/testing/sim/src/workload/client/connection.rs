@@ -3,29 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use sqlstate::{SqlError, SqlResult};
 use tokio::sync::{mpsc, oneshot};
+use workloads::history::{Ended, Numbers, Statement, Transaction};
 
 use super::sql_table::SqlTable;
-use super::statement::{Numbers, Statement};
 use crate::SimHost;
 use crate::gateway::Gateway;
 
-/// Why an operation was not acknowledged.
-#[derive(Debug)]
-pub enum Failure {
-    /// It had no effect, and never will.
-    Error(SqlError),
-    /// The workload chose to roll it back.
-    RolledBack,
-    /// The gateway crashed, or said that it does not know the outcome.
-    Unknown,
+pub(super) fn ended(error: SqlError) -> Ended {
+    let is_unknown = error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN;
+    if is_unknown { Ended::Unknown(error.to_string()) } else { Ended::Failed(error.to_string()) }
 }
 
-impl From<SqlError> for Failure {
-    fn from(error: SqlError) -> Failure {
-        if error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN { Failure::Unknown } else { Failure::Error(error) }
-    }
+pub(super) fn crashed() -> Ended {
+    Ended::Unknown("the gateway has crashed".to_owned())
 }
 
 pub(super) enum Request {
@@ -51,14 +44,14 @@ impl Connection {
     pub async fn open(
         gateway: &Gateway,
         connect: impl Future<Output = SqlResult<SqlTable>> + Send + 'static,
-    ) -> Result<Connection, Failure> {
+    ) -> Result<Connection, Ended> {
         let (host, (requests, received)) = (gateway.host.clone(), mpsc::unbounded_channel());
         let connected = gateway.run(async move {
             let session = connect.await?;
             host.spawn("client's session", Box::pin(serve(session, received)));
             SqlResult::Ok(Connection { host, requests })
         });
-        Ok(connected.await.ok_or(Failure::Unknown)??)
+        connected.await.ok_or_else(crashed)?.map_err(ended)
     }
 
     pub fn is_open(&self) -> bool {
@@ -69,14 +62,20 @@ impl Connection {
         Arc::ptr_eq(&self.host, &gateway.host)
     }
 
-    pub async fn send(&self, request: Request) -> Result<Vec<Numbers>, Failure> {
+    pub async fn send(&self, request: Request) -> Result<Vec<Numbers>, Ended> {
         let (respond, response) = oneshot::channel();
-        self.requests.send((request, respond)).map_err(|_| Failure::Unknown)?;
-        Ok(response.await.map_err(|_| Failure::Unknown)??)
+        self.requests.send((request, respond)).map_err(|_| crashed())?;
+        response.await.map_err(|_| crashed())?.map_err(ended)
     }
 
-    pub async fn command(&self, text: &str) -> Result<(), Failure> {
+    pub async fn command(&self, text: &str) -> Result<(), Ended> {
         self.send(Request::Command(text.to_owned())).await.map(drop)
+    }
+}
+
+impl Transaction for Connection {
+    fn execute(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Numbers>, Ended>> {
+        Box::pin(self.send(Request::Execute(statement, None)))
     }
 }
 

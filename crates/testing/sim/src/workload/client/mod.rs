@@ -6,20 +6,18 @@
 mod connection;
 mod key_value;
 mod sql_table;
-mod statement;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
-use keyspace::Timestamp;
 use sql::session::Startup;
-use sqlstate::SqlError;
-use txn::{Isolation, TxnError, TxnOptions};
+use txn::{TxnError, TxnOptions};
+use workloads::history::{self, Body, Ended, Isolation, Numbers, RowKey, Statement, Transaction};
 
-pub(super) use self::connection::Failure;
-use self::connection::{Connection, Request};
+use self::connection::{Connection, Request, crashed, ended};
+pub(super) use self::key_value::key_of;
 use self::sql_table::SqlTable;
-pub(super) use self::statement::{Access, Numbers, RowKey, Spread, Statement, Uniqueness};
 use super::errors::PermittedErrors;
 use super::sql_client::{SqlClient, run_once};
 use crate::gateway::{Gateway, Gateways};
@@ -37,6 +35,15 @@ const MESSAGE_CHANCE: f64 = 0.35;
 pub enum Interface {
     KeyValue,
     Sql,
+}
+
+/// What a transaction may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    ReadWrite,
+    ReadOnly,
+    /// It reads a state of at most this age. Only SQL offers this.
+    Stale(Duration),
 }
 
 /// What all clients of a workload have in common.
@@ -92,67 +99,7 @@ impl Client {
         self.access
     }
 
-    /// Runs a transaction of one statement.
-    pub async fn execute(&mut self, statement: Statement) -> Result<Vec<Numbers>, Failure> {
-        if self.profile.interface == Interface::Sql && self.random.chance(AUTOCOMMIT_CHANCE) {
-            let staleness = if let Access::Stale(staleness) = self.access { Some(staleness) } else { None };
-            return self.connection().await?.send(Request::Execute(statement, staleness)).await;
-        }
-        self.transact(move |txn| async move { txn.execute(statement).await }).await
-    }
-
-    /// Runs the statements in one transaction, and returns the result of each.
-    pub async fn execute_all(&mut self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Failure> {
-        if let [statement] = &statements[..] {
-            return Ok(vec![self.execute(statement.clone()).await?]);
-        }
-        let may_be_message = self.profile.interface == Interface::Sql && !matches!(self.access, Access::Stale(_));
-        if may_be_message && self.random.chance(MESSAGE_CHANCE) {
-            let mut results = vec![Vec::new(); statements.len()];
-            for mut row in self.connection().await?.send(Request::Message(statements)).await? {
-                results[row.remove(0) as usize].push(row);
-            }
-            return Ok(results);
-        }
-        self.transact(move |txn| async move { txn.execute_all(statements).await }).await
-    }
-
-    /// Runs one transaction from begin to commit.
-    pub async fn transact<T, F>(&mut self, body: impl FnOnce(Transaction) -> F + Send + 'static) -> Result<T, Failure>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Failure>> + Send + 'static,
-    {
-        self.transact_with_timestamp(body).await.map(|(value, _)| value)
-    }
-
-    /// Like [`Client::transact`], and also returns the commit timestamp, which SQL does not show.
-    pub async fn transact_with_timestamp<T, F>(
-        &mut self,
-        body: impl FnOnce(Transaction) -> F + Send + 'static,
-    ) -> Result<(T, Option<Timestamp>), Failure>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Failure>> + Send + 'static,
-    {
-        if self.profile.interface == Interface::Sql {
-            return Ok((self.run_block(body).await?, None));
-        }
-        let Profile { world, isolation, errors, .. } = self.profile.clone();
-        let options = TxnOptions { isolation, read_only: self.access == Access::ReadOnly, ..TxnOptions::default() };
-        let checker = ErrorChecker { world, errors };
-        let of_statements = checker.clone();
-        let work = move |txn| body(Transaction(Backend::KeyValue(txn, of_statements)));
-        let gateway = self.next_gateway();
-        let (value, at) =
-            gateway.attempt(options, work, move |error| checker.failure(error)).await.ok_or(Failure::Unknown)??;
-        Ok((value, Some(at)))
-    }
-
-    async fn run_block<T, F>(&mut self, body: impl FnOnce(Transaction) -> F) -> Result<T, Failure>
-    where
-        F: Future<Output = Result<T, Failure>>,
-    {
+    async fn run_block<T>(&mut self, body: Body<T>) -> Result<T, Ended> {
         let begin = match self.access {
             Access::ReadWrite => "BEGIN".to_owned(),
             Access::ReadOnly => "BEGIN READ ONLY".to_owned(),
@@ -161,7 +108,7 @@ impl Client {
         let connection = self.connection().await?;
         let block = async {
             connection.command(&begin).await?;
-            let value = body(Transaction(Backend::Sql(connection.clone()))).await?;
+            let value = body(&connection).await?;
             connection.command("COMMIT").await.map(|()| value)
         };
         let result = block.await;
@@ -178,21 +125,16 @@ impl Client {
     }
 
     /// The connection to the next gateway.
-    async fn connection(&mut self) -> Result<Connection, Failure> {
+    async fn connection(&mut self) -> Result<Connection, Ended> {
         let (gateway, reconnects) = (self.next_gateway(), self.random.chance(RECONNECT_CHANCE));
         self.connections.retain(|connection| connection.is_open() && !(reconnects && connection.leads_to(&gateway)));
         if let Some(connection) = self.connections.iter().find(|connection| connection.leads_to(&gateway)) {
             return Ok(connection.clone());
         }
-        let server = self.gateways.server_of(&gateway).ok_or(Failure::Unknown)?;
+        let server = self.gateways.server_of(&gateway).ok_or_else(crashed)?;
         let Profile { world, isolation, errors, table, .. } = self.profile.clone();
-        let level = match isolation {
-            Isolation::ReadCommitted => "read committed",
-            Isolation::RepeatableRead => "repeatable read",
-            Isolation::Serializable => "serializable",
-        };
         let execution = if self.random.chance(0.5) { "optimistic" } else { "pessimistic" };
-        let settings = [("default_transaction_isolation", level), ("cairn.execution", execution)];
+        let settings = [("default_transaction_isolation", isolation.sql()), ("cairn.execution", execution)];
         let startup = Startup {
             user: if self.random.chance(0.5) { table.clone() } else { "root".to_owned() },
             database: "cairn".to_owned(),
@@ -210,34 +152,66 @@ impl Client {
     }
 }
 
-/// An open transaction of a [`Client`].
-pub(super) struct Transaction(Backend);
-
-enum Backend {
-    KeyValue(Arc<txn::Transaction>, ErrorChecker),
-    Sql(Connection),
-}
-
-impl Transaction {
-    pub fn execute(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Numbers>, Failure>> {
-        Box::pin(async move {
-            match &self.0 {
-                Backend::KeyValue(txn, checker) => {
-                    let result = crate::gateway::statement(txn, || key_value::execute(txn, &statement)).await;
-                    result.map_err(|error| checker.failure(error))
-                }
-                Backend::Sql(connection) => connection.send(Request::Execute(statement, None)).await,
-            }
-        })
+impl history::Client for Client {
+    /// SQL does not show the commit timestamp.
+    async fn transact<T: Send + 'static>(&mut self, body: Body<T>) -> Result<(T, Option<u64>), Ended> {
+        if self.profile.interface == Interface::Sql {
+            return Ok((self.run_block(body).await?, None));
+        }
+        let Profile { world, isolation, errors, .. } = self.profile.clone();
+        let isolation = match isolation {
+            Isolation::ReadCommitted => txn::Isolation::ReadCommitted,
+            Isolation::RepeatableRead => txn::Isolation::RepeatableRead,
+            Isolation::Serializable => txn::Isolation::Serializable,
+        };
+        let options = TxnOptions { isolation, read_only: self.access == Access::ReadOnly, ..TxnOptions::default() };
+        let checker = ErrorChecker { world, errors };
+        let of_statements = checker.clone();
+        let work = move |txn| async move { body(&KeyValue(txn, of_statements)).await };
+        let gateway = self.next_gateway();
+        let (value, at) =
+            gateway.attempt(options, work, move |error| checker.failure(error)).await.ok_or_else(crashed)??;
+        Ok((value, Some(at.0)))
     }
 
-    /// Returns the result of each statement.
-    pub async fn execute_all(&self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Failure> {
-        let mut results = Vec::new();
-        for statement in statements {
-            results.push(self.execute(statement).await?);
+    async fn execute(&mut self, statement: Statement) -> Result<Vec<Numbers>, Ended> {
+        if self.profile.interface == Interface::Sql && self.random.chance(AUTOCOMMIT_CHANCE) {
+            let staleness = if let Access::Stale(staleness) = self.access { Some(staleness) } else { None };
+            return self.connection().await?.send(Request::Execute(statement, staleness)).await;
         }
-        Ok(results)
+        Ok(self.transact(Box::new(move |txn| txn.execute(statement))).await?.0)
+    }
+
+    async fn execute_all(&mut self, statements: Vec<Statement>) -> Result<Vec<Vec<Numbers>>, Ended> {
+        if let [statement] = &statements[..] {
+            return Ok(vec![self.execute(statement.clone()).await?]);
+        }
+        let may_be_message = self.profile.interface == Interface::Sql && !matches!(self.access, Access::Stale(_));
+        if may_be_message && self.random.chance(MESSAGE_CHANCE) {
+            let mut results = vec![Vec::new(); statements.len()];
+            for mut row in self.connection().await?.send(Request::Message(statements)).await? {
+                results[row.remove(0) as usize].push(row);
+            }
+            return Ok(results);
+        }
+        Ok(self.transact(Box::new(move |txn| txn.execute_all(statements))).await?.0)
+    }
+
+    fn chance(&mut self, probability: f64) -> bool {
+        self.random.chance(probability)
+    }
+}
+
+/// An open transaction of the key-value interface.
+struct KeyValue(Arc<txn::Transaction>, ErrorChecker);
+
+impl Transaction for KeyValue {
+    fn execute(&self, statement: Statement) -> BoxFuture<'_, Result<Vec<Numbers>, Ended>> {
+        let KeyValue(txn, checker) = self;
+        Box::pin(async move {
+            let result = crate::gateway::statement(txn, || key_value::execute(txn, &statement)).await;
+            result.map_err(|error| checker.failure(error))
+        })
     }
 }
 
@@ -249,8 +223,8 @@ struct ErrorChecker {
 }
 
 impl ErrorChecker {
-    fn failure(&self, error: TxnError) -> Failure {
+    fn failure(&self, error: TxnError) -> Ended {
         self.errors.check(&self.world, &error);
-        SqlError::from(error).into()
+        ended(error.into())
     }
 }

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 
 use super::workload::Workload;
 use crate::cluster::{Cluster, Node, Partition, SyncFault};
-use crate::error::{Error, Result, ensure};
+use crate::error::{Result, ensure};
 use crate::scenarios::bed::Bed;
 use crate::system::wait;
 
@@ -180,15 +180,13 @@ impl Injector<'_> {
     }
 
     fn split(&self) -> Result<bool> {
-        let mut points = self.workloads.iter().filter_map(|workload| workload.split_point(self.bed)).collect();
-        let unknown = || Error::Unsupported("no split keys are known for these workloads".to_owned());
-        let (table, key) = self.bed.pick(&mut points).ok_or_else(unknown)?;
-        Ok(self.attempt(&format!("ALTER TABLE {table} SPLIT AT VALUES ({key})")))
+        let mut splits = self.workloads.iter().filter_map(|workload| workload.split(self.bed)).collect();
+        Ok(self.bed.pick(&mut splits).is_some_and(|statement| self.attempt(&statement)))
     }
 
     /// Puts two tables into a colocation group and splits one of them, so that rows of the other move between busy ranges.
     fn colocate(&self) -> Result<bool> {
-        let mut pairs = self.workloads.iter().filter_map(|workload| workload.tables_to_colocate()).collect();
+        let mut pairs = self.workloads.iter().map(|workload| workload.tables_to_colocate()).collect();
         let Some((table, target)) = self.bed.pick(&mut pairs) else { return Ok(false) };
         let is_declared = self.attempt(&format!("ALTER TABLE {table} SET (colocate_with = '{target}')"));
         let is_split = self.split()?;

@@ -40,7 +40,7 @@ impl fmt::Display for Workload {
         match self {
             Workload::Bank => f.pad("bank"),
             Workload::Shop => f.pad("shop"),
-            Workload::Recorded(name) => f.pad(name.to_possible_value().unwrap_or_default().get_name()),
+            Workload::Recorded(name) => name.fmt(f),
         }
     }
 }
@@ -71,31 +71,21 @@ impl Workload {
     }
 
     /// A table, and an earlier one whose key begins with the same type.
-    pub fn tables_to_colocate(self) -> Option<(&'static str, &'static str)> {
-        Some(match self {
-            Workload::Bank => ("bank_ledger", "bank_accounts"),
-            Workload::Shop => ("shop_orders", "shop_customers"),
-            Workload::Recorded(Name::Append) => ("append_1", "append_0"),
-            Workload::Recorded(Name::Causal) => ("comments_1", "comments_0"),
-            Workload::Recorded(Name::G2) => ("skew_1", "skew_0"),
-            Workload::Recorded(_) => return None,
-        })
+    pub fn tables_to_colocate(self) -> (String, String) {
+        match self {
+            Workload::Bank => ("bank_ledger".to_owned(), "bank_accounts".to_owned()),
+            Workload::Shop => ("shop_orders".to_owned(), "shop_customers".to_owned()),
+            Workload::Recorded(name) => (name.schema().tables().remove(1), name.schema().tables().remove(0)),
+        }
     }
 
-    /// A table and a key among the rows in use, for `SPLIT AT`.
-    pub fn split_point(self, bed: &Bed) -> Option<(String, String)> {
-        let below = |bound: u32| bed.random(0..bound);
-        let in_some_group = |bound| (below(3) * 1_000_000 + below(bound)).to_string();
-        Some(match self {
-            Workload::Bank => ("bank_accounts".to_owned(), below(ACCOUNTS).to_string()),
-            Workload::Shop => ("shop_customers".to_owned(), below(SHOP.customers).to_string()),
-            Workload::Recorded(Name::Append) => (format!("append_{}", below(2)), in_some_group(1000)),
-            Workload::Recorded(Name::DdlAppend) => (format!("ddl_append_{}", below(2)), in_some_group(1000)),
-            Workload::Recorded(Name::Register) => ("registers".to_owned(), in_some_group(100)),
-            Workload::Recorded(Name::Set) => ("set_elements".to_owned(), format!("{}, {}", below(3), below(100))),
-            Workload::Recorded(Name::Causal) => (format!("comments_{}", below(2)), below(100).to_string()),
-            Workload::Recorded(Name::G2) => (format!("skew_{}", below(2)), below(3000).to_string()),
-            Workload::Recorded(_) => return None,
-        })
+    /// A statement that splits a table among the rows in use.
+    pub fn split(self, bed: &Bed) -> Option<String> {
+        let below = |table, bound: u32| format!("ALTER TABLE {table} SPLIT AT VALUES ({})", bed.random(0..bound));
+        match self {
+            Workload::Bank => Some(below("bank_accounts", ACCOUNTS)),
+            Workload::Shop => Some(below("shop_customers", SHOP.customers)),
+            Workload::Recorded(name) => bed.pick(&mut name.schema().splits()),
+        }
     }
 }

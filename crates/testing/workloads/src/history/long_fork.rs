@@ -3,16 +3,13 @@
 
 use checker::load::Forks;
 use checker::long_fork::ForkOp;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Uniqueness, Workload};
 
 /// Key `n` of a group is in table `n`, and its value is `n`.
-const TABLES: [TableId; Forks::KEYS as usize] = [TableId(1017), TableId(1018), TableId(1019), TableId(1020)];
+const TABLES: [Table; Forks::KEYS as usize] = [Table(1017), Table(1018), Table(1019), Table(1020)];
 
-pub(super) struct LongFork;
+pub struct LongFork;
 
 impl Workload for LongFork {
     type Op = ForkOp;
@@ -20,11 +17,11 @@ impl Workload for LongFork {
 
     const ERRORS: &'static [&'static str] = &[];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (1..6).map(move |group| RowKey::new(table, &[100 * group]))).collect()
     }
 
@@ -32,7 +29,7 @@ impl Workload for LongFork {
         matches!(op, ForkOp::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: ForkOp, _random: &mut Random) -> Result<ForkOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: ForkOp) -> Result<ForkOp, Ended> {
         match op {
             ForkOp::Write { group, key } => {
                 let row = RowKey::new(TABLES[key as usize], &[group]);

@@ -3,15 +3,12 @@
 
 use checker::load::Numbers;
 use checker::monotonic::{MonotonicOp, Row};
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Uniqueness, Workload};
 
-const TABLES: [TableId; 3] = [TableId(1027), TableId(1028), TableId(1029)];
+const TABLES: [Table; 3] = [Table(1027), Table(1028), Table(1029)];
 
-pub(super) struct Monotonic;
+pub struct Monotonic;
 
 impl Workload for Monotonic {
     type Op = MonotonicOp;
@@ -20,11 +17,11 @@ impl Workload for Monotonic {
     /// Concurrent transactions insert the same value.
     const ERRORS: &'static [&'static str] = &[sqlstate::UNIQUE_VIOLATION];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (1..10).map(move |value| RowKey::new(table, &[50 * value]))).collect()
     }
 
@@ -32,22 +29,19 @@ impl Workload for Monotonic {
         !matches!(op, MonotonicOp::Add(_))
     }
 
-    async fn perform(
-        &self,
-        client: &mut Client,
-        op: MonotonicOp,
-        _random: &mut Random,
-    ) -> Result<MonotonicOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: MonotonicOp) -> Result<MonotonicOp, Ended> {
         let last_rows = Vec::from(TABLES.map(Statement::Last));
         match op {
             MonotonicOp::Add(_) => {
-                let add = client.transact_with_timestamp(move |txn| async move {
-                    let value = highest(&txn.execute_all(last_rows).await?.concat()) + 1;
-                    let row = RowKey::new(TABLES[value as usize % TABLES.len()], &[value]);
-                    txn.execute(Statement::Insert(row, vec![value], Uniqueness::Assumed)).await.map(|_| value)
-                });
-                let (value, at) = add.await?;
-                Ok(MonotonicOp::Add(Some(Row { value, timestamp: at.map(|at| at.0) })))
+                let add = client.transact(Box::new(move |txn| {
+                    Box::pin(async move {
+                        let value = highest(&txn.execute_all(last_rows).await?.concat()) + 1;
+                        let row = RowKey::new(TABLES[value as usize % TABLES.len()], &[value]);
+                        txn.execute(Statement::Insert(row, vec![value], Uniqueness::Assumed)).await.map(|_| value)
+                    })
+                }));
+                let (value, timestamp) = add.await?;
+                Ok(MonotonicOp::Add(Some(Row { value, timestamp })))
             }
             MonotonicOp::Highest(_) => {
                 Ok(MonotonicOp::Highest(Some(highest(&client.execute_all(last_rows).await?.concat()))))

@@ -3,17 +3,14 @@
 
 use checker::g2::G2Op;
 use checker::load::Skews;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, Numbers, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, Numbers, RowKey, Statement, Table, Uniqueness, Workload};
 
-const TABLES: [TableId; 2] = [TableId(1025), TableId(1026)];
+const TABLES: [Table; 2] = [Table(1025), Table(1026)];
 /// The predicate matches the multiples of this.
 const DIVISOR: u32 = 3;
 
-pub(super) struct G2;
+pub struct G2;
 
 impl Workload for G2 {
     type Op = G2Op;
@@ -21,11 +18,11 @@ impl Workload for G2 {
 
     const ERRORS: &'static [&'static str] = &[];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         vec![RowKey::new(TABLES[0], &[200]), RowKey::new(TABLES[1], &[])]
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (1..8).map(move |key| RowKey::new(table, &[50 * key]))).collect()
     }
 
@@ -33,16 +30,18 @@ impl Workload for G2 {
         matches!(op, G2Op::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: G2Op, _random: &mut Random) -> Result<G2Op, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: G2Op) -> Result<G2Op, Ended> {
         match op {
             G2Op::Insert { key, row } => {
-                let insert = client.transact(move |txn| async move {
-                    if !matching(&txn.execute_all(scans(key)).await?).is_empty() {
-                        return Err(Failure::RolledBack);
-                    }
-                    let new = RowKey::new(TABLES[row as usize % TABLES.len()], &[key, row]);
-                    txn.execute(Statement::Insert(new, vec![row * DIVISOR], Uniqueness::CheckedAtCommit)).await
-                });
+                let insert = client.transact(Box::new(move |txn| {
+                    Box::pin(async move {
+                        if !matching(&txn.execute_all(scans(key)).await?).is_empty() {
+                            return Err(Ended::RolledBack);
+                        }
+                        let new = RowKey::new(TABLES[row as usize % TABLES.len()], &[key, row]);
+                        txn.execute(Statement::Insert(new, vec![row * DIVISOR], Uniqueness::CheckedAtCommit)).await
+                    })
+                }));
                 insert.await.map(|_| op)
             }
             G2Op::Read { key, .. } => {

@@ -3,15 +3,12 @@
 
 use checker::load::Registers;
 use checker::register::RegisterOp;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Spread, Statement};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Spread, Statement, Table, Workload};
 
-const REGISTERS: Spread = Spread { tables: [TableId(1012), TableId(1013)] };
+const REGISTERS: Spread = Spread { tables: [Table(1012), Table(1013)] };
 
-pub(super) struct Register;
+pub struct Register;
 
 impl Workload for Register {
     type Op = RegisterOp;
@@ -19,11 +16,11 @@ impl Workload for Register {
 
     const ERRORS: &'static [&'static str] = &[];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         REGISTERS.split_keys()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         REGISTERS.more_split_keys()
     }
 
@@ -31,7 +28,7 @@ impl Workload for Register {
         matches!(op, RegisterOp::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: RegisterOp, random: &mut Random) -> Result<RegisterOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: RegisterOp) -> Result<RegisterOp, Ended> {
         match op {
             RegisterOp::Read { key, .. } => {
                 let found = client.execute(Statement::Get { row: REGISTERS.key(key), locks: false }).await?;
@@ -42,7 +39,7 @@ impl Workload for Register {
             }
             RegisterOp::Delete { key } => client.execute(Statement::Delete(REGISTERS.key(key))).await.map(|_| op),
             RegisterOp::Cas { key, from, to, .. } => {
-                let swap = Statement::Swap { row: REGISTERS.key(key), from, to, locks: random.chance(0.5) };
+                let swap = Statement::Swap { row: REGISTERS.key(key), from, to, locks: client.chance(0.5) };
                 Ok(RegisterOp::Cas { key, from, to, swapped: Some(!client.execute(swap).await?.is_empty()) })
             }
         }

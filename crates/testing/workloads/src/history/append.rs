@@ -1,31 +1,14 @@
 //! The list-append workload, over several ranges. Each transaction has up to four statements that read a list or append
 //! to it. A run uses one isolation level, and is checked against that level's guarantees.
 
-use checker::append::{Generator, Sizes, Step, Txn};
-use keyspace::TableId;
-use txn::Isolation;
+use checker::append::{Generator, Step, Txn};
 
-use super::client::{Client, Failure, Numbers, RowKey, Spread, Statement};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, Isolation, Numbers, RowKey, Spread, Statement, Table, Workload};
 
-const LISTS: Spread = Spread { tables: [TableId(1010), TableId(1011)] };
+const LISTS: Spread = Spread { tables: [Table(1010), Table(1011)] };
 
-pub(super) struct Append {
-    isolation: Isolation,
-}
-
-impl Append {
-    pub fn draw(random: &mut Random) -> (Append, Generator) {
-        let isolation = match random.below(8) {
-            0 => Isolation::ReadCommitted,
-            1 => Isolation::RepeatableRead,
-            _ => Isolation::Serializable,
-        };
-        let sizes =
-            Sizes { keys: random.between(4, 12) as u32, steps_max: 4, appends_max: random.between(8, 64) as u32 };
-        (Append { isolation }, Generator::new(sizes))
-    }
+pub struct Append {
+    pub isolation: Isolation,
 }
 
 impl Workload for Append {
@@ -34,11 +17,11 @@ impl Workload for Append {
 
     const ERRORS: &'static [&'static str] = &[sqlstate::DEADLOCK_DETECTED];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         LISTS.split_keys()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         LISTS.more_split_keys()
     }
 
@@ -46,10 +29,10 @@ impl Workload for Append {
         op.0.iter().all(|step| matches!(step, Step::Read { .. }))
     }
 
-    async fn perform(&self, client: &mut Client, op: Txn, random: &mut Random) -> Result<Txn, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: Txn) -> Result<Txn, Ended> {
         // READ COMMITTED always locks, because it is allowed to lose an unlocked append.
-        let locks = random.chance(0.3) || self.isolation == Isolation::ReadCommitted;
-        let scans = random.chance(0.2);
+        let locks = client.chance(0.3) || self.isolation == Isolation::ReadCommitted;
+        let scans = client.chance(0.2);
         let statement_of = move |step: &Step| match *step {
             Step::Read { key, .. } if scans => Statement::Scan(LISTS.key(key)),
             Step::Read { key, .. } => Statement::Get { row: LISTS.key(key), locks: false },

@@ -3,18 +3,15 @@
 
 use checker::load::Upserts;
 use checker::upsert::{Row, UpsertOp};
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Transaction, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Transaction, Uniqueness, Workload};
 
 /// Key to the row's id, without duplicates.
-const UNIQUE: TableId = TableId(1033);
+const UNIQUE: Table = Table(1033);
 /// Key and id to the id and the count.
-const ROWS: TableId = TableId(1034);
+const ROWS: Table = Table(1034);
 
-pub(super) struct Upsert;
+pub struct Upsert;
 
 impl Workload for Upsert {
     type Op = UpsertOp;
@@ -22,11 +19,11 @@ impl Workload for Upsert {
 
     const ERRORS: &'static [&'static str] = &[sqlstate::UNIQUE_VIOLATION, sqlstate::DEADLOCK_DETECTED];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         vec![RowKey::new(UNIQUE, &[30]), RowKey::new(ROWS, &[])]
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         [UNIQUE, ROWS].into_iter().flat_map(|table| (1..10).map(move |key| RowKey::new(table, &[10 * key]))).collect()
     }
 
@@ -34,11 +31,11 @@ impl Workload for Upsert {
         matches!(op, UpsertOp::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: UpsertOp, random: &mut Random) -> Result<UpsertOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: UpsertOp) -> Result<UpsertOp, Ended> {
         match op {
             UpsertOp::Upsert { key, id, .. } => {
-                let locks = random.chance(0.5);
-                let created = client.transact(move |txn| upsert(txn, key, id, locks)).await?;
+                let locks = client.chance(0.5);
+                let (created, _) = client.transact(Box::new(move |txn| Box::pin(upsert(txn, key, id, locks)))).await?;
                 Ok(UpsertOp::Upsert { key, id, created: Some(created) })
             }
             UpsertOp::Read { key, .. } => {
@@ -53,7 +50,7 @@ impl Workload for Upsert {
 }
 
 /// Returns true if it has created the row.
-async fn upsert(txn: Transaction, key: u32, id: u32, locks: bool) -> Result<bool, Failure> {
+async fn upsert(txn: &dyn Transaction, key: u32, id: u32, locks: bool) -> Result<bool, Ended> {
     let unique = RowKey::new(UNIQUE, &[key]);
     if let Some(found) = txn.execute(Statement::Get { row: unique.clone(), locks }).await?.concat().pop() {
         let row = RowKey::new(ROWS, &[key, found]);

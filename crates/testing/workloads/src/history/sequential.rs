@@ -3,16 +3,13 @@
 
 use checker::load::Parts;
 use checker::sequential::SequentialOp;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Uniqueness, Workload};
 
 /// Part `n` is in table `n`.
-const TABLES: [TableId; Parts::PARTS as usize] = [TableId(1030), TableId(1031), TableId(1032)];
+const TABLES: [Table; Parts::PARTS as usize] = [Table(1030), Table(1031), Table(1032)];
 
-pub(super) struct Sequential;
+pub struct Sequential;
 
 impl Workload for Sequential {
     type Op = SequentialOp;
@@ -21,11 +18,11 @@ impl Workload for Sequential {
     const ERRORS: &'static [&'static str] = &[];
     const IS_ONE_TRANSACTION: bool = false;
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (1..8).map(move |key| RowKey::new(table, &[50 * key]))).collect()
     }
 
@@ -33,19 +30,17 @@ impl Workload for Sequential {
         matches!(op, SequentialOp::Read { .. })
     }
 
-    async fn perform(
-        &self,
-        client: &mut Client,
-        op: SequentialOp,
-        _random: &mut Random,
-    ) -> Result<SequentialOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: SequentialOp) -> Result<SequentialOp, Ended> {
         match op {
             SequentialOp::Write { key, parts } => {
                 for part in 0..parts {
                     let written =
                         client.execute(Statement::Insert(part_key(key, part), vec![part], Uniqueness::Assumed)).await;
                     // The earlier parts are written, so the operation has not failed as a whole.
-                    written.map_err(|failure| if part == 0 { failure } else { Failure::Unknown })?;
+                    written.map_err(|ended| match ended {
+                        Ended::Failed(why) if part > 0 => Ended::Unknown(why),
+                        ended => ended,
+                    })?;
                 }
                 Ok(op)
             }

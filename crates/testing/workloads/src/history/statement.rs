@@ -1,10 +1,8 @@
 //! The statements of which the history workloads consist, whichever interface runs them.
 
-use std::time::Duration;
-
-use keyspace::{Key, TableId};
-
-use crate::workload::rows::row_key;
+/// The simulator's key-value client uses the number as the id of a table, so no two workloads share one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Table(pub u32);
 
 /// The value of a row.
 pub type Numbers = Vec<u32>;
@@ -12,19 +10,14 @@ pub type Numbers = Vec<u32>;
 /// The key of a row, or a prefix of such keys. It has at most two columns.
 #[derive(Clone, Debug)]
 pub struct RowKey {
-    pub table: TableId,
+    pub table: Table,
     pub columns: Vec<u32>,
 }
 
 impl RowKey {
-    pub fn new(table: TableId, columns: &[u32]) -> RowKey {
+    pub fn new(table: Table, columns: &[u32]) -> RowKey {
         assert!(columns.len() <= 2, "a key has at most two columns");
         RowKey { table, columns: columns.to_vec() }
-    }
-
-    /// The key under which the key-value interface stores the row.
-    pub fn encode(&self) -> Key {
-        row_key(self.table, &self.columns.iter().copied().map(i64::from).collect::<Vec<_>>())
     }
 }
 
@@ -41,7 +34,7 @@ pub enum Statement {
     /// Reads the rows whose keys have this prefix.
     Scan(RowKey),
     /// Reads the row with the highest key.
-    Last(TableId),
+    Last(Table),
     /// Writes a row that is expected to be new.
     Insert(RowKey, Numbers, Uniqueness),
     /// Writes a row, which may exist.
@@ -62,6 +55,23 @@ pub enum Statement {
     },
 }
 
+impl Statement {
+    /// The table of its first row.
+    pub fn table(&self) -> Table {
+        match self {
+            Statement::Get { row, .. }
+            | Statement::Scan(row)
+            | Statement::Insert(row, ..)
+            | Statement::Put(row, _)
+            | Statement::Delete(row)
+            | Statement::Append { row, .. }
+            | Statement::Swap { row, .. } => row.table,
+            Statement::GetAll(rows) => rows[0].table,
+            Statement::Last(table) => *table,
+        }
+    }
+}
+
 /// How the key-value interface makes sure that a key is new. SQL makes this choice itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Uniqueness {
@@ -72,18 +82,9 @@ pub enum Uniqueness {
     Locked,
 }
 
-/// What a transaction may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    ReadWrite,
-    ReadOnly,
-    /// It reads a state of at most this age. Only SQL offers this.
-    Stale(Duration),
-}
-
 /// Two tables that spread increasing ids over ranges.
 pub struct Spread {
-    pub tables: [TableId; 2],
+    pub tables: [Table; 2],
 }
 
 /// Parts of each table.

@@ -3,15 +3,12 @@
 
 use checker::causal::CausalOp;
 use checker::load::Comments;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Uniqueness, Workload};
 
-const TABLES: [TableId; 4] = [TableId(1021), TableId(1022), TableId(1023), TableId(1024)];
+const TABLES: [Table; 4] = [Table(1021), Table(1022), Table(1023), Table(1024)];
 
-pub(super) struct Causal;
+pub struct Causal;
 
 impl Workload for Causal {
     type Op = CausalOp;
@@ -19,11 +16,11 @@ impl Workload for Causal {
 
     const ERRORS: &'static [&'static str] = &[];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (1..6).map(move |group| RowKey::new(table, &[10 * group]))).collect()
     }
 
@@ -31,7 +28,7 @@ impl Workload for Causal {
         matches!(op, CausalOp::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: CausalOp, _random: &mut Random) -> Result<CausalOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: CausalOp) -> Result<CausalOp, Ended> {
         match op {
             CausalOp::Insert { group, id } => {
                 let row = RowKey::new(TABLES[id as usize % TABLES.len()], &[group, id]);

@@ -3,16 +3,13 @@
 
 use checker::load::Sets;
 use checker::set::SetOp;
-use keyspace::TableId;
 
-use super::client::{Client, Failure, RowKey, Statement, Uniqueness};
-use super::recorder::Workload;
-use crate::Random;
+use super::{Client, Ended, RowKey, Statement, Table, Uniqueness, Workload};
 
 /// Each set has a part in each of these tables.
-const TABLES: [TableId; 3] = [TableId(1014), TableId(1015), TableId(1016)];
+const TABLES: [Table; 3] = [Table(1014), Table(1015), Table(1016)];
 
-pub(super) struct Set;
+pub struct Set;
 
 impl Workload for Set {
     type Op = SetOp;
@@ -21,11 +18,11 @@ impl Workload for Set {
     /// Each element is inserted once, so a duplicate key would show an insert that has run twice.
     const ERRORS: &'static [&'static str] = &[];
 
-    fn split_keys(&self) -> Vec<RowKey> {
+    fn split_keys() -> Vec<RowKey> {
         TABLES[1..].iter().map(|table| RowKey::new(*table, &[])).collect()
     }
 
-    fn more_split_keys(&self) -> Vec<RowKey> {
+    fn more_split_keys() -> Vec<RowKey> {
         TABLES.into_iter().flat_map(|table| (0..6).map(move |set| RowKey::new(table, &[set]))).collect()
     }
 
@@ -33,7 +30,7 @@ impl Workload for Set {
         matches!(op, SetOp::Read { .. })
     }
 
-    async fn perform(&self, client: &mut Client, op: SetOp, _random: &mut Random) -> Result<SetOp, Failure> {
+    async fn perform(&self, client: &mut impl Client, op: SetOp) -> Result<SetOp, Ended> {
         match op {
             SetOp::Add { set, value } => {
                 let row = RowKey::new(TABLES[value as usize % TABLES.len()], &[set, value]);
