@@ -1,11 +1,11 @@
-//! The list of fast paths, and the switch of `cairn.fast_paths`. See `docs/internals/fast-paths.md`.
+//! The list of fast paths, and their switches. See `docs/internals/fast-paths.md`.
 //!
 //! A fast path is a second way to do a job, which must give the result of the general path. Each one asks the session's
 //! [`FastPaths`] before it runs, so that tests can turn it off, or force it on small data, and compare the results.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU8, AtomicU64};
 
 macro_rules! fast_paths {
     ($($path:ident: $name:literal, $threshold:expr;)*) => {
@@ -25,6 +25,7 @@ macro_rules! fast_paths {
             }
 
             /// The size from which the path is taken by default.
+            #[inline]
             pub const fn threshold(self) -> usize {
                 match self {
                     $(FastPath::$path => $threshold,)*
@@ -104,6 +105,29 @@ fast_paths! {
     // Bytes of a new table or index, which then exceeds one request.
     WriteAhead: "write ahead", 512 << 10;
     Branch: "branch", 1;
+    FoldedExpression: "folded expression", 1;
+    MembershipBatch: "membership batch", 1;
+    CteIndex: "CTE index", 1;
+    PreparedKey: "prepared key", 1;
+    // Rows. Fewer are sorted in the time that waking a thread takes.
+    ParallelSort: "parallel sort", 16_000;
+    ScoreBound: "score bound", 1;
+    GroupedViewBuild: "grouped view build", 1;
+    UntouchedColumn: "untouched column", 1;
+    PlainParameter: "plain parameter", 1;
+    SequenceGrant: "sequence grant", 1;
+    ReusedTransaction: "reused transaction", 1;
+}
+
+impl FastPath {
+    pub fn named(name: &str) -> Option<FastPath> {
+        FastPath::ALL.iter().copied().find(|path| path.name().eq_ignore_ascii_case(name))
+    }
+
+    #[inline]
+    const fn bit(self) -> u64 {
+        1 << self as u32
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,57 +138,67 @@ pub enum FastPathMode {
     Eager,
 }
 
-/// The mode of one session, and how often it has taken each path. Clones share both.
+/// The paths that are disabled, with a bit for each, and whether the others are eager.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FastPathChoice(u64);
+
+impl FastPathChoice {
+    const EAGER: u64 = 1 << FastPath::ALL.len();
+
+    pub fn new(mode: FastPathMode, disabled: impl IntoIterator<Item = FastPath>) -> FastPathChoice {
+        let of_mode = match mode {
+            FastPathMode::On => 0,
+            FastPathMode::Off => FastPathChoice::EAGER - 1,
+            FastPathMode::Eager => FastPathChoice::EAGER,
+        };
+        FastPathChoice(disabled.into_iter().fold(of_mode, |bits, path| bits | path.bit()))
+    }
+}
+
+/// The choice of one session, and how often it has taken each path. Clones share both.
 #[derive(Clone, Debug)]
-pub struct FastPaths(Option<Arc<Switch>>);
+pub struct FastPaths(Option<Arc<Switches>>);
 
 #[derive(Debug)]
-struct Switch {
-    mode: AtomicU8,
+struct Switches {
+    choice: AtomicU64,
     uses: [AtomicU64; FastPath::ALL.len()],
 }
 
 impl FastPaths {
-    /// For work outside sessions. The mode cannot change, and nothing is counted.
+    /// For work outside sessions. The choice cannot change, and nothing is counted.
     pub const ALWAYS_ON: FastPaths = FastPaths(None);
 
     pub fn new(mode: FastPathMode) -> FastPaths {
-        let uses = std::array::from_fn(|_| AtomicU64::new(0));
-        FastPaths(Some(Arc::new(Switch { mode: AtomicU8::new(mode as u8), uses })))
+        let choice = AtomicU64::new(FastPathChoice::new(mode, []).0);
+        FastPaths(Some(Arc::new(Switches { choice, uses: std::array::from_fn(|_| AtomicU64::new(0)) })))
     }
 
     /// A function may call this in the middle of a statement, so a path must not rely on two equal responses.
-    pub fn set_mode(&self, mode: FastPathMode) {
-        self.0.as_ref().expect("the switch belongs to a session").mode.store(mode as u8, Relaxed);
+    pub fn choose(&self, choice: FastPathChoice) {
+        self.0.as_ref().expect("the switches belong to a session").choice.store(choice.0, Relaxed);
     }
 
     #[inline]
-    pub fn mode(&self) -> FastPathMode {
-        match self.0.as_ref().map(|switch| switch.mode.load(Relaxed)) {
-            Some(mode) if mode == FastPathMode::Off as u8 => FastPathMode::Off,
-            Some(mode) if mode == FastPathMode::Eager as u8 => FastPathMode::Eager,
-            _ => FastPathMode::On,
-        }
+    pub fn choice(&self) -> FastPathChoice {
+        FastPathChoice(self.0.as_ref().map_or(0, |switches| switches.choice.load(Relaxed)))
     }
 
     #[inline]
-    pub fn are_enabled(&self) -> bool {
-        self.mode() != FastPathMode::Off
+    pub fn is_enabled(&self, path: FastPath) -> bool {
+        self.choice().0 & path.bit() == 0
     }
 
     #[inline]
     pub fn are_eager(&self) -> bool {
-        self.mode() == FastPathMode::Eager
+        self.choice().0 & FastPathChoice::EAGER != 0
     }
 
     /// The size from which the path is taken; `None` if it is off.
     #[inline]
     pub fn threshold(&self, path: FastPath) -> Option<usize> {
-        match self.mode() {
-            FastPathMode::On => Some(path.threshold()),
-            FastPathMode::Off => None,
-            FastPathMode::Eager => Some(1),
-        }
+        let FastPathChoice(bits) = self.choice();
+        (bits & path.bit() == 0).then(|| if bits & FastPathChoice::EAGER == 0 { path.threshold() } else { 1 })
     }
 
     /// Whether the path may be taken for work of this size.
@@ -176,8 +210,8 @@ impl FastPaths {
     /// Counts a use of the path. A session runs on one task at a time, so this needs no atomic addition.
     #[inline]
     pub fn count(&self, path: FastPath) {
-        if let Some(switch) = &self.0 {
-            let uses = &switch.uses[path as usize];
+        if let Some(switches) = &self.0 {
+            let uses = &switches.uses[path as usize];
             uses.store(uses.load(Relaxed) + 1, Relaxed);
         }
     }
@@ -186,7 +220,7 @@ impl FastPaths {
     #[inline]
     pub fn take(&self, path: FastPath) -> bool {
         debug_assert_eq!(path.threshold(), 1, "{path:?} depends on a size");
-        let is_taken = self.are_enabled();
+        let is_taken = self.is_enabled(path);
         if is_taken {
             self.count(path);
         }
@@ -194,7 +228,7 @@ impl FastPaths {
     }
 
     pub fn uses(&self, path: FastPath) -> u64 {
-        self.0.as_ref().map_or(0, |switch| switch.uses[path as usize].load(Relaxed))
+        self.0.as_ref().map_or(0, |switches| switches.uses[path as usize].load(Relaxed))
     }
 }
 

@@ -34,7 +34,7 @@ pub use backoff::Backoff;
 pub use budget::{Budget, BudgetExceeded, BudgetScope, Reservation};
 pub use buggify::{BUGGIFIED, BuggifyPlace, MOMENTS, MomentPlace, buggified, moments_struck};
 pub use caches::{CacheSwitches, Caching};
-pub use fast_paths::{FastPath, FastPathMode, FastPaths};
+pub use fast_paths::{FastPath, FastPathChoice, FastPathMode, FastPaths};
 pub use knobs::{Knobs, Reloadable};
 pub use lease::{LeaseEnd, LeaseTime};
 pub use metrics::{Counter, Gauge, Histogram, Metrics};

@@ -63,7 +63,7 @@ impl<'a> Batches<'a> {
     pub async fn next(&mut self) -> SqlResult<Option<ParsedLines>> {
         while self.parsing.is_empty() && !self.is_over {
             let Some(parse) = self.fill_batch(true).await else { continue };
-            if self.is_over || !self.ctx.fast_paths().are_enabled() {
+            if self.is_over || !self.ctx.fast_paths().is_enabled(FastPath::ParallelLoad) {
                 return parse.run().map(Some);
             }
             self.start(parse);
@@ -77,7 +77,7 @@ impl<'a> Batches<'a> {
     /// Starts to parse the batches that have arrived.
     async fn read_ahead(&mut self) {
         while !(self.is_over || self.parsing.is_full())
-            && self.ctx.fast_paths().are_enabled()
+            && self.ctx.fast_paths().is_enabled(FastPath::ParallelLoad)
             && let Some(parse) = self.fill_batch(false).await
         {
             self.start(parse);

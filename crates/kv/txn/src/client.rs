@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use env::sync::Mutex;
-use env::{BoxFuture, Budget, Env, PinnedMemory};
+use env::{BoxFuture, Budget, Env, FastPath, PinnedMemory};
 use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
@@ -180,7 +180,7 @@ impl TxnClient {
         adjust: impl FnOnce(&mut Core),
     ) -> Arc<Core> {
         let mut core = match &self.spares {
-            Some(spares) if options.fast_paths.are_enabled() => spares.take(&self.shared),
+            Some(spares) if options.fast_paths.take(FastPath::ReusedTransaction) => spares.take(&self.shared),
             _ => Core::new(&self.shared, Weak::new()),
         };
         let unshared = Arc::get_mut(&mut core).expect("nothing else refers to a new or spare core");

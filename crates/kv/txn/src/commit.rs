@@ -235,8 +235,11 @@ impl<'a> Commit<'a> {
         }
         let (mut mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
-        let may_skip_intents = rest.is_none() && self.core.fast_paths.are_enabled();
-        if may_skip_intents && let Some(at) = self.in_one_range(&mut mutations).await? {
+        let may_skip_intents = rest.is_none();
+        if may_skip_intents
+            && self.core.fast_paths.is_enabled(FastPath::OneRangeCommit)
+            && let Some(at) = self.in_one_range(&mut mutations).await?
+        {
             metrics.commits_one_range.inc();
             self.core.fast_paths.count(FastPath::OneRangeCommit);
             self.note_own_commit(&mutations);
@@ -247,6 +250,7 @@ impl<'a> Commit<'a> {
         let first = mutations[0].key.clone();
         let anchor = self.short_anchor(first.clone()).await?;
         if may_skip_intents
+            && self.core.fast_paths.is_enabled(FastPath::ColocatedCommit)
             && self.attempt == 0
             && self.may_be_colocated(&first)
             && let Some(at) = self.colocated(&first).await?

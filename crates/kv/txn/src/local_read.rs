@@ -32,7 +32,7 @@ impl Core {
     /// The reads of a group share their requests instead. A lock that does not wait has to be undone after a conflict, which
     /// only the request can do.
     pub fn may_read_locally(&self, lock: Option<LockSpec>) -> bool {
-        self.fast_paths.are_enabled()
+        self.fast_paths.is_enabled(FastPath::LocalCall)
             && !self.is_speculative()
             && lock.is_none_or(|lock| matches!(lock.wait, LockWait::Block { .. }))
             && ReadGroup::of(self).is_none()

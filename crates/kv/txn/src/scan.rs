@@ -462,7 +462,7 @@ impl PageRequest {
         if router.may_scan_at_base(&self.scan)
             && self.lock.is_none()
             && group.is_none()
-            && core.fast_paths.are_enabled()
+            && core.fast_paths.is_enabled(FastPath::BaseScan)
         {
             let at_base = router.scan_at_base(&self.route, request());
             if let Some(reply) = at_base.await? {

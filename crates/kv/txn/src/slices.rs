@@ -43,7 +43,7 @@ impl Transaction {
     /// a plain id.
     pub fn slice_for_row(&self, slices: Slices) -> Option<u32> {
         let core = self.core();
-        if !core.fast_paths.are_enabled() || !core.client.may_use_slices() {
+        if !core.fast_paths.is_enabled(FastPath::RowIdSlice) || !core.client.may_use_slices() {
             return None;
         }
         let written = core.state.lock().buffer.first_mapped_key(&system_span().end);

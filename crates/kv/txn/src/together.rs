@@ -23,7 +23,7 @@ mod round;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use keyspace::Span;
 use rpc::range::KeyValue;
 
@@ -39,7 +39,7 @@ impl Transaction {
     /// write or start statements. All unfinished ones are polled after each round. Without fast paths they run in turn.
     pub async fn together<F: Future>(&self, futures: Vec<F>) -> Vec<F::Output> {
         let mut members = Members::new(futures);
-        if members.running.len() < 2 || !self.fast_paths().are_enabled() {
+        if members.running.len() < 2 || !self.fast_paths().is_enabled(FastPath::SharedRequest) {
             std::future::poll_fn(|task| members.poll_in_turn(task)).await;
         } else if let Some(enclosing) = ReadGroup::of(self.core()) {
             std::future::poll_fn(|task| members.poll(&enclosing, task)).await;

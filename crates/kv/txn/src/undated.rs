@@ -57,7 +57,8 @@ impl Core {
         if state.has_read_undated || lock.is_some() {
             return Err(TxnError::NeedsTimestamp);
         }
-        let value = self.client.router.get_undated_here(key);
+        let is_allowed = self.fast_paths.is_enabled(FastPath::LocalCall);
+        let value = if is_allowed { self.client.router.get_undated_here(key) } else { None };
         if value.is_some() {
             state.has_read_undated = true;
             self.fast_paths.count(FastPath::LocalCall);

@@ -26,7 +26,7 @@ pub trait Operator: Send {
     /// Ends a run, finished or not, and leaves the operator and its inputs as they were opened. Returns false if that is not
     /// possible; the tree must then be dropped.
     ///
-    /// The next run has the same catalog, the settings of its plan, and the same `session_replication_role` and `cairn.fast_paths`.
+    /// The next run has the same catalog, the settings of its plan, and the same `session_replication_role` and fast paths.
     /// The operator keeps what it has derived from those, and small empty buffers. It releases everything else now, because the
     /// parameters and the transaction may change. An operator that has failed is not reset.
     #[must_use]

@@ -1,12 +1,9 @@
 //! Runs the steps of a sort, or of building a table, on several threads.
 
-use env::TaskPriority;
+use env::{FastPath, TaskPriority};
 use sqlstate::SqlResult;
 
 use crate::{Context, prefetch};
-
-/// The steps over fewer rows take less time than waking a thread.
-const PARALLEL_ROWS_MIN: usize = 16_000;
 
 /// Runs jobs that work on so many `rows` together, in parallel if that pays, and returns their results in order. A job cannot
 /// yield, so it runs on a thread of its own.
@@ -15,9 +12,12 @@ pub async fn run_jobs<T: Send + 'static>(
     rows: usize,
     jobs: Vec<impl FnOnce() -> SqlResult<T> + Send + 'static>,
 ) -> SqlResult<Vec<T>> {
-    let is_large = rows >= PARALLEL_ROWS_MIN && ctx.fast_paths().are_enabled() || ctx.fast_paths().are_eager();
+    let is_large = ctx.fast_paths().allow(FastPath::ParallelSort, rows.max(1));
     // Those threads have the normal priority.
     let is_parallel = is_large && TaskPriority::current() != TaskPriority::Low && prefetch::may_start(ctx, 0);
+    if is_parallel {
+        ctx.fast_paths().count(FastPath::ParallelSort);
+    }
     let (mut running, mut results) = (env::Pipeline::new(&ctx.shared.env, None), Vec::with_capacity(jobs.len()));
     for job in jobs {
         let cancel = ctx.shared.cancel.clone();

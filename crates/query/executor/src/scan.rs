@@ -153,7 +153,7 @@ impl Scan {
     /// Does the work of [`Operator::next`] that needs no wait. Returns a batch if that was all.
     fn next_now(&mut self, ctx: &Context) -> SqlResult<Option<Batch>> {
         self.error.raise()?;
-        if !matches!(self.state, State::NotStarted) || !ctx.fast_paths().are_enabled() {
+        if !matches!(self.state, State::NotStarted) || !ctx.fast_paths().is_enabled(FastPath::LocalCall) {
             return Ok(None);
         }
         self.prepare(ctx)?;

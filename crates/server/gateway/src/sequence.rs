@@ -41,7 +41,7 @@ impl Server {
         count: u64,
         fast_paths: &FastPaths,
     ) -> Option<Allocation> {
-        if !fast_paths.are_enabled() {
+        if !fast_paths.is_enabled(FastPath::LocalCall) {
             return None;
         }
         self.config.txn.allocate_now(&request(sequence, count)).inspect(|_| fast_paths.count(FastPath::LocalCall))

@@ -8,6 +8,7 @@ use catalog::{Catalog, Privileges, RelationKind, Securable, SequenceDescriptor, 
 use catalog_store::UsedTables;
 use catalog_store::rows::table_lock_key;
 use catalog_store::sequence::request;
+use env::FastPath;
 use executor::Context;
 use gateway::Effect;
 use gateway::sequence::Blocks;
@@ -72,7 +73,10 @@ impl Functions {
     /// would wait or fail, or if the statement has been forwarded.
     pub fn nextval_now(&self, ctx: &Context, used: &UsedTables, function: FunctionId, oid: Oid) -> Option<i64> {
         let (state, fast_paths) = (&self.state, ctx.fast_paths());
-        if !fast_paths.are_enabled() || state.is_proxy() || state.carried(|carried| carried.expects(oid)) {
+        if !fast_paths.is_enabled(FastPath::LocalCall)
+            || state.is_proxy()
+            || state.carried(|carried| carried.expects(oid))
+        {
             return None;
         }
         if function != StoredExpr::IDENTITY_NEXTVAL {
@@ -254,10 +258,14 @@ impl Functions {
             return Ok(());
         }
         let role = self.state.role_oid();
-        if !ctx.fast_paths().are_enabled() || !self.state.sequences(|it| it.is_granted(&self.catalog, role, oid)) {
+        if !ctx.fast_paths().is_enabled(FastPath::SequenceGrant)
+            || !self.state.sequences(|it| it.is_granted(&self.catalog, role, oid))
+        {
             self.find_local(oid)?;
             self.require_on_sequence(oid, Privileges::USAGE | Privileges::UPDATE)?;
             self.state.sequences(|it| it.note_granted(&self.catalog, role, oid));
+        } else {
+            ctx.fast_paths().count(FastPath::SequenceGrant);
         }
         self.sequences.lock().authorized.push(oid);
         Ok(())

@@ -1,6 +1,7 @@
 //! Settings whose values have a grammar of their own: checked, and written in one canonical form.
 
 use catalog::ServerVersion;
+use env::FastPath;
 use sqlstate::{SqlError, SqlResult};
 use types::encoding::Encoding;
 use types::{NAME_BYTES_MAX, TimeZone};
@@ -48,6 +49,13 @@ pub(crate) fn canonical(definition: &Definition, value: Value, current: &Value) 
             restricts_views(text).map_err(|detail| invalid(definition, text).with_detail(detail))?;
             return Ok(value);
         }
+        "cairn.disabled_fast_paths" => {
+            let Some(unknown) = fast_paths(text).find_map(Result::err) else { return Ok(value) };
+            let detail = format!("There is no fast path \"{unknown}\".");
+            return Err(invalid(definition, text)
+                .with_detail(detail)
+                .with_hint("The view cairn.fast_paths lists them."));
+        }
         "application_name" | "cluster_name" => {
             // The value is reported to the client, and libpq disconnects at a long report.
             let bytes = text[..text.floor_char_boundary(NAME_BYTES_MAX)].bytes();
@@ -75,6 +83,12 @@ pub(crate) fn restricts_views(text: &str) -> Result<bool, String> {
         Some(unknown) => Err(format!("Unrecognized key word: \"{unknown}\".")),
         None => Ok(kinds.iter().any(is_view)),
     }
+}
+
+/// The paths in a value of `cairn.disabled_fast_paths`. An error is a name that no path has.
+pub(crate) fn fast_paths(text: &str) -> impl Iterator<Item = Result<FastPath, &str>> {
+    let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
+    names.map(|name| FastPath::named(name).ok_or(name))
 }
 
 /// The canonical name of an encoding that can be converted to and from UTF-8.

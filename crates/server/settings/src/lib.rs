@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::Catalog;
-use env::{FastPathMode, FastPaths, Reservation};
+use env::{FastPathChoice, FastPathMode, FastPaths, Reservation};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::SettingValue;
 
@@ -63,7 +63,7 @@ pub struct Settings {
     cluster: Arc<ClusterValues>,
     layers: Layers,
     active: Arc<Active>,
-    /// Follows `cairn.fast_paths`. The session's transactions share it.
+    /// Follows `cairn.fast_paths` and `cairn.disabled_fast_paths`. The session's transactions share it.
     fast_paths: FastPaths,
     /// The role that authenticated, and its database. `None` if the settings only serve to validate a value.
     login: Option<(types::Oid, types::Oid)>,
@@ -440,11 +440,14 @@ impl Settings {
         self.start.insert(IDS.is_superuser, (Value::Bool(superuser == Some(true)), Source::Server));
         self.generation += 1;
         self.active = Arc::new(Active::of(self));
-        self.fast_paths.set_mode(match self.get(IDS.fast_paths) {
+        let mode = match self.get(IDS.fast_paths) {
             Value::Text(mode) if &**mode == "off" => FastPathMode::Off,
             Value::Text(mode) if &**mode == "eager" => FastPathMode::Eager,
             _ => FastPathMode::On,
-        });
+        };
+        // The image of a session at a node of another release may name paths that this one lacks.
+        let disabled = self.get(IDS.disabled_fast_paths).setting();
+        self.fast_paths.choose(FastPathChoice::new(mode, check::fast_paths(&disabled).flatten()));
     }
 }
 

@@ -131,7 +131,7 @@ impl StatementCache {
     }
 
     fn find_template<'a>(&self, text: &'a str, paths: &FastPaths) -> Option<Lookup<'a>> {
-        if text.len() > TEXT_BYTES_MAX || !paths.are_enabled() {
+        if text.len() > TEXT_BYTES_MAX || !paths.is_enabled(FastPath::LiteralLifting) {
             return None;
         }
         let outline = self.outline(text.as_bytes());
@@ -191,7 +191,7 @@ impl StatementCache {
     }
 
     fn find(&self, key: Key<'_>, paths: &FastPaths) -> Option<Arc<Prepared>> {
-        let hash = self.hash(key).filter(|_| paths.are_enabled())?;
+        let hash = self.hash(key).filter(|_| paths.is_enabled(key.path()))?;
         let shard = self.shard(hash).read();
         shard.entries.get(&hash).filter(|entry| entry.has(key)).map(|entry| entry.take_use(paths))
     }
@@ -209,8 +209,7 @@ impl StatementCache {
     fn admit(&self, key: Key<'_>, paths: &FastPaths) -> Option<u64> {
         let hash = self.hash(key)?;
         let was_seen = self.seen[(hash >> 20) as usize % CANDIDATE_SLOTS].swap(hash, Ordering::Relaxed) == hash;
-        let path = if key.is_template { FastPath::LiteralLifting } else { FastPath::StatementCache };
-        paths.allow(path, 1 + usize::from(was_seen)).then_some(hash)
+        paths.allow(key.path(), 1 + usize::from(was_seen)).then_some(hash)
     }
 
     fn hash(&self, key: Key<'_>) -> Option<u64> {
@@ -222,10 +221,18 @@ impl StatementCache {
     }
 }
 
+impl Key<'_> {
+    fn path(&self) -> FastPath {
+        if self.is_template { FastPath::LiteralLifting } else { FastPath::StatementCache }
+    }
+}
+
 impl Entry {
     /// Counts a use of the statement, and returns it.
     fn take_use(&self, paths: &FastPaths) -> Arc<Prepared> {
-        paths.count(FastPath::StatementCache);
+        if paths.is_enabled(FastPath::StatementCache) {
+            paths.count(FastPath::StatementCache);
+        }
         // A store would move the cache line between the cores that run a hot statement.
         if !self.was_used.load(Ordering::Relaxed) {
             self.was_used.store(true, Ordering::Relaxed);
@@ -318,6 +325,7 @@ mod tests {
             eval: types::Settings::default(),
             array_nulls: true,
             optimizer: true,
+            prunes_early: true,
             avoids_seq_scans: false,
             avoids_vector_indexes: false,
             random_costs: 0,

@@ -85,8 +85,11 @@ impl Optimiser<'_> {
         };
         let is_known_slot = |slot: usize| slot < fixed_slots || bound.lifted.iter().any(|it| it.slot == slot);
         let pruning = Pruning { find: &find, is_known_slot: &is_known_slot, has_values: self.has_values };
-        let partitions =
-            Partitions::new(self.catalog, &statistics_of, self.fast_paths.are_enabled().then_some(pruning));
+        let partitions = Partitions::new(
+            self.catalog,
+            &statistics_of,
+            self.fast_paths.is_enabled(FastPath::EarlyPruning).then_some(pruning),
+        );
         let mut planning = Planning { slots: bound.slots, cancellation: self.cancellation, partitions: &partitions };
         let (plan, sensitivity) = match self.is_enabled {
             true => optimise_for(plan, &mut planning, self.hints)?,

@@ -86,6 +86,8 @@ pub struct PlanSettings {
     pub array_nulls: bool,
     /// `cairn.optimizer`: if it is off, plans run as the binder makes them.
     pub optimizer: bool,
+    /// Early pruning is enabled. No other fast path changes plans.
+    pub prunes_early: bool,
     /// `enable_seqscan` is off.
     pub avoids_seq_scans: bool,
     /// `enable_indexscan` is off.

@@ -112,6 +112,7 @@ pub(crate) struct Buffer {
     tail_bytes: usize,
     /// The size of `keys` from which ascending writes go to tails.
     tail_keys_min: usize,
+    has_tails: bool,
     /// `None` instead of an empty backlog.
     backlog: Option<Box<Backlog>>,
     /// The last command with writes that no tail took, their count, and the count from which a backlog begins.
@@ -151,6 +152,7 @@ impl Buffer {
             tails: Vec::new(),
             tail_bytes: 0,
             tail_keys_min: FastPath::BufferTail.threshold(),
+            has_tails: true,
             backlog: None,
             unordered: Default::default(),
             backlog_writes_min: FastPath::BufferBacklog.threshold(),
@@ -181,10 +183,10 @@ impl Buffer {
 
     /// The buffer keeps the present mode, because a backlog relies on a constant threshold for tails.
     pub fn set_fast_paths(&mut self, fast_paths: &FastPaths) {
-        let threshold = |path| fast_paths.threshold(path).unwrap_or(usize::MAX);
-        self.tail_keys_min = threshold(FastPath::BufferTail);
-        self.backlog_writes_min = threshold(FastPath::BufferBacklog);
-        self.fast_paths = fast_paths.are_enabled().then(|| fast_paths.clone());
+        self.has_tails = fast_paths.is_enabled(FastPath::BufferTail);
+        self.tail_keys_min = if fast_paths.are_eager() { 1 } else { FastPath::BufferTail.threshold() };
+        self.backlog_writes_min = fast_paths.threshold(FastPath::BufferBacklog).unwrap_or(usize::MAX);
+        self.fast_paths = (self.has_tails || self.backlog_writes_min < usize::MAX).then(|| fast_paths.clone());
     }
 
     fn count_use(&self, path: FastPath) {

@@ -32,7 +32,7 @@ impl Buffer {
     pub(super) fn append(&mut self, key: &[u8], write: PackedWrite<'_>, command: CommandId, author: CommandId) -> bool {
         let tail = match self.tails.iter().position(|tail| tail.covers(key)) {
             Some(tail) if compare_keys(self.tails[tail].run.last_key(), key).is_lt() => tail,
-            None if self.is_large() && self.begin_tail(key) => self.tails.len() - 1,
+            None if self.has_tails && self.is_large() && self.begin_tail(key) => self.tails.len() - 1,
             _ => return false,
         };
         let run = &mut self.tails[tail].run;

@@ -111,7 +111,7 @@ impl Router {
         fast_paths: &FastPaths,
     ) -> KvResult<Sent> {
         let request = || RangeBody::CommitOneRange(CommitRequest { writes: writes.clone() });
-        let local = self.local.as_deref().filter(|_| self.leads(route) && fast_paths.are_enabled());
+        let local = self.local.as_deref().filter(|_| self.leads(route) && fast_paths.is_enabled(FastPath::LocalCall));
         if let Some(call) = local.and_then(|it| it.commit(route.descriptor.id, route.descriptor.epoch, writes)) {
             fast_paths.count(FastPath::LocalCall);
             match call.await {

@@ -3,6 +3,7 @@
 use std::iter::once;
 use std::ops::Deref;
 
+use env::FastPath;
 use functions::{Aggregate, Expr, SortKey, Volatility};
 use planner::plan::expression::may_run_statements;
 use planner::plan::write::Assignment;
@@ -93,7 +94,7 @@ impl<T: HasExprs> Specialised<T> {
     fn specialise(&mut self, ctx: &Context) {
         let exprs = || self.planned.iter().flat_map(T::exprs);
         let has_node = |test: &dyn Fn(&Expr) -> bool| exprs().any(|expr| expr.any(&mut |node| test(node)));
-        if !ctx.fast_paths().are_enabled() {
+        if !ctx.fast_paths().is_enabled(FastPath::FoldedExpression) {
             return;
         }
         let may_read_settings = self.watches_settings
@@ -115,6 +116,7 @@ impl<T: HasExprs> Specialised<T> {
             }
             sort_lists(expr, may_read_settings, ctx);
         }
+        ctx.fast_paths().count(FastPath::FoldedExpression);
         self.adapted = Some(parts);
         if may_read_settings {
             self.mark = ctx.mark_settings();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
-use env::BoxFuture;
+use env::{BoxFuture, FastPath};
 use keyspace::Key;
 use planner::plan::Scan;
 use sqlstate::SqlResult;
@@ -39,7 +39,7 @@ pub fn is_late(ctx: &Context, scan: &Scan, layout: &Layout, position: usize) -> 
     scan.late_columns.contains(&column)
         && layout.composites.iter().all(|(id, _)| *id != column.0)
         && layout.part_types.iter().all(|(id, _)| *id != column.0)
-        && ctx.fast_paths().are_enabled()
+        && ctx.fast_paths().is_enabled(FastPath::UnreadValue)
 }
 
 /// The positions that [are late](is_late) in the rows of a scan.

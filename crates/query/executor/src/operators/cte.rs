@@ -4,6 +4,7 @@
 //! recursion under a LIMIT therefore ends. As in PostgreSQL, a data-modifying CTE runs as far as it is read, and to
 //! completion after the main query.
 
+use env::FastPath;
 use planner::plan::counter::hides_count;
 use planner::plan::{Cte, Node, Plan};
 use sqlstate::SqlResult;
@@ -166,9 +167,10 @@ impl Operator for CteScan {
             let mut cte = self.cte.lock().await;
             if let Some(probe) = &self.probe
                 && !self.reads_all
-                && ctx.fast_paths().are_enabled()
+                && ctx.fast_paths().is_enabled(FastPath::CteIndex)
                 && let Some(key) = probe.wanted_key(ctx)
             {
+                ctx.fast_paths().count(FastPath::CteIndex);
                 return cte.find(ctx, probe, &key, &mut self.position, self.demand.rows()).await;
             }
             self.reads_all = true;

@@ -15,6 +15,7 @@ mod spooled;
 mod table;
 
 use columnar::KeyFilter;
+use env::FastPath;
 use planner::plan::{JoinKind, Node};
 use sqlstate::SqlResult;
 
@@ -135,7 +136,7 @@ impl Join {
 
     /// Reads the right input. Where it can, each input gets the keys of the other as a hint or a filter.
     async fn start(&mut self, ctx: &Context) -> SqlResult<State> {
-        if !ctx.fast_paths().are_enabled() {
+        if !ctx.fast_paths().is_enabled(FastPath::ReusedSubquery) {
             self.hashed.abandon();
         }
         if self.needs_left_row && self.left.read_ahead(ctx).await?.is_none() {
@@ -162,7 +163,10 @@ impl Join {
 
     /// Reads the left input ahead and passes its keys to the view on the right, unless there are too many rows.
     async fn hint_right(&mut self, ctx: &Context) -> SqlResult<()> {
-        let Some(hint) = self.right_hint.as_ref().filter(|_| ctx.fast_paths().are_enabled()) else { return Ok(()) };
+        let Some(hint) = self.right_hint.as_ref().filter(|_| ctx.fast_paths().is_enabled(FastPath::CatalogKeyHint))
+        else {
+            return Ok(());
+        };
         let rows_max = if self.demand.rows() == usize::MAX { HINTING_ROWS_MAX } else { BATCH_ROWS };
         let memory = self.left_memory.insert(WorkMemory::new(ctx, &Meter::default()));
         let (mut keys, mut bytes) = (Batch::default(), 0);

@@ -51,7 +51,7 @@ impl VirtualScan {
             let value = ctx.value(&key.operands[0], &[]).await?;
             request.restrictions.push((key.column, Restriction::Listed(vec![value])));
         }
-        if ctx.fast_paths().are_enabled() {
+        if ctx.fast_paths().is_enabled(FastPath::CatalogKeyHint) {
             let own = keys.iter().filter(|key| key.test != ViewTest::Equal).filter_map(|key| restriction(ctx, key));
             let further: Vec<_> = own.chain(self.hint.iter().flat_map(KeyHint::take)).collect();
             if !further.is_empty() && ctx.fast_paths().take(FastPath::CatalogKeyHint) {

@@ -31,7 +31,7 @@ impl<R: Runtime> Interpreter<'_, R> {
 
     /// The same for an expression that must run as a query, such as `a || f(x)`.
     pub(super) async fn update_by_query(&mut self, assignment: &Assignment) -> SqlResult<bool> {
-        if !self.evaluator.context()?.fast_paths().are_enabled() {
+        if !self.evaluator.context()?.fast_paths().is_enabled(FastPath::InPlaceAssignment) {
             return Ok(false);
         }
         let (id, variables) = (assignment.variable, &self.program.function().fragments[assignment.value].variables);
@@ -95,7 +95,7 @@ impl<R: Runtime> Interpreter<'_, R> {
     pub(super) fn set_part(&mut self, id: VariableId, path: &[Part<'_>], value: &Datum) -> SqlResult<bool> {
         let context = self.evaluator.context()?;
         // The constraints of a domain apply to the whole value.
-        let is_done = context.fast_paths().are_enabled()
+        let is_done = context.fast_paths().is_enabled(FastPath::InPlaceAssignment)
             && self.frame.declared(id) == self.frame.base(id)
             && self.frame.variable(id).set_part(path, value, &context.eval())?;
         if is_done {

@@ -93,7 +93,7 @@ impl Reader {
     /// Prepares the program with which ranges evaluate `filter`, if they can. Each run must pass the same filter.
     pub fn push_down(&mut self, ctx: &Context, filter: &Expr, is_locking: bool) {
         let has_needed_keys = self.index().is_primary() || !is_locking && !self.needs_primary_key();
-        if !self.is_covering() || !has_needed_keys || !ctx.fast_paths().are_enabled() {
+        if !self.is_covering() || !has_needed_keys || !ctx.fast_paths().is_enabled(FastPath::FilterPushDown) {
             return;
         }
         self.program = self.constant_program.clone();

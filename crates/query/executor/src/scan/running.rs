@@ -1,6 +1,7 @@
 //! Turns the entries of a scan's source into rows, or into entries that have all columns of the scan.
 
 use bytes::Bytes;
+use env::FastPath;
 use keyspace::Key;
 use sqlstate::SqlResult;
 use types::references::has_references;
@@ -172,7 +173,7 @@ impl Running {
     /// Decodes the next page where a replica on this node stores it. Returns its rows, or none if it only has their keys. `None` if
     /// the page must be requested, which also reports a malformed entry.
     fn read_in_place(&mut self, ctx: &Context, request: &Request<'_>) -> SqlResult<Option<Batch>> {
-        if self.has_refused_entry || !ctx.fast_paths().are_enabled() {
+        if self.has_refused_entry || !ctx.fast_paths().is_enabled(FastPath::LocalCall) {
             return Ok(None);
         }
         let (reader, mut count, mut is_refused) = (request.reader, 0, false);

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use env::Reservation;
+use env::{FastPath, Reservation};
 use functions::Expr;
 use keyspace::Key;
 use planner::plan::InvertedTerm;
@@ -66,8 +66,9 @@ impl VectorSearch {
         let approximation = approximation.filter(|_| request.limit.is_none() || request.node.filter.is_some());
         let phase = if !settings.is_exact() && (request.limit.is_some() || approximation.is_some()) {
             let (space, coordinates) = (rows.format.space, rows.format.space.coordinates(&value));
-            let may_bound = coordinates.is_some() && ctx.fast_paths().are_enabled();
+            let may_bound = coordinates.is_some() && ctx.fast_paths().is_enabled(FastPath::ScoreBound);
             let bound = if may_bound { score_bound(ctx, term, &value, space) } else { None };
+            let bound = bound.inspect(|_| ctx.fast_paths().count(FastPath::ScoreBound));
             // Without coordinates all distances are equal, or the function raises an error.
             let target = coordinates.unwrap_or_else(|| space.origin());
             Phase::Index(Box::new(IndexSearch::new(ctx, settings, target, bound, approximation.clone())))

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use env::FastPath;
 use keyspace::{Key, Span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{KeyValue, RowVisitor, ScanSpec};
@@ -128,7 +129,8 @@ impl SpanScans {
     }
 
     fn open_next(&mut self, ctx: &Context) {
-        let count = self.left.len().min(if ctx.fast_paths().are_enabled() { self.width } else { 1 });
+        let count =
+            self.left.len().min(if ctx.fast_paths().is_enabled(FastPath::SharedRequest) { self.width } else { 1 });
         self.open.reserve_exact(count);
         for span in self.left.drain(..count) {
             let scan = ctx.txn().scan(ScanSpec { span, ..self.spec.clone() }).expecting(self.page_rows);

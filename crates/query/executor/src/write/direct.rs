@@ -46,7 +46,7 @@ pub(super) fn may_check_at_commit(ctx: &Context, node: &Modify, stages: Stages) 
         && matches!((&node.operation, &node.input.node), (Operation::Insert(_), Node::Values { rows }) if rows.len() == 1)
         && stages.permit(FastPath::CheckAtCommit)
         && !node.returning.iter().any(may_wait)
-        && ctx.fast_paths().are_enabled()
+        && ctx.fast_paths().is_enabled(FastPath::CheckAtCommit)
 }
 
 /// The path that the node's stages and its estimated rows permit, for EXPLAIN.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{TableUse, TriggerEvent, TriggerTiming};
+use env::FastPath;
 use planner::plan::write::CheckedRow;
 use sqlstate::{SqlError, SqlResult};
 use txn::Snapshot;
@@ -62,7 +63,10 @@ impl Writer {
             Box::pin(self.route(ctx, &mut change)).await?;
         } else if change.plan.table.is_hierarchy() {
             self.root.route_to_member(ctx, &mut change)?;
-        } else if change.pair().is_some() && Arc::ptr_eq(&change.plan, &self.root) && ctx.fast_paths().are_enabled() {
+        } else if change.pair().is_some()
+            && Arc::ptr_eq(&change.plan, &self.root)
+            && ctx.fast_paths().take(FastPath::UntouchedColumn)
+        {
             change.touched = self.touched;
         }
         if !self.is_load && !change.plan.triggers.is_empty() && !Box::pin(self.fire_before(ctx, &mut change)).await? {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use backup::Template;
 use catalog::{Catalog, DatabaseDescriptor, Descriptor};
 use ddl::{DatabaseCopy, RowTtl};
+use env::FastPath;
 use executor::incremental::Progress;
 use gateway::requests::oldest_writer;
 use keyspace::{IndexId, TableId, Timestamp};
@@ -35,7 +36,7 @@ pub async fn copy_database(
     copy: DatabaseCopy<'_>,
 ) -> SqlResult<Vec<Descriptor>> {
     let (server, client) = (cx.server(), &cx.server().config.txn);
-    let may_branch = copy.may_branch && txn.fast_paths().are_enabled();
+    let may_branch = copy.may_branch && txn.fast_paths().is_enabled(FastPath::Branch);
     let branches = server.views().jobs.get().filter(|_| may_branch).map(|service| &*service.backup);
     let present = Template { reader: txn, catalog, database: copy.template };
     let Some(at) = history::timestamp_of(cx, copy.system_time).await? else {

@@ -27,8 +27,8 @@ use crate::statement::{Command, StatementContext, snapshot, transaction};
 const TAG: &str = "ALTER TABLE";
 
 /// The client's settings that apply to the job, but not to the writers that convert rows.
-const STATEMENT_SETTINGS: [&str; 4] =
-    ["lock_timeout", "event_triggers", "session_replication_role", "cairn.fast_paths"];
+const STATEMENT_SETTINGS: [&str; 5] =
+    ["lock_timeout", "event_triggers", "session_replication_role", "cairn.fast_paths", "cairn.disabled_fast_paths"];
 
 /// The most rows of a batch. It usually ends earlier, by its duration or its size.
 const ROWS_MAX: u64 = 32_768;

@@ -242,7 +242,7 @@ impl Runtime for StatementRuntime {
 
 /// The expression of `SELECT expression`, if the synchronous evaluator can compute it.
 pub(super) fn simple_expression(cx: &StatementContext, statement: &Prepared) -> SqlResult<Option<PlanRef<Expr>>> {
-    if !cx.fast_paths().are_enabled() {
+    if !cx.fast_paths().is_enabled(FastPath::SimpleExpression) {
         return Ok(None);
     }
     let planned = PlanRef::within(cx.plan(statement)?, |planned| planned);

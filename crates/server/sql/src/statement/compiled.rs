@@ -8,7 +8,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
 
 use catalog::Catalog;
-use env::FastPathMode;
+use env::FastPathChoice;
 use env::sync::Mutex;
 use executor::{Batch, BoxOperator, Context, Demand, OnNewer, PlanRef, Scope};
 use foldhash::fast::FixedState;
@@ -106,7 +106,7 @@ pub(super) struct Conditions {
 struct OperatorConditions {
     catalog: usize,
     is_replica: bool,
-    fast_paths: FastPathMode,
+    fast_paths: FastPathChoice,
 }
 
 impl Operators {
@@ -290,7 +290,7 @@ impl Conditions {
             of_operators: OperatorConditions {
                 catalog: address(catalog),
                 is_replica,
-                fast_paths: state.fast_paths.mode(),
+                fast_paths: state.fast_paths.choice(),
             },
             settings_generation,
             own_statistics,

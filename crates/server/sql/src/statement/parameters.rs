@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catalog::Catalog;
+use env::FastPath;
 use functions::PostponedChecks;
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, EvalContext, SqlType};
@@ -59,8 +60,8 @@ impl BoundParameters {
             return Ok(BoundParameters::default());
         }
         if types.iter().enumerate().all(|(at, ty)| is_plain(*ty, format_of(formats, at)))
-            && session.state.fast_paths.are_enabled()
             && session.state.settings(|settings| settings.active().client_encoding.is_identity())
+            && session.state.fast_paths.take(FastPath::PlainParameter)
         {
             let mut values = std::mem::take(spare);
             read_plain(types, params, formats, &mut values)?;

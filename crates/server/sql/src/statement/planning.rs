@@ -275,7 +275,7 @@ fn kept_plan(
     prepared.check_analysis(catalog, &settings);
     let planned = match prepared.plan_for(catalog, &settings) {
         Some(planned) if cx.fast_paths().take(FastPath::PlanCache) => planned,
-        _ if !cx.fast_paths().are_enabled() => make(settings)?,
+        _ if !cx.fast_paths().is_enabled(FastPath::PlanCache) => make(settings)?,
         _ => make(settings).inspect(|planned| cx.server().statements.keep_plan(prepared, planned))?,
     };
     prepared.note_analysis(&planned);
@@ -408,6 +408,7 @@ pub(super) fn plan_settings(cx: &StatementContext) -> Arc<PlanSettings> {
         avoids_vector_indexes: active.avoids_vector_indexes,
         random_costs: active.random_costs,
         optimizer: active.optimizer,
+        prunes_early: cx.fast_paths().is_enabled(FastPath::EarlyPruning),
         own_statistics,
     };
     let settings = match interned.take() {

@@ -203,7 +203,11 @@ async fn update_catalog(cx: &StatementContext, planned: Arc<Planned>, operators:
 
 /// Counts a run of the plan, and compiles it if it has run often enough. A proxy session runs only one statement.
 fn compile(cx: &StatementContext, snapshot: &StatementSnapshot, planned: &Arc<Planned>) -> Option<Arc<Compiled>> {
-    if !cx.fast_paths().allow(FastPath::CompiledStatement, planned.count_run()) || cx.state().is_proxy() {
+    let paths = cx.fast_paths();
+    if !paths.allow(FastPath::CompiledStatement, planned.count_run())
+        || !paths.is_enabled(FastPath::PlanCache)
+        || cx.state().is_proxy()
+    {
         return None;
     }
     cx.session.compiled.compile(cx.session.conditions(&snapshot.catalog), &snapshot.catalog, planned)

@@ -3,6 +3,7 @@
 //! The choice rests on the needs of the statement's last plan, so that it costs no planning. Each shortcut checks the needs of the
 //! actual plan again. If it cannot finish, it has had no effect, and the statement runs in another way.
 
+use env::FastPath;
 use sqlstate::SqlResult;
 use statement_cache::{Needs, Shortcut};
 
@@ -42,22 +43,29 @@ pub async fn start(cx: &StatementContext, request: Request<'_>, client: &mut Res
 
 /// True if the statement probably needs no request at all.
 pub fn reads_only_global_tables(cx: &StatementContext, needs: Needs) -> bool {
-    needs.allow(Shortcut::GlobalRead) && cx.server().config.txn.may_begin_elsewhere()
+    needs.allow(Shortcut::GlobalRead)
+        && cx.fast_paths().is_enabled(FastPath::GlobalRead)
+        && cx.server().config.txn.may_begin_elsewhere()
 }
 
 /// The cheapest path that provides all that the statement needs. `has_declined` rules out those outside the session's transaction.
 fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Path {
-    if !cx.fast_paths().are_enabled() || !request.prepared.is_planned() {
+    let is_enabled = |path| cx.fast_paths().is_enabled(path);
+    if !request.prepared.is_planned() {
         return Path::InSession(None);
     }
     let needs = request.prepared.likely_needs();
     let is_global = reads_only_global_tables(cx, needs);
     let may_leave_session = cx.placement.is_alone && !has_declined && !is_global;
-    if may_leave_session && needs.allow(Shortcut::UndatedRead) && undated::saves_a_request(cx) {
+    if may_leave_session
+        && needs.allow(Shortcut::UndatedRead)
+        && is_enabled(FastPath::UndatedRead)
+        && undated::saves_a_request(cx)
+    {
         return Path::UndatedRead;
     }
     let is_write = forward::may_apply(cx, request);
-    let is_far = cx.server().config.txn.is_far();
+    let is_far = cx.server().config.txn.is_far() && is_enabled(FastPath::ValidatedCommit);
     if !is_write && !is_far && !is_global {
         return Path::InSession(None);
     }
@@ -67,6 +75,7 @@ fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Pa
     // objects has a catalog of its own, which a proxy lacks.
     let may_use_proxy = !cx.state().advisory.holds_any() && cx.catalog().version().is_some();
     if is_write
+        && is_enabled(FastPath::ForwardedWrite)
         && may_leave_session
         && may_use_proxy
         && !is_retry
@@ -92,7 +101,10 @@ fn choose(cx: &StatementContext, request: Request<'_>, has_declined: bool) -> Pa
         return Path::InSession(Some(Beginning::Speculative));
     }
 
-    let may_begin_with_lock = is_write && is_explicit && cx.session.block_is(|block| !block.has_savepoints());
+    let may_begin_with_lock = is_write
+        && is_explicit
+        && is_enabled(FastPath::BeginWithLock)
+        && cx.session.block_is(|block| !block.has_savepoints());
     let first_lock = may_begin_with_lock.then(|| Expected::of(cx, request)?.into_first_lock()).flatten();
     Path::InSession(first_lock.map(Beginning::WithLock))
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use catalog::TableUse;
+use env::FastPath;
 use peers::proto::{ForwardedStatement, UsedTable};
 use prost::Message;
 use sqlstate::SqlResult;
@@ -16,10 +17,14 @@ pub(super) async fn validate(cx: &StatementContext) -> SqlResult<bool> {
         |block: &Block| !block.notifications.is_empty() || !block.audit.is_empty() || !block.after_commit.is_empty();
     let fenced = std::mem::take(&mut cx.session.transaction().speculation.fenced);
     cx.state().cancel.check()?;
+    let paths = cx.fast_paths();
+    let are_current =
+        |storages| paths.is_enabled(FastPath::GlobalRead) && fenced.are_current(&storages, &cx.server().locks.tables);
     let has_ended = !cx.session.block_is(needs_this_node)
-        && (open.txn.finish_if_current(|storages| fenced.are_current(&storages, &cx.server().locks.tables))
+        && (open.txn.finish_if_current(are_current)
             // Like a commit, the request cannot be cancelled.
-            || open.txn.commit_at_proxy(|speculation| encode(cx, &open, speculation)).await?);
+            || paths.is_enabled(FastPath::ValidatedCommit)
+                && open.txn.commit_at_proxy(|speculation| encode(cx, &open, speculation)).await?);
     if !has_ended {
         cx.guard(open.txn.stop_speculating()).await?;
     }

@@ -104,7 +104,7 @@ impl SubqueryValue {
         let [operand] = &left[..] else { return Ok(false) };
         if self.subquery.evaluator != Evaluator::Synchronous
             || self.outer.step.is_limited()
-            || !ctx.fast_paths().are_enabled()
+            || !ctx.fast_paths().take(FastPath::MembershipBatch)
         {
             return Ok(false);
         }
@@ -191,7 +191,7 @@ impl SubqueryValue {
             let members = Box::pin(Membership::read(&mut inner, types, ctx, &self.meter)).await?;
             self.subquery.finish(inner);
             self.members.table = Some(Box::new(members));
-            if !ctx.fast_paths().are_enabled() {
+            if !ctx.fast_paths().is_enabled(FastPath::ReusedSubquery) {
                 self.members.abandon();
             }
         }

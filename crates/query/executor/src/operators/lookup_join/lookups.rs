@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use env::FastPath;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use keyspace::Key;
@@ -127,11 +128,13 @@ impl Lookups {
             (_, Quota::ForEach(rows) | Quota::InAll(rows)) => (quota, rows),
         };
         let (mut points, mut targets, mut key_bytes) = (Vec::new(), 0, 0);
+        let is_prepared =
+            (self.point.is_some() || self.range.is_some()) && ctx.fast_paths().take(FastPath::PreparedKey);
         self.pending.reserve(outer.len() - first);
         for at in first..outer.len() {
             let mut matches = Matches::default();
             let (index, row) = (self.reader.index(), outer.row(at));
-            let found = match (ctx.fast_paths().are_enabled(), &mut self.point, &mut self.range) {
+            let found = match (is_prepared, &mut self.point, &mut self.range) {
                 (true, Some(point), _) => {
                     point.evaluate(ctx, index, row).map(|key| Targets::Points(Vec::from_iter(key)))
                 }
@@ -195,7 +198,10 @@ impl Lookups {
     /// there are none, since a first page then seldom has all entries.
     fn repeats(&self, ctx: &Context, count: usize) -> Vec<(usize, usize)> {
         let (mut firsts, mut repeats) = (BTreeMap::new(), Vec::new());
-        if count < 2 || !matches!(self.quota, Quota::InAll(usize::MAX)) || !ctx.fast_paths().are_enabled() {
+        if count < 2
+            || !matches!(self.quota, Quota::InAll(usize::MAX))
+            || !ctx.fast_paths().is_enabled(FastPath::SharedRequest)
+        {
             return repeats;
         }
         for (at, matches) in self.pending.iter().take(count).enumerate() {
@@ -209,7 +215,7 @@ impl Lookups {
 
     /// Reads a page for each lookup that is due, in shared requests.
     async fn read_entries(&mut self, ctx: &Context, is_due: &[bool]) -> SqlResult<()> {
-        if ctx.fast_paths().are_enabled() {
+        if ctx.fast_paths().is_enabled(FastPath::SharedRequest) {
             let mut scans = Vec::new();
             for (matches, is_due) in self.pending.iter_mut().zip(is_due) {
                 if let (true, Some(rest)) = (*is_due, &mut matches.rest) {

@@ -12,7 +12,8 @@ use statement_cache::{Planned, Shortcut};
 pub fn expected(ctx: &Context, planned: &Planned) -> SqlResult<BTreeSet<FastPath>> {
     let mut paths = BTreeSet::new();
     paths.extend(
-        (planned.needs.allow(Shortcut::UndatedRead) && ctx.fast_paths().are_enabled()).then_some(FastPath::UndatedRead),
+        (planned.needs.allow(Shortcut::UndatedRead) && ctx.fast_paths().is_enabled(FastPath::UndatedRead))
+            .then_some(FastPath::UndatedRead),
     );
     for node in planned.plan.nodes() {
         paths.extend(match node {
