@@ -72,7 +72,7 @@ pub use dump::{Dump, DumpRows, DumpTable, RowShape, Step};
 pub use error::{BadRow, Error};
 pub use formula::runs_as_formula;
 pub use json_lines::json_line;
-pub use narrowing::BaseType;
+pub use narrowing::{BaseType, Parts};
 #[cfg(not(feature = "xlsx"))]
 pub use no_xlsx::unpack;
 pub use note::{Loss, Note};

@@ -16,10 +16,52 @@ const INTERVAL_FIELDS: [(&str, u32); 6] =
 /// The type of an existing column, or the base type of its domain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BaseType {
-    /// As in `pg_type`, where the name of an array begins with an underscore.
+    /// As in `pg_type`.
     pub name: String,
-    /// As in `pg_attribute`. That of an array applies to its elements.
+    /// As in `pg_attribute`.
     pub modifier: Option<i32>,
+    pub parts: Option<Parts>,
+}
+
+/// The types of the values within a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Parts {
+    Elements(Box<BaseType>),
+    /// Of a range or a multirange.
+    Bounds(Box<BaseType>),
+    Fields(Vec<BaseType>),
+}
+
+impl Parts {
+    /// Each part of a value, with its type. The server finds the errors of syntax.
+    fn of(&self, value: &str) -> Vec<(String, &BaseType)> {
+        let (texts, ty) = match self {
+            Parts::Elements(ty) => (split(value.split_once('{').map_or("", |(_, rest)| rest), "{},"), ty),
+            Parts::Bounds(ty) => (split(value, "{}[](),"), ty),
+            Parts::Fields(types) => {
+                let fields = value.trim().strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+                return split(fields.unwrap_or_default(), ",").into_iter().zip(types).collect();
+            }
+        };
+        texts.into_iter().map(|text| (text, &**ty)).collect()
+    }
+}
+
+/// Splits at the separators outside double quotes, and removes the quotes and the escapes.
+fn split(value: &str, separators: &str) -> Vec<String> {
+    let (mut texts, mut text, mut is_quoted) = (Vec::new(), String::new(), false);
+    let mut letters = value.chars().peekable();
+    while let Some(letter) = letters.next() {
+        match letter {
+            '\\' => text.extend(letters.next()),
+            '"' if is_quoted && letters.next_if_eq(&'"').is_some() => text.push(letter),
+            '"' => is_quoted = !is_quoted,
+            _ if !is_quoted && separators.contains(letter) => texts.push(std::mem::take(&mut text)),
+            _ => text.push(letter),
+        }
+    }
+    texts.push(text);
+    texts
 }
 
 impl BaseType {
@@ -46,10 +88,9 @@ impl BaseType {
 
 /// `value` is in PostgreSQL's spelling.
 pub(crate) fn check(value: &str, kind: Kind, ty: &BaseType, accepted: &[Loss]) -> Result<(), String> {
-    if let Some(name) = ty.name.strip_prefix('_') {
-        let (kind, element) = (Kind::of_type(name), BaseType { name: name.to_owned(), modifier: ty.modifier });
-        let mut elements = value.split_once('{').map_or("", |(_, rest)| rest).split(['{', '}', ',', '"']);
-        return elements.try_for_each(|value| check(value.trim(), kind, &element, accepted));
+    if let Some(parts) = &ty.parts {
+        let check_part = |(text, ty): (String, &BaseType)| check(text.trim(), Kind::of_type(&ty.name), ty, accepted);
+        return parts.of(value).into_iter().try_for_each(check_part);
     }
     let report = |loss: Loss, what: &str| loss.problem(accepted, || format!("{} would {what}", shown(value)));
     let lose = |is_lost: bool, part: &str| is_lost.then(|| report(Loss::Truncation, &format!("lose its {part}")))?;
@@ -114,4 +155,40 @@ fn last_interval_field(value: &str) -> usize {
         }
     }
     last
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scalar(name: &str, modifier: Option<i32>) -> BaseType {
+        BaseType { name: name.to_owned(), modifier, parts: None }
+    }
+
+    fn with(parts: Parts) -> BaseType {
+        BaseType { parts: Some(parts), ..BaseType::default() }
+    }
+
+    #[test]
+    fn the_parts_of_a_value_are_checked() {
+        let tenths = scalar("numeric", Some((5 << 16 | 1) + 4));
+        let days = with(Parts::Bounds(Box::new(scalar("date", None))));
+        let stay = with(Parts::Fields(vec![scalar("text", None), tenths.clone(), days.clone()]));
+        let [amounts, stays] = [tenths, stay.clone()].map(|element| with(Parts::Elements(Box::new(element))));
+        for (ty, value, loss) in [
+            (&amounts, "{1.25}", Some(Loss::Rounding)),
+            (&amounts, "[0:1]={1.20,NULL}", None),
+            (&days, "[2025-02-17 10:00,)", Some(Loss::Truncation)),
+            (&days, r#"{[2025-01-01,2025-01-03),("2025-02-17 10:00",)}"#, Some(Loss::Truncation)),
+            (&days, "[2025-02-17,infinity)", None),
+            (&days, "empty", None),
+            (&stay, r#"("a"",1.25",1.5,)"#, None),
+            (&stay, "(,1.25,)", Some(Loss::Rounding)),
+            (&stays, r#"{"(a,1.5,\"[2025-02-17,)\")",NULL}"#, None),
+            (&stays, r#"{"(a,1.5,\"[\"\"2025-02-17 10:00\"\",)\")"}"#, Some(Loss::Truncation)),
+        ] {
+            assert_eq!(check(value, Kind::Text, ty, &[]).is_err(), loss.is_some(), "{value}");
+            assert_eq!(check(value, Kind::Text, ty, loss.as_slice()), Ok(()), "{value}");
+        }
+    }
 }

@@ -543,8 +543,6 @@ fn a_value_is_rounded_or_truncated_only_if_that_is_accepted() {
         ("numeric", numeric(2), "1.25750E2", None),
         ("numeric", numeric(-2), "1250", Some(Loss::Rounding)),
         ("numeric", numeric(-2), "1200", None),
-        ("_numeric", numeric(1), "{1.25}", Some(Loss::Rounding)),
-        ("_numeric", numeric(1), "{1.20}", None),
         ("money", None, "0.125", Some(Loss::Rounding)),
         ("float4", None, "123456789", Some(Loss::Rounding)),
         ("float4", None, "19.99", None),
@@ -560,7 +558,7 @@ fn a_value_is_rounded_or_truncated_only_if_that_is_accepted() {
         ("interval", day, "2 mons 1 day 00:00:00", None),
         ("name", None, long_name.as_str(), Some(Loss::Truncation)),
     ] {
-        let base = BaseType { name: name.to_owned(), modifier };
+        let base = BaseType { name: name.to_owned(), modifier, parts: None };
         let (file, table) = (format!("v\n{value}\n"), [TableColumn { base, ..column("v", Kind::of_type(name)) }]);
         let read = |accepted| read_with(file.as_bytes(), &Options { accepted, ..Options::default() }, Some(&table));
         assert!(read(Vec::from_iter(loss)).starts_with("v "), "{value}: {}", read(Vec::from_iter(loss)));

@@ -210,7 +210,8 @@ fn a_percentage_that_its_column_would_round_needs_a_flag() {
 fn a_value_that_its_column_would_change_needs_a_flag() {
     let operator = Operator::new();
     let setup = "CREATE TYPE event AS (at timestamptz, n int);
-        CREATE TABLE t (n numeric(5,2), day date, at timestamp(0), e event)";
+        CREATE DOMAIN tenths AS numeric(5,1); CREATE TYPE fee AS (amount tenths);
+        CREATE TABLE t (n numeric(5,2), day date, at timestamp(0), e event, days daterange, fees fee[])";
     operator.prints(&format!("cairn sql -c '{setup}'"), "CREATE TABLE");
     for (column, value, flag) in [
         ("n", "1.2345", "--accept rounding"),
@@ -218,6 +219,8 @@ fn a_value_that_its_column_would_change_needs_a_flag() {
         ("at", "2025-02-17 10:00:00.5", "--accept rounding"),
         ("at", "2025-02-17 10:00+01", "--accept truncation"),
         ("e", "(2025-02-17 10:00 GMT+1,1)", "--text e"),
+        ("days", "[2025-02-17 10:00,)", "--accept truncation"),
+        ("fees", "{(1.25)}", "--accept rounding"),
     ] {
         let import = format!("printf '{column}\\n\"{value}\"\\n' | cairn import - --table t");
         operator.fails_with(&import, flag.trim_end_matches(" e"));

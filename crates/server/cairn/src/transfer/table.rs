@@ -1,6 +1,6 @@
 //! The table that a file is imported into.
 
-use import::{BaseType, Column, Kind, Shape, TableColumn};
+use import::{BaseType, Column, Kind, Parts, Shape, TableColumn};
 use postgres_protocol::escape::escape_identifier;
 use tokio_postgres::types::{self, Type};
 use tokio_postgres::{Client, Error};
@@ -26,6 +26,12 @@ const COLUMNS: &str = "
     JOIN pg_type own ON own.oid = a.atttypid
     LEFT JOIN pg_attrdef d ON d.adrelid = $1::oid AND d.adnum = a.attnum
     ORDER BY a.attnum";
+
+/// The modifiers of the fields of a composite type, or that of the base of a domain.
+const INNER_MODIFIERS: &str = "
+    SELECT nullif(coalesce(atttypmod, typtypmod), -1)
+    FROM pg_type t LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0 AND NOT attisdropped
+    WHERE t.oid = $1::oid ORDER BY attnum";
 
 pub struct Table {
     /// As SQL, with its schema.
@@ -65,17 +71,41 @@ async fn column(client: &Client, row: &tokio_postgres::Row) -> Result<TableColum
         Kind::of_type(type_name)
     };
     let sequence = row.get::<_, Option<String>>(6).or_else(|| sequence_of(row.get::<_, Option<&str>>(7)?));
+    let base = match &ty {
+        Some(ty) => base_type(client, ty, row.get(8)).await?,
+        None => BaseType { name: type_name.to_owned(), modifier: row.get(8), parts: None },
+    };
     Ok(TableColumn {
         name: row.get(0),
         kind,
         shape,
         has_zone: ty.as_ref().is_some_and(has_zone),
         sql_type: row.get(9),
-        base: BaseType { name: type_name.to_owned(), modifier: row.get(8) },
+        base,
         has_default: row.get(4),
         generation: row.get::<_, Option<String>>(7).filter(|_| row.get(5)),
         sequence,
     })
+}
+
+/// The modifier of an array applies to its elements.
+async fn base_type(client: &Client, ty: &Type, modifier: Option<i32>) -> Result<BaseType, Error> {
+    use types::Kind::{Array, Composite, Domain, Multirange, Range};
+    let inner = |ty, modifier| Box::pin(base_type(client, ty, modifier));
+    let parts = match ty.kind() {
+        Array(element) => Some(Parts::Elements(Box::new(inner(element, modifier).await?))),
+        Range(bound) | Multirange(bound) => Some(Parts::Bounds(Box::new(inner(bound, None).await?))),
+        Domain(base) => return inner(base, client.query_one(INNER_MODIFIERS, &[&ty.oid()]).await?.get(0)).await,
+        Composite(fields) => {
+            let mut types = Vec::new();
+            for (field, row) in fields.iter().zip(client.query(INNER_MODIFIERS, &[&ty.oid()]).await?) {
+                types.push(inner(field.type_(), row.get(0)).await?);
+            }
+            Some(Parts::Fields(types))
+        }
+        _ => None,
+    };
+    Ok(BaseType { name: ty.name().to_owned(), modifier, parts })
 }
 
 /// The sequence of a default that is only a call of `nextval`.
