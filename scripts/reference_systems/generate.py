@@ -125,6 +125,10 @@ def links() -> dict[int, set[int]]:
 def datum_pairs(systems: list[System], linked: dict[int, set[int]]) -> Iterable[tuple[System, System]]:
     """The geographic systems between which PROJ may find another way than that through WGS 84."""
     flat = [it for it in systems if it.kind == "geographic 2D" and it.height_unit is None and it.datum != WGS_84_DATUM]
+    # PostGIS has only geocentric or three-dimensional systems of some datums.
+    lacking = {it.datum for it in systems if it.name.startswith("EPSG")} - {it.datum for it in flat} - {WGS_84_DATUM}
+    query = "SELECT code, datum_code FROM geodetic_crs WHERE auth_name = 'EPSG' AND type = 'geographic 2D'"
+    flat += [system_of(f"EPSG:{code}") for code, datum in database.execute(query).fetchall() if int(datum) in lacking]
     flat.sort(key=lambda it: (row("geodetic_crs", "deprecated", it.name) == ("0",), -int(it.name.split(":")[1])))
     preferred = sorted({it.datum: it for it in flat}.values(), key=lambda it: it.datum)
     areas = {it: proj.area(proj.system(it.name)) for it in preferred}

@@ -36,6 +36,12 @@ impl Area {
         other.0.iter().all(|inner| self.0.iter().any(|outer| outer.contains(inner)))
     }
 
+    /// Takes radians.
+    pub fn covers(&self, longitude: f64, latitude: f64) -> bool {
+        let spot = [(longitude.to_degrees() + 180.0).rem_euclid(360.0) - 180.0, latitude.to_degrees()];
+        self.0.iter().any(|part| part.contains(&Bounds { min: spot, max: spot }))
+    }
+
     pub fn size(&self) -> f64 {
         self.0.iter().map(size_on_sphere).sum()
     }

@@ -87,7 +87,7 @@ impl Transformation {
         self.route.check(shift, before, after)?;
         let heights = [source.height, target.height];
         let shifts_height = heights.iter().all(|it| matches!(it, Height::Ellipsoidal | Height::Geocentric))
-            || heights.contains(&Height::Geocentric) && !shift.keeps_height;
+            || !shift.keeps_height && (heights.contains(&Height::Geocentric) || !heights.contains(&Height::Vertical));
         if !shifts_height {
             after.2 = before.2;
         }
@@ -97,7 +97,12 @@ impl Transformation {
             false => target.project(after).map_err(failure)?,
         };
         let converts_height = !heights.contains(&Height::Absent) || heights.contains(&Height::Geocentric);
-        Ok(Coord { x, y, z: if converts_height { z } else { coord.z }, ..coord })
+        let z = match converts_height {
+            true => z,
+            false if after.2 == before.2 => coord.z,
+            false => coord.z + (after.2 - before.2),
+        };
+        Ok(Coord { x, y, z, ..coord })
     }
 }
 

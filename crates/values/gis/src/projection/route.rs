@@ -2,6 +2,9 @@
 //!
 //! The tables have PROJ's candidates from each system to WGS 84, and between the datums that EPSG links in another way. Any other
 //! pair goes through WGS 84.
+//!
+//! The shifts of a pair may cover only a part of its datums. Elsewhere PROJ either shifts nothing or goes through a third datum,
+//! depending on the two systems. Such a position is refused unless both ways give the same result.
 
 use sqlstate::{SqlError, SqlResult};
 use types::modules::postgis::Bounds;
@@ -24,6 +27,8 @@ pub struct Route {
     regions: Vec<Region>,
     /// PROJ knows no way between the datums, and would shift nothing.
     is_unpublished: bool,
+    /// The shifts through WGS 84, if PROJ may take one where `shifts` has none.
+    detours: Vec<Shift>,
 }
 
 struct Region {
@@ -35,6 +40,9 @@ struct Region {
 impl Route {
     pub fn between(source: &System, target: &System) -> Route {
         let (mut shifts, is_unpublished) = candidates(source, target);
+        let is_other = |system: &System| matches!(system.datum, Datum::Registered { code, .. } if code != WGS_84);
+        let has_gaps = is_other(source) && is_other(target) && shifts.iter().any(|shift| shift.is_ballpark);
+        let detours = if has_gaps { through_wgs_84(source, target) } else { Vec::new() };
         if shifts.is_empty() {
             shifts.push(Shift::ballpark());
         }
@@ -45,7 +53,7 @@ impl Route {
                 regions.extend(source.envelope(part).map(region));
             }
         }
-        Route { shifts, regions, is_unpublished }
+        Route { shifts, regions, is_unpublished, detours }
     }
 
     /// The most accurate shift whose area has the position, and of those the one with the smallest area. One for the sea never
@@ -72,9 +80,15 @@ impl Route {
                 SqlError::not_supported("a datum shift that depends on the date of the coordinates").with_hint(hint)
             );
         }
-        if self.is_unpublished && ((after.0 - before.0) * before.1.cos()).hypot(after.1 - before.1) > NEGLIGIBLE_RADIANS
+        let is_far = |to: Position| ((to.0 - before.0) * before.1.cos()).hypot(to.1 - before.1) > NEGLIGIBLE_RADIANS;
+        let applies = |shift: &&Shift| shift.area.covers(before.0, before.1);
+        let is_in_gap = !self.detours.is_empty() && (shift.is_ballpark || !applies(&shift));
+        let mut detours = self.detours.iter().filter(applies);
+        if (self.is_unpublished || is_in_gap) && is_far(after)
+            || is_in_gap && detours.any(|detour| detour.apply(before).is_ok_and(is_far))
         {
-            return Err(SqlError::not_supported("a change between datums that have no published shift").with_hint(hint));
+            let what = "a change between datums that have no published shift for the position";
+            return Err(SqlError::not_supported(what).with_hint(hint));
         }
         Ok(())
     }
@@ -82,17 +96,13 @@ impl Route {
 
 /// The shifts in PROJ's order, and whether they are not among those that PROJ would find.
 fn candidates(source: &System, target: &System) -> (Vec<Shift>, bool) {
-    let inverted = |shifts: Vec<Shift>| -> Vec<Shift> { shifts.into_iter().map(Shift::inverse).collect() };
-    let through_wgs_84 = |first: &[Shift], second: &[Shift]| -> Vec<Shift> {
-        first.iter().flat_map(|first| second.iter().filter_map(|second| first.followed_by(second))).collect()
-    };
     let (from, to, is_indirect) = match (&source.datum, &target.datum) {
         (Datum::Unknown, _) | (_, Datum::Unknown) => return (Vec::new(), false),
         (
             Datum::Registered { code: from, is_indirect: first, .. },
             Datum::Registered { code: to, is_indirect: second, .. },
         ) => (*from, *to, *first || *second),
-        _ => return (through_wgs_84(&to_wgs_84(source), &inverted(to_wgs_84(target))), false),
+        _ => return (through_wgs_84(source, target), false),
     };
     let listed = match (from, to) {
         _ if from == to => return (Vec::new(), false),
@@ -106,12 +116,21 @@ fn candidates(source: &System, target: &System) -> (Vec<Shift>, bool) {
     if let Some(shifts) = listed {
         return (restricted(shifts, source, target), false);
     }
-    let mut shifts = through_wgs_84(&to_wgs_84(source), &inverted(to_wgs_84(target)));
+    let mut shifts = through_wgs_84(source, target);
     if is_indirect {
         return (shifts, true);
     }
     shifts.retain(|shift| !shift.is_ballpark);
     (restricted(shifts, source, target), false)
+}
+
+fn inverted(shifts: Vec<Shift>) -> Vec<Shift> {
+    shifts.into_iter().map(Shift::inverse).collect()
+}
+
+fn through_wgs_84(source: &System, target: &System) -> Vec<Shift> {
+    let (first, second) = (to_wgs_84(source), inverted(to_wgs_84(target)));
+    first.iter().flat_map(|first| second.iter().filter_map(|second| first.followed_by(second))).collect()
 }
 
 fn to_wgs_84(system: &System) -> Vec<Shift> {
@@ -127,13 +146,16 @@ fn to_wgs_84(system: &System) -> Vec<Shift> {
 fn restricted(mut shifts: Vec<Shift>, source: &System, target: &System) -> Vec<Shift> {
     let smaller = if source.area.size() < target.area.size() { &source.area } else { &target.area };
     let covered = |shift: &Shift| shift.area.intersection(smaller).size();
+    // A datum that moves against the other does so on every way between them.
+    let mut ballpark = Shift::ballpark();
+    ballpark.drifts = shifts.iter().any(|shift| shift.drifts);
     shifts.retain(|shift| !shift.is_ballpark && covered(shift) > 0.0);
     shifts.sort_by(|a, b| {
         let by_accuracy = a.accuracy.unwrap_or_default().total_cmp(&b.accuracy.unwrap_or_default());
         a.accuracy.is_none().cmp(&b.accuracy.is_none()).then(covered(b).total_cmp(&covered(a))).then(by_accuracy)
     });
     if !shifts.iter().any(|shift| shift.area.contains(smaller)) {
-        shifts.push(Shift::ballpark());
+        shifts.push(ballpark);
     }
     shifts
 }
