@@ -122,6 +122,27 @@ fn a_missing_database_gets_the_locale_the_version_and_the_level_of_the_source() 
 }
 
 #[test]
+fn stored_stems_that_may_differ_stop_a_migration() {
+    let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
+    psql(
+        &source.url,
+        "CREATE TABLE note (body text PRIMARY KEY, english tsvector, russian tsvector, saved tsquery, unused tsquery[],
+             computed tsvector GENERATED ALWAYS AS (to_tsvector('english', body)) STORED);
+         INSERT INTO note SELECT body, to_tsvector('english', body), to_tsvector('russian', body), 'run'
+         FROM (VALUES ('running dogs'), ('включённый свет')) v (body)",
+    );
+    let migrate = format!("cairn migrate --from {} --cut-over", source.url);
+    let report = operator.shell(&format!("! {migrate} 2>&1")).unwrap();
+    let columns = report.lines().filter_map(|line| line.strip_prefix("differs: STEMS public.note.")?.split(':').next());
+    assert_eq!(Vec::from_iter(columns), ["russian", "saved"], "{report}");
+    let accepted = "--accept 'STEMS public.note.russian' --accept 'STEMS public.note.saved'";
+    operator.prints(&format!("{migrate} {accepted}"), "cut over");
+    let missed = "SELECT count(*) FILTER (WHERE NOT english @@ plainto_tsquery('english', body)),
+        count(*) FILTER (WHERE NOT russian @@ plainto_tsquery('russian', body)) FROM note";
+    assert_eq!(psql(&operator.node.url, missed), "0|1\n");
+}
+
+#[test]
 fn the_check_names_each_table_that_cannot_be_read() {
     let (source, operator) = (Postgres::start(&["wal_level=logical"]), Operator::new());
     psql(&source.url, "CREATE USER admin REPLICATION");

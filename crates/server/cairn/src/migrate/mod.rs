@@ -25,6 +25,7 @@ mod report;
 mod roles;
 mod schema;
 mod source;
+mod stems;
 mod triggers;
 mod unreadable;
 mod version;

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use super::difference::{Difference, digest};
 use super::record::Record;
-use super::{fence, locale, roles, version};
+use super::{fence, locale, roles, stems, version};
 use crate::peer::Peer;
-use crate::properties::{Attribute, Origin, Properties, Property, Value};
+use crate::properties::{Attribute, Origin, Properties, Property, Value, is_foreign_locale};
 use crate::verb::Failure;
 
 /// The properties of both sides at one time.
@@ -90,6 +90,7 @@ impl Sides {
     /// The schema must be in Cairn.
     pub async fn differences(&self, source: &Peer, target: &Peer) -> Result<Vec<Difference>, Failure> {
         let mut differences = locale::differences(source, target).await?;
+        differences.extend(stems::differences(source).await?);
         for property in self.all().into_iter().filter(|it| !self.is_harmless(it)) {
             let values = [&self.source, &self.target].map(|side| side.0.get(property));
             if values[0].map(|it| &it.text) != values[1].map(|it| &it.text) {
@@ -174,8 +175,11 @@ impl Sides {
                 | Property::Privileges { .. }
                 | Property::ConnectionLimit
                 | Property::IsTemplate
-                | Property::Comment
-                | Property::Setting { .. } => true,
+                | Property::Comment => true,
+                // Cairn would take such a locale, and the application would meet the errors only after the cut-over.
+                Property::Setting { name, .. } => {
+                    self.source.0.get(property).is_none_or(|value| !is_foreign_locale(name, &value.text))
+                }
             }
     }
 

@@ -12,6 +12,7 @@ mod settings;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::property::{Attribute, Origin, Property, Value};
+pub use self::settings::is_foreign_locale;
 use crate::peer::{DATABASE, Peer};
 use crate::verb::Failure;
 

@@ -164,14 +164,20 @@ fn of_command_line(line: &str) -> impl Iterator<Item = (String, String)> {
 
 /// Gives equal values one spelling. `name` is in lower case.
 fn entry(role: Option<String>, name: &str, text: &str, origin: Origin) -> (Property, Value) {
-    let is_like_c = matches!(text.split('.').next(), Some("" | "C" | "POSIX" | "en_US"));
     let text = match list_of(name, text) {
         Some(items) => items.iter().map(|item| quoted(item)).collect::<Vec<_>>().join(", "),
-        None if name.starts_with("lc_") && is_like_c => "C".to_owned(),
+        // The currency symbol is all that distinguishes the two locales.
+        None if name == "lc_monetary" && text.starts_with("en_US") => "en_US.UTF-8".to_owned(),
+        None if name.starts_with("lc_") && !is_foreign_locale(name, text) => "C".to_owned(),
         None => text.to_owned(),
     };
     let name = OF_STATEMENTS.iter().copied().find(|known| known.eq_ignore_ascii_case(name)).unwrap_or(name);
     (Property::Setting { role, name: name.to_owned() }, Value { text, origin })
+}
+
+/// True for a locale whose formats Cairn refuses where a statement needs them. `name` is in lower case.
+pub fn is_foreign_locale(name: &str, text: &str) -> bool {
+    name.starts_with("lc_") && !matches!(text.split('.').next(), Some("" | "C" | "POSIX" | "en_US"))
 }
 
 /// The items of a setting that is a list of names. An empty list has one empty item.
