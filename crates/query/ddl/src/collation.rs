@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use catalog::locale::Locale;
 use catalog::{CollationDescriptor, DescriptorKind};
+use keyspace::cluster_version::V10;
 use planner::bind;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{CollationSource, CreateCollation, Name, ObjectName};
@@ -41,7 +43,10 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCollation) -> SqlRes
         return editor.notices().skip_or_fail(create.if_not_exists, error);
     }
     let oid = match rules {
-        Some(rules) => free_oid(editor, rules)?,
+        Some(rules) => free_oid(editor, rules.oids())?,
+        None if Locale::parse(&locale) == Some(Locale::C) && editor.cx.txn.cluster_version() >= V10 => {
+            free_oid(editor, Collation::ascii_oids())?
+        }
         None => editor.cx.new_oid().await?,
     };
     let version = version.or_else(|| Collation::from_oid(oid).version().map(str::to_owned));
@@ -52,9 +57,9 @@ pub async fn create(editor: &mut Editor<'_>, create: &CreateCollation) -> SqlRes
     Ok(())
 }
 
-/// The OID of a linguistic collation encodes its rules.
-fn free_oid(editor: &Editor<'_>, rules: CollationRules) -> SqlResult<Oid> {
-    let free = rules.oids().find(|oid| editor.catalog.collation(*oid).is_none());
+/// The OID of a collation encodes its order and its letter case, so it must be one of `candidates`.
+fn free_oid(editor: &Editor<'_>, mut candidates: impl Iterator<Item = Oid>) -> SqlResult<Oid> {
+    let free = candidates.find(|oid| editor.catalog.collation(*oid).is_none());
     free.ok_or_else(|| SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "too many collations have the same rules"))
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use catalog::{Catalog, CollationDescriptor, Descriptor, DescriptorId, DescriptorKind, FIRST_USER_OID};
 use sqlstate::{SqlError, SqlResult};
-use types::{CollationRules, OBJECT_OID_MAX, Oid, UserTypeId, UserTypeKind};
+use types::{Collation, CollationRules, OBJECT_OID_MAX, Oid, UserTypeId, UserTypeKind};
 
 use super::Restored;
 
@@ -125,12 +125,14 @@ impl<'c> Renumbering<'c> {
         }
     }
 
-    /// The OID of a linguistic collation encodes its rules.
+    /// The OID of a collation encodes its order and its letter case.
     fn free_collation_oid(&self, collation: &CollationDescriptor) -> Option<Oid> {
-        let rules = CollationRules::of_oid(collation.oid.0);
         let is_free =
             |oid: &Oid| self.target.collation(*oid).is_none() && !self.objects.values().any(|it| *it == oid.0);
-        rules?.oids().find(is_free)
+        match Collation::from_oid(collation.oid).is_ascii() {
+            true => Collation::ascii_oids().find(is_free),
+            false => CollationRules::of_oid(collation.oid.0)?.oids().find(is_free),
+        }
     }
 
     /// Maps an object to one that the cluster has.

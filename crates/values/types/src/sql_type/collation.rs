@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::cmp::Ordering;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::LazyLock;
 
 use icu_collator::CollatorBorrowed;
@@ -40,6 +40,10 @@ const BYTEWISE: [(&str, Option<&str>, Collation); 7] = [
 /// The built-in linguistic collations have consecutive OIDs from this one on, below those of user-defined objects.
 const FIRST_PREDEFINED: u32 = 12_342;
 const FIRST_USER_OID: u32 = 16_384;
+
+/// The OIDs of the user-defined collations with the locale `C`. They are above those that the catalog allocates.
+const ASCII_OIDS: Range<u32> = 399_000_000..399_500_000;
+const _: () = assert!(ASCII_OIDS.end <= FIRST_DATABASE_ID);
 
 struct Predefined {
     name: String,
@@ -240,6 +244,13 @@ impl Collation {
     /// Whether only ASCII letters have an upper and a lower case.
     pub fn is_ascii(self) -> bool {
         matches!(self, Collation::C | Collation::POSIX | Collation::UCS_BASIC | Collation::ASCII_DEFAULT)
+            || ASCII_OIDS.contains(&self.0)
+    }
+
+    /// The OIDs that a user-defined collation can have if it [knows only ASCII letters](Collation::is_ascii). The catalog takes the
+    /// first one that is free.
+    pub fn ascii_oids() -> impl Iterator<Item = Oid> {
+        ASCII_OIDS.map(Oid)
     }
 
     /// Whether a change of case can change the number of letters, as from `ß` to `SS`.
