@@ -66,9 +66,34 @@ pub(crate) const REPEATABLE: &[Entry<Immediate>] = &[
 
 pub(crate) const FUNCTIONS: &[Entry<Immediate>] = &[
     immediate!("pg_current_xact_id" | "pg_current_xact_id_if_assigned", |session| session.transaction_id()),
+    immediate!("checked_xmin", |session; value: &Datum| {
+        if resembles_transaction_id(value, session.state.txn().0) {
+            let hint = "xmin is a hash of that id. Compare it with pg_current_xact_id()::xid.";
+            return Err(SqlError::not_supported("a comparison of xmin with a transaction id").with_hint(hint));
+        }
+        value.clone()
+    }),
     immediate!("pg_notification_queue_usage", |session| session.server.notifications.usage()),
     immediate!("setseed", |session; seed: f64| session.state.random(|random| random.set_seed(seed)).map(void)),
 ];
+
+/// Whether the value or an element of it is the low half of the transaction id `own`, which is the `xmin` of PostgreSQL, or is a whole
+/// id. Ids count time, so they all have the same magnitude.
+fn resembles_transaction_id(value: &Datum, own: u64) -> bool {
+    let number = match value {
+        Datum::Array(array) => return array.elements.iter().any(|element| resembles_transaction_id(element, own)),
+        Datum::Int4(number) => Some(u64::from(number.cast_unsigned())),
+        Datum::Oid(number) => Some(u64::from(*number)),
+        Datum::Int8(number) => u64::try_from(*number).ok(),
+        Datum::Numeric(number) => number.to_i64().ok().and_then(|number| u64::try_from(number).ok()),
+        Datum::Text(text) => text.parse().ok(),
+        _ => None,
+    };
+    number.is_some_and(|number| match u32::try_from(number) {
+        Ok(half) => half == own as u32 && !Datum::xid(own).is_identical(&Datum::Oid(half)),
+        Err(_) => number.abs_diff(own) < own / 2,
+    })
+}
 
 impl Functions {
     /// Each transaction has an id from its start.

@@ -5,6 +5,7 @@
 //!
 //! * A value may be returned, stored, counted, converted to text, and put into a row, an array or a JSON document.
 //! * It may be tested for equality. A `tid` of another origin is checked first, because a stale one would silently match no row.
+//!   So is a value that meets `xmin`, because it may be a transaction id that was kept in a variable, a table or the client.
 //! * A `ctid` may be ordered. It is then replaced by the position of its row, which only a table without a key has.
 //! * `age(xmin)` may be compared with 0, which tells whether the current transaction has written the row.
 //!

@@ -287,11 +287,11 @@ fn is_total(function: FunctionId) -> bool {
                 "=" | "<>" | "<" | "<=" | ">" | ">=" | "~~" | "!~~" | "~~*" | "!~~*" | "@>" | "<@" | "&&" | "?"
             );
     }
-    // A stale ctid is an error wherever the statement meets it, so its check may run for any row.
+    // A stale ctid, or a transaction id in place of an xmin, is an error wherever the statement meets it. Its check may run for any row.
     functions::by_id(function).is_some_and(|entry| {
         entry.volatility != Volatility::Volatile
             && (entry.leakproof
                 || matches!(entry.name, "lower" | "upper" | "now" | "cardinality" | "jsonb_typeof")
-                || matches!(entry.name, "checked_ctid" | "compare_ctids"))
+                || matches!(entry.name, "checked_ctid" | "compare_ctids" | "checked_xmin"))
     })
 }

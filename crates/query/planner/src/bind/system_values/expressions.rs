@@ -13,6 +13,9 @@ use crate::plan::expression::{boolean, constant};
 /// `checked_ctid(anyelement)`, which returns its argument or fails.
 const CHECKED_CTID: FunctionId = FunctionId(9930);
 
+/// `checked_xmin(anyelement)`, which does the same.
+const CHECKED_XMIN: FunctionId = FunctionId(9934);
+
 /// `compare_ctids(lesser tid, greater tid)`, which is negative, zero or positive. Either argument may be a bound.
 const COMPARE_CTIDS: FunctionId = FunctionId(9933);
 
@@ -169,7 +172,13 @@ fn check_comparand(operand: &mut Expr, origin: &Origin, other: &Origin) -> SqlRe
     let ty = operand.ty();
     let scalar = ty.element().unwrap_or(ty).base();
     if !other.has_ctid() {
-        return if origin.has_transaction_id() { Err(other.refusal()) } else { Ok(()) };
+        if origin.has_transaction_id() {
+            return Err(other.refusal());
+        }
+        if origin.is_other() {
+            *operand = Expr::Call { function: CHECKED_XMIN, args: vec![take(operand)], ty };
+        }
+        return Ok(());
     }
     if scalar == SqlType::TID || scalar.is_string() && !origin.has_ctid() {
         *operand = Expr::Call { function: CHECKED_CTID, args: vec![take(operand)], ty };

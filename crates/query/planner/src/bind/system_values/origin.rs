@@ -12,7 +12,7 @@ const CARRYING: &[&str] = &[
     "json_build_object", "jsonb_build_object", "json_build_array", "jsonb_build_array",
     "any_value", "array_agg", "string_agg", "json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg",
     "lag", "lead", "first_value", "last_value", "nth_value",
-    "checked_ctid",
+    "checked_ctid", "checked_xmin",
 ];
 
 /// The built-in functions whose results are right although their arguments are imitations.
