@@ -165,7 +165,11 @@ pub trait StatementState {
     /// Whether the transaction has deferred a check of this constraint, so that rows may violate it for now.
     fn is_check_pending(&self, constraint: Oid) -> bool;
 
-    /// Tells the session's cursors that an update has taken a row from the primary key `key`, which consists of `values`.
+    /// Tells the session's cursors whether a write to `table` deletes rows. Returns whether one over that table has seen a deletion, and
+    /// must therefore learn of the keys that rows take.
+    fn note_write(&self, ctx: &Context, table: &Table, deletes: bool) -> bool;
+
+    /// Tells the session's cursors that a row has left or taken the primary key `key`, which consists of `values`.
     fn note_changed_key(&self, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()>;
 
     /// For reads outside the transaction.

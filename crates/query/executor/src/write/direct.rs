@@ -150,6 +150,10 @@ impl EncodedRows {
         let EncodedRows { rows, only_index, entries } = self;
         let Some(Entries { bytes, list, claims }) = entries else { return Ok(Some(rows)) };
         let (plan, txn, count, is_insert) = (&*writer.root, ctx.txn(), rows.len(), only_index.is_none());
+        // Only the pipeline tells cursors the keys of new rows.
+        if is_insert && ctx.session()?.note_write(ctx, &plan.table, false) {
+            return Ok(Some(rows));
+        }
         let values = ValueWriter::new(txn, writer.snapshot);
         if is_insert && list[..count].iter().any(|entry| values.has_large_value(bytes.get(&entry.value))) {
             return Ok(Some(rows));
@@ -206,5 +210,6 @@ async fn try_delete(ctx: &Context, plan: &WritePlan, rows: Batch) -> SqlResult<O
     ctx.txn().put_batch(ctx.snapshot(), keys.iter().map(|key| (bytes.get(key), deletion)))?;
     ctx.txn().spill_in_parallel(false).await?;
     ctx.session()?.count_writes(ctx, &plan.table, 0, 0, rows.len() as u64);
+    ctx.session()?.note_write(ctx, &plan.table, true);
     Ok(None)
 }

@@ -241,7 +241,8 @@ impl Writer {
                 let deleted = changes.iter().filter(|change| change.new.is_none()).count() as u64;
                 let updated = changes.len() as u64 - inserted - deleted;
                 ctx.session()?.count_writes(ctx, table, inserted, updated, deleted);
-                changes.iter().try_for_each(|change| note_changed_key(ctx, change))?;
+                let may_reuse_keys = ctx.session()?.note_write(ctx, table, deleted > 0);
+                changes.iter().try_for_each(|change| note_changed_keys(ctx, change, may_reuse_keys))?;
             }
             if changes.iter().any(|change| change.old.is_some())
                 && let Some(catalog) = ctx.changed_catalog()
@@ -312,21 +313,25 @@ fn publish(ctx: &Context, changes: &[Change]) -> SqlResult<()> {
     note_changes(ctx, changes)
 }
 
-/// A cursor knows its row by the primary key, which an update may change.
+/// A cursor knows its row by the primary key, which an update may change, and which another row may take after a deletion.
 #[inline]
-fn note_changed_key(ctx: &Context, change: &Change) -> SqlResult<()> {
-    let Some(old) = &change.old else { return Ok(()) };
+fn note_changed_keys(ctx: &Context, change: &Change, may_reuse_keys: bool) -> SqlResult<()> {
     let plan = &change.plan;
     let key_columns = || plan.format().primary().key.iter().map(|(_, position)| *position);
-    let is_changed = match &change.new {
-        Some(new) => key_columns().any(|at| change.touched.may_contain(at) && !old[at].is_identical(&new[at])),
-        None => change.is_move,
+    let is_changed = match (&change.old, &change.new) {
+        (Some(old), Some(new)) => {
+            key_columns().any(|at| change.touched.may_contain(at) && !old[at].is_identical(&new[at]))
+        }
+        (Some(_), None) => change.is_move,
+        (None, _) => may_reuse_keys,
     };
     if !is_changed {
         return Ok(());
     }
-    let values: Vec<Datum> = key_columns().map(|at| old[at].clone()).collect();
-    ctx.session()?.note_changed_key(ctx, &plan.table, &plan.row_key(old)?, &values)
+    change.old.iter().chain(change.new.iter().filter(|_| may_reuse_keys)).try_for_each(|row| {
+        let values: Vec<Datum> = key_columns().map(|at| row[at].clone()).collect();
+        ctx.session()?.note_changed_key(ctx, &plan.table, &plan.row_key(row)?, &values)
+    })
 }
 
 /// A move is an update for a foreign key to a partitioned table, which is wrong if the row leaves that table.

@@ -14,7 +14,7 @@ use sqlstate::{SqlError, SqlResult};
 use syntax::ast::FetchDirection;
 use types::Row;
 
-pub use self::current_of::{fill_current_of, note_changed_key};
+pub use self::current_of::{fill_current_of, note_changed_key, note_write};
 use self::state::{Cursor, CursorOptions, no_such_cursor};
 use super::execution::Consumer;
 use super::portal::{CursorMark, Portal, PortalChanges, Progress};

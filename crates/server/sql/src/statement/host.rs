@@ -478,6 +478,10 @@ impl StatementState for SessionHost {
         self.cx().session.block_is(|block| block.deferred.has_pending(constraint))
     }
 
+    fn note_write(&self, ctx: &Context, table: &Table, deletes: bool) -> bool {
+        super::cursor::note_write(&self.cx().session.portals, ctx, table, deletes)
+    }
+
     fn note_changed_key(&self, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
         super::cursor::note_changed_key(&self.cx().session.portals, ctx, table, key, values)
     }

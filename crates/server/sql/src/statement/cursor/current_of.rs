@@ -35,21 +35,39 @@ pub fn fill_current_of(cx: &StatementContext, invocation: &mut Invocation) -> Sq
     Ok(())
 }
 
-/// Records in the cursors over `table` that an update has taken a row from the primary key `key`, which consists of `values`.
+/// Records a deletion in the cursors over `table`. Returns whether one of them has seen any.
+pub fn note_write(portals: &Portals, ctx: &Context, table: &Table, deletes: bool) -> bool {
+    let mut has_seen_deletion = false;
+    for_cursors_over(portals, ctx, table, |changed| {
+        changed.has_seen_deletion |= deletes;
+        has_seen_deletion |= changed.has_seen_deletion;
+    });
+    has_seen_deletion
+}
+
+/// Records in the cursors over `table` that a row has left or taken the primary key `key`, which consists of `values`.
 pub fn note_changed_key(portals: &Portals, ctx: &Context, table: &Table, key: &Key, values: &[Datum]) -> SqlResult<()> {
     let mut outcome = Ok(());
-    portals.for_each(|portal| {
-        let (Some(cursor), Some(query)) = (&mut portal.cursor, &portal.described) else { return };
-        let reads_table = |source: &Table| {
-            includes(source, table) || ctx.shared.catalog.ancestors(table).iter().any(|it| it.oid == source.oid)
-        };
-        if outcome.is_ok() && query.cursor_keys.iter().any(|key| reads_table(&key.table)) {
-            let (ChangedKeys { rows, held }, values) = (&mut cursor.changed_keys, encoded(values));
+    for_cursors_over(portals, ctx, table, |ChangedKeys { rows, held, .. }| {
+        if outcome.is_ok() {
+            let values = encoded(values);
             outcome = held.get_or_insert_with(|| ctx.reservation()).grow(ENTRY_BYTES + values.len() + key.len());
             rows.insert((values, table.oid), (ctx.snapshot().command, key.clone()));
         }
     });
     Ok(outcome?)
+}
+
+fn for_cursors_over(portals: &Portals, ctx: &Context, table: &Table, mut action: impl FnMut(&mut ChangedKeys)) {
+    let reads_table = |source: &Table| {
+        includes(source, table) || ctx.shared.catalog.ancestors(table).iter().any(|it| it.oid == source.oid)
+    };
+    portals.for_each(|portal| {
+        let (Some(cursor), Some(query)) = (&mut portal.cursor, &portal.described) else { return };
+        if query.cursor_keys.iter().any(|key| reads_table(&key.table)) {
+            action(&mut cursor.changed_keys);
+        }
+    });
 }
 
 fn encoded(values: &[Datum]) -> Vec<u8> {
@@ -62,7 +80,7 @@ fn includes(table: &Table, other: &Table) -> bool {
     table.oid == other.oid || table.members().contains(&other.oid)
 }
 
-/// Fails if an update that has not been rolled back has changed the key of the cursor's row.
+/// Fails if a write that has not been rolled back has changed the key of the cursor's row, or has given it to another row.
 fn require_unchanged(cx: &StatementContext, changed: &ChangedKeys, key: &[Datum], table: &Table) -> SqlResult<()> {
     let Some(open) = cx.session.open().filter(|_| !changed.rows.is_empty()) else { return Ok(()) };
     let (tables, values) = match key {
@@ -76,8 +94,10 @@ fn require_unchanged(cx: &StatementContext, changed: &ChangedKeys, key: &[Datum]
     for (command, key) in changed.rows.range((values.clone(), *tables.start())..=(values, *tables.end())).map(|it| it.1)
     {
         if open.txn.write_since(*command, key)?.is_some() {
-            return Err(SqlError::not_supported("WHERE CURRENT OF on a row whose primary key has changed")
-                .with_hint("Make all changes of the row in one UPDATE, or name it by its new key."));
+            return Err(SqlError::not_supported(
+                "WHERE CURRENT OF on a row whose primary key has changed or been reused",
+            )
+            .with_hint("Make all changes of the row in one UPDATE, or name it by its new key."));
         }
     }
     Ok(())

@@ -33,12 +33,14 @@ pub struct Cursor {
     pub(super) changed_keys: ChangedKeys,
 }
 
-/// The primary keys that updates have changed since a cursor was opened. WHERE CURRENT OF cannot find those rows.
+/// The primary keys that rows have left or taken since a cursor was opened. WHERE CURRENT OF cannot find those rows.
 #[derive(Default)]
 pub(super) struct ChangedKeys {
-    /// By the encoded values of the old key, and the table that had it: the command of the update, and that key.
+    /// By the encoded values of the key, and its table: the command of the write, and that key.
     pub rows: BTreeMap<(Vec<u8>, Oid), (CommandId, Key)>,
     pub held: Option<Reservation>,
+    /// The transaction has deleted a row of the cursor's tables. Until then no new row can take the key of one of the cursor's.
+    pub has_seen_deletion: bool,
 }
 
 impl Cursor {
