@@ -18,12 +18,15 @@ use sqlstate::SqlResult;
 use types::Oid;
 
 /// The settings, besides the role, whose changes create a new version.
-const FOLLOWED: [&str; 7] = [
+const FOLLOWED: [&str; 10] = [
     "timezone",
     "datestyle",
     "intervalstyle",
     "bytea_output",
     "extra_float_digits",
+    "lc_monetary",
+    "lc_numeric",
+    "lc_time",
     "search_path",
     "session_replication_role",
 ];

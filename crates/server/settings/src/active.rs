@@ -6,7 +6,7 @@ use std::time::Duration;
 use catalog::ServerVersion;
 use syntax::ast::IsolationLevel;
 use types::encoding::{Converter, Encoding};
-use types::{ByteaOutput, DateStyle, IntervalStyle, Oid, TimeZone};
+use types::{ByteaOutput, Conventions, DateStyle, IntervalStyle, Locales, Oid, TimeZone};
 
 use crate::check::restricts_views;
 use crate::ids::IDS;
@@ -142,6 +142,11 @@ impl Active {
                 },
                 extra_float_digits: number(IDS.extra_float_digits) as i32,
                 is_version_18: is_chosen(&ServerVersion::V18),
+                locales: Locales {
+                    monetary: Conventions::of(&text(IDS.lc_monetary)),
+                    numeric: Conventions::of(&text(IDS.lc_numeric)),
+                    time: Conventions::of(&text(IDS.lc_time)),
+                },
             },
             client_encoding: Encoding::named(&text(IDS.client_encoding))
                 .and_then(|encoding| encoding.converter().ok())

@@ -36,11 +36,10 @@ pub fn check(definition: &Definition, value: &Value) -> SqlResult<()> {
         "backslash_quote" => text != "off",
         "pg_stat_statements.track" => text != "all",
         "seed" => false,
-        // Messages, month names and the separators of numbers are the same in C and in American English.
+        // Messages are English. The other categories fail where a result depends on them.
         "lc_messages" | "lc_monetary" | "lc_numeric" | "lc_time" => match Locale::parse(&text) {
-            Some(Locale::C | Locale::CUtf8) => true,
             Some(Locale::Regional) if definition.name == "lc_messages" => text.starts_with("en_"),
-            Some(Locale::Regional) => text.starts_with("en_US") && definition.name != "lc_monetary",
+            Some(_) => true,
             None => return Err(invalid(definition, &text)),
         },
         "default_table_access_method" if text != definition.boot => {

@@ -334,6 +334,7 @@ fn take_settings(input: &mut &[u8]) -> Result<Settings, Malformed> {
         bytea_output,
         extra_float_digits,
         is_version_18: false,
+        locales: types::Locales::default(),
     })
 }
 

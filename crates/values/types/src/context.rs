@@ -6,8 +6,8 @@ use crate::builtin::procs;
 use crate::datetime::{DateStyle, IntervalStyle, TimeZone};
 use crate::encoding::Converter;
 use crate::{
-    Attribute, BuiltIn, Datum, Definitions, FunctionId, RecordColumns, RecordValue, RowType, SqlType, TypeShape,
-    UserType, identifier,
+    Attribute, BuiltIn, Datum, Definitions, FunctionId, Locales, RecordColumns, RecordValue, RowType, SqlType,
+    TypeShape, UserType, identifier,
 };
 use sqlstate::{SqlError, SqlResult};
 
@@ -39,6 +39,8 @@ pub struct Settings {
     pub extra_float_digits: i32,
     /// The session's `server_version` is 18. Immutable functions must not read it, and programs do not carry it.
     pub is_version_18: bool,
+    /// Programs do not carry these either.
+    pub locales: Locales,
 }
 
 impl Default for Settings {
@@ -50,6 +52,7 @@ impl Default for Settings {
             bytea_output: ByteaOutput::Hex,
             extra_float_digits: 1,
             is_version_18: false,
+            locales: Locales::default(),
         }
     }
 }

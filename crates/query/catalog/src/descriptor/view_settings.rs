@@ -11,7 +11,7 @@ pub const VIEW_SETTINGS: &str = "settings";
 
 /// The built-in settings, besides `search_path`, on which the value of an expression can depend, each with its default. Even
 /// immutable expressions depend on them, such as a cast from `bytea` to `text`.
-pub const VALUE_SETTINGS: [(&str, &str); 8] = [
+pub const VALUE_SETTINGS: [(&str, &str); 11] = [
     ("timezone", "UTC"),
     ("datestyle", "ISO, MDY"),
     ("intervalstyle", "postgres"),
@@ -20,11 +20,14 @@ pub const VALUE_SETTINGS: [(&str, &str); 8] = [
     ("array_nulls", "on"),
     ("quote_all_identifiers", "off"),
     ("default_text_search_config", "pg_catalog.english"),
+    ("lc_monetary", "C"),
+    ("lc_numeric", "C"),
+    ("lc_time", "C"),
 ];
 
 impl TableDescriptor {
     /// The view's value of each of the [`VALUE_SETTINGS`].
-    pub fn value_settings(&self) -> SqlResult<[(&'static str, &str); 8]> {
+    pub fn value_settings(&self) -> SqlResult<[(&'static str, &str); 11]> {
         let mut settings = VALUE_SETTINGS;
         for item in self.option(VIEW_SETTINGS).into_iter().flat_map(|list| list.split(';')) {
             let find = |name: &str| VALUE_SETTINGS.iter().position(|it| it.0.eq_ignore_ascii_case(name.trim()));

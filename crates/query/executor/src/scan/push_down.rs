@@ -83,7 +83,20 @@ pub fn self_contained(expr: &Expr, layout: &Layout, ctx: &Context) -> Option<Exp
     if settings.is_version_18 && settings.time_zone.name() != "UTC" && expr.any(&mut reads_zoned_time) {
         return None;
     }
+    if expr.any(&mut |node| needs_unsupported_locale(node, settings.locales)) {
+        return None;
+    }
     (!expr.any(&mut is_long_list) && !has_large_constants(&expr) && can_push_down(&expr)).then_some(expr)
+}
+
+/// Programs do not carry the locales, so a range would use the formats of C where the gateway refuses. The only difference of
+/// `en_US` is in the `to_char` of numbers, which no range evaluates.
+fn needs_unsupported_locale(node: &Expr, locales: types::Locales) -> bool {
+    use types::{Conventions::Unsupported, SqlType};
+    let is_money = |ty: SqlType| ty.element().unwrap_or(ty).base() == SqlType::MONEY;
+    let is_to_char = |function| functions::by_id(function).is_some_and(|entry| entry.name == "to_char");
+    locales.monetary == Unsupported && is_money(node.ty())
+        || locales.time == Unsupported && node.builtin_function().is_some_and(is_to_char)
 }
 
 fn reads_zoned_time(node: &Expr) -> bool {

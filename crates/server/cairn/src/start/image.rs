@@ -59,7 +59,7 @@ impl Image {
         let warnings = [
             (method.as_deref() == Some("md5"), "a role with an MD5 hash logs in only through a rule of --hba-file"),
             (is_trusting && password.is_some(), "POSTGRES_PASSWORD has no effect: POSTGRES_HOST_AUTH_METHOD is trust"),
-            (locales.has_foreign_formats(), "money and to_char use American symbols and month names in every locale"),
+            (locales.has_foreign_formats(), "money and the patterns L, D, G and TM need the locale C or en_US"),
         ];
         let warnings = warnings.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect();
         Ok(Image { user, database, password, locales, time_zone, port, pgdata, is_trusting, warnings })
@@ -190,9 +190,25 @@ mod tests {
             (&[("LANG", "C.UTF-8"), ("CAIRN_LIKE_POSTGRES", "true")], "C.UTF-8"),
         ] {
             let cluster = read(variables).unwrap().new_cluster();
-            let settings: String =
-                cluster.settings.iter().map(|(name, text)| [" ", name, "=", text].concat()).collect();
+            let others = cluster.settings.iter().filter(|(name, _)| !name.starts_with("lc_"));
+            let settings: String = others.map(|(name, text)| [" ", name, "=", text].concat()).collect();
             assert_eq!(cluster.collate + &settings, expected, "{variables:?}");
+        }
+    }
+
+    #[test]
+    fn the_locale_chooses_the_formats() {
+        for (variables, expected) in [
+            (&[][..], "lc_monetary=en_US.utf8 lc_numeric=en_US.utf8 lc_time=en_US.utf8"),
+            (&[("POSTGRES_INITDB_ARGS", "--locale=C --lc-monetary=en_US.UTF-8")], "lc_monetary=en_US.UTF-8"),
+            (
+                &[("LANG", "de_DE.UTF-8"), ("LC_NUMERIC", "fr_FR.UTF-8")],
+                "lc_monetary=de_DE.UTF-8 lc_numeric=fr_FR.UTF-8 lc_time=de_DE.UTF-8",
+            ),
+        ] {
+            let settings = read(variables).unwrap().new_cluster().settings;
+            let formats = settings.iter().filter(|(name, _)| name.starts_with("lc_"));
+            assert_eq!(Vec::from_iter(formats.map(|(name, text)| format!("{name}={text}"))).join(" "), expected);
         }
     }
 

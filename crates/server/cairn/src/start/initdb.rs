@@ -27,6 +27,8 @@ const CONFIGURATIONS: &str = "C=english ar=arabic ca=catalan da=danish de=german
 pub struct Locales {
     pub collate: String,
     pub ctype: String,
+    monetary: String,
+    numeric: String,
     time: String,
 }
 
@@ -36,6 +38,7 @@ impl Locales {
         let options = options.replace(['\'', '"'], "");
         let mut words = options.split_whitespace().peekable();
         let (mut locale, mut collate, mut ctype, mut time) = (None, None, None, None);
+        let (mut monetary, mut numeric) = (None, None);
         while let Some(word) = words.next() {
             let (name, value) = match (word.split_once('='), word.split_at_checked(2)) {
                 (Some(pair), _) => pair,
@@ -48,7 +51,9 @@ impl Locales {
                 ("--lc-collate", known @ Some(_)) => collate = known,
                 ("--lc-ctype", known @ Some(_)) => ctype = known,
                 ("--lc-time", known @ Some(_)) => time = known,
-                ("--lc-messages" | "--lc-monetary" | "--lc-numeric", Some(known)) if is_american(known) => {}
+                ("--lc-monetary", Some(known)) if is_american(known) => monetary = Some(known),
+                ("--lc-numeric", Some(known)) if is_american(known) => numeric = Some(known),
+                ("--lc-messages", Some(known)) if is_american(known) => {}
                 ("-E" | "--encoding", _) if value.replace('-', "").eq_ignore_ascii_case("utf8") => {}
                 ("-A" | "--auth" | "--auth-host" | "--auth-local", _) if matches!(value, "scram-sha-256" | "md5") => {}
                 _ if FLAGS.contains(&name) && value.is_empty() => {}
@@ -59,7 +64,13 @@ impl Locales {
             Some(name) => name.to_owned(),
             None => of_environment(environment, category).unwrap_or_else(|| DEFAULT_LOCALE.to_owned()),
         };
-        Ok(Locales { collate: of(collate, "LC_COLLATE"), ctype: of(ctype, "LC_CTYPE"), time: of(time, "LC_TIME") })
+        Ok(Locales {
+            collate: of(collate, "LC_COLLATE"),
+            ctype: of(ctype, "LC_CTYPE"),
+            monetary: of(monetary, "LC_MONETARY"),
+            numeric: of(numeric, "LC_NUMERIC"),
+            time: of(time, "LC_TIME"),
+        })
     }
 
     /// The settings that differ from their built-in defaults.
@@ -74,12 +85,18 @@ impl Locales {
         if configuration != Some("english") {
             settings.push(("default_text_search_config", format!("pg_catalog.{}", configuration.unwrap_or("simple"))));
         }
+        let regional = self.formats().into_iter().filter(|(_, locale)| base_name(locale) != "C");
+        settings.extend(regional.map(|(name, locale)| (name, locale.to_owned())));
         settings
     }
 
     /// True if PostgreSQL would format values in a way that Cairn does not implement.
     pub fn has_foreign_formats(&self) -> bool {
-        !is_american(&self.time)
+        self.formats().iter().any(|(_, locale)| !is_american(locale))
+    }
+
+    fn formats(&self) -> [(&'static str, &str); 3] {
+        [("lc_monetary", &self.monetary), ("lc_numeric", &self.numeric), ("lc_time", &self.time)]
     }
 }
 

@@ -1,5 +1,8 @@
 //! Date and time templates: patterns with their modifiers, and the literal text between them.
 
+use sqlstate::SqlResult;
+use types::{Conventions, Locales};
+
 use super::literal::{self, is_space};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +151,15 @@ pub(super) enum Node<'a> {
 /// Printable, neither letter nor digit.
 pub(super) fn is_separator(byte: u8) -> bool {
     byte.is_ascii_punctuation()
+}
+
+/// Fails if the template needs names that are not implemented.
+pub(super) fn check_locale(template: &str, locales: Locales) -> SqlResult<()> {
+    let is_translated = |node: &Node<'_>| matches!(node, Node::Field(field) if field.translated);
+    match locales.time == Conventions::Unsupported && parse(template).iter().any(is_translated) {
+        true => locales.require_english_names(),
+        false => Ok(()),
+    }
 }
 
 pub(super) fn parse(template: &str) -> Vec<Node<'_>> {

@@ -2,7 +2,7 @@
 //!
 //! A template is parsed into nodes: patterns (`YYYY`, `FMDDth`, `999`) and the literals between them
 //! ([`datetime_template`], [`number_template`]). For each kind of template, one file formats values and one parses
-//! text. Names, separators and signs are those of the C locale, also with `TM`, `L`, `D` and `G`.
+//! text. The patterns `TM`, `L`, `D` and `G` follow the session's [`Locales`](types::Locales).
 //!
 //! PostgreSQL's behavior for odd templates (`S` after `V`, digits after `PR`) is defined only by its source code.
 //! tests/formatting.rs compares thousands of ordinary and odd templates with a real server.
@@ -24,36 +24,47 @@ pub(crate) use moment::parse_datetime;
 use types::convert::{Date, Timestamp, TimestampTz};
 use types::{Interval, Numeric};
 
+use self::datetime_template::check_locale;
 use crate::native::{Table, scalar};
 
 pub(crate) const FUNCTIONS: &[Table] = &[
     &[
-        scalar!("timestamp_to_char", |t: Timestamp, template: &str| datetime_write::timestamp(t.0, template)),
+        scalar!("timestamp_to_char", |call; t: Timestamp, template: &str| {
+            check_locale(template, call.ctx.settings.locales)?;
+            datetime_write::timestamp(t.0, template)
+        }),
         scalar!("timestamptz_to_char", |call; t: TimestampTz, template: &str| {
+            check_locale(template, call.ctx.settings.locales)?;
             datetime_write::timestamptz(t.0, template, &call.ctx.settings.time_zone)
         }),
         scalar!("interval_to_char", |i: &Interval, template: &str| datetime_write::interval(i, template)),
-        scalar!("to_date", |text: &str, template: &str| moment::date(text, template).map(Date)),
+        scalar!("to_date", |call; text: &str, template: &str| {
+            check_locale(template, call.ctx.settings.locales)?;
+            moment::date(text, template).map(Date)
+        }),
         scalar!("to_timestamp", |call; text: &str, template: &str| {
+            check_locale(template, call.ctx.settings.locales)?;
             moment::timestamptz(text, template, call.ctx.settings).map(TimestampTz)
         }),
     ],
     &[
-        scalar!("int4_to_char", |value: i32, template: &str| number_write::write(template, |t| number_text::int4(
-            value, t
-        ))),
-        scalar!("int8_to_char", |value: i64, template: &str| number_write::write(template, |t| number_text::int8(
-            value, t
-        ))),
-        scalar!("numeric_to_char", |value: &Numeric, template: &str| {
-            number_write::write(template, |t| number_text::numeric(value, t))
+        scalar!("int4_to_char", |call; value: i32, template: &str| {
+            number_write::write(template, call.ctx.settings.locales, |t| number_text::int4(value, t))
         }),
-        scalar!("float4_to_char", |value: f32, template: &str| {
-            number_write::write(template, |t| Ok(number_text::float4(value, t)))
+        scalar!("int8_to_char", |call; value: i64, template: &str| {
+            number_write::write(template, call.ctx.settings.locales, |t| number_text::int8(value, t))
         }),
-        scalar!("float8_to_char", |value: f64, template: &str| {
-            number_write::write(template, |t| Ok(number_text::float8(value, t)))
+        scalar!("numeric_to_char", |call; value: &Numeric, template: &str| {
+            number_write::write(template, call.ctx.settings.locales, |t| number_text::numeric(value, t))
         }),
-        scalar!("numeric_to_number", |text: &str, template: &str| number_read::read(text, template)),
+        scalar!("float4_to_char", |call; value: f32, template: &str| {
+            number_write::write(template, call.ctx.settings.locales, |t| Ok(number_text::float4(value, t)))
+        }),
+        scalar!("float8_to_char", |call; value: f64, template: &str| {
+            number_write::write(template, call.ctx.settings.locales, |t| Ok(number_text::float8(value, t)))
+        }),
+        scalar!("numeric_to_number", |call; text: &str, template: &str| {
+            number_read::read(text, template, call.ctx.settings.locales)
+        }),
     ],
 ];

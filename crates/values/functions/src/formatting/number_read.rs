@@ -4,17 +4,17 @@
 //! character, and a sign is recognized before the first digit and after the last.
 
 use sqlstate::{SqlError, SqlResult};
-use types::{EvalContext, Numeric};
+use types::{EvalContext, Locales, Numeric};
 
 use super::number_template::{Node, Pattern, Template, parse};
 use super::roman;
 
 /// NULL for an empty template.
-pub(super) fn read(text: &str, template: &str) -> SqlResult<Option<Numeric>> {
+pub(super) fn read(text: &str, template: &str, locales: Locales) -> SqlResult<Option<Numeric>> {
     if template.is_empty() {
         return Ok(None);
     }
-    let template = parse(template)?;
+    let template = parse(template, locales)?;
     let mixes_numerals = template.is_roman && (template.whole > 0 || template.has_point || template.has_shift);
     for (is_there, name) in [(template.has_exponent, "EEEE"), (mixes_numerals, "RN")] {
         if is_there {

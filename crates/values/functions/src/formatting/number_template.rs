@@ -1,6 +1,7 @@
 //! Number templates: their patterns, and the shape of the number that they describe.
 
 use sqlstate::{SqlError, SqlResult};
+use types::Locales;
 
 use super::literal;
 
@@ -89,6 +90,8 @@ pub(super) struct Template<'a> {
     pub sign: Option<Anchor>,
     /// Digits before `S`.
     pub digits_before_sign: usize,
+    /// The text of `L`, if the template has that pattern.
+    pub currency_symbol: char,
     pub has_point: bool,
     pub has_shift: bool,
     pub has_plus: bool,
@@ -104,10 +107,15 @@ fn wrong(message: &str) -> SqlError {
     SqlError::new(sqlstate::SYNTAX_ERROR, message)
 }
 
-pub(super) fn parse(template: &str) -> SqlResult<Template<'_>> {
+pub(super) fn parse(template: &str, locales: Locales) -> SqlResult<Template<'_>> {
     let (mut out, mut rest) = (Template::default(), template);
     while !rest.is_empty() {
         if let Some((pattern, after)) = pattern(rest) {
+            match pattern {
+                Pattern::Point | Pattern::Group if !rest.starts_with(['.', ',']) => locales.require_decimal_point()?,
+                Pattern::Currency => out.currency_symbol = locales.currency_symbol()?,
+                _ => {}
+            }
             out.add(pattern)?;
             out.nodes.push(Node::Pattern(pattern));
             rest = after;

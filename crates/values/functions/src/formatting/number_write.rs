@@ -1,6 +1,7 @@
 //! `to_char` of numbers: digits laid out by a template.
 
 use sqlstate::SqlResult;
+use types::Locales;
 
 use super::number_template::{Anchor, Node, Pattern, Template, parse};
 use super::number_text::NumberText;
@@ -8,12 +9,13 @@ use super::{ordinal, roman};
 
 pub(super) fn write(
     template: &str,
+    locales: Locales,
     digits: impl FnOnce(&mut Template<'_>) -> SqlResult<NumberText>,
 ) -> SqlResult<String> {
     if template.is_empty() {
         return Ok(String::new());
     }
-    let mut template = parse(template)?;
+    let mut template = parse(template, locales)?;
     let number = digits(&mut template)?;
     if template.has_exponent {
         return Ok(number.digits);
@@ -108,8 +110,7 @@ impl<'a> Writer<'a> {
             Pattern::Digit | Pattern::Zero | Pattern::Point if !is_roman => self.fill_slot(pattern),
             Pattern::Group if self.is_inside => self.out.push(','),
             Pattern::Group => self.blank(),
-            // The C locale has no currency.
-            Pattern::Currency => self.out.push(' '),
+            Pattern::Currency => self.out.push(self.template.currency_symbol),
             Pattern::Minus if self.is_negative() => self.out.push('-'),
             Pattern::Plus if self.number.is_negative == Some(false) => self.out.push('+'),
             Pattern::Minus | Pattern::Plus => self.blank(),

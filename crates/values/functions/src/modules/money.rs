@@ -49,10 +49,22 @@ const FUNCTIONS: Table = &[
     scalar!("cashlarger", |a: &Money, b: &Money| Money(a.0.max(b.0))),
     scalar!("cashsmaller", |a: &Money, b: &Money| Money(a.0.min(b.0))),
     scalar!("cash_words", |a: &Money| in_words(a.0)),
-    scalar!("cash_numeric", |a: &Money| Numeric::from_scaled(i128::from(a.0), 2)),
-    scalar!("numeric_cash", |value: &Numeric| Money(value.mul(&Numeric::from(100))?.to_i64()?)),
-    scalar!("int4_cash", |value: i64| Money(value * 100)),
-    scalar!("int8_cash", |value: i64| value.checked_mul(100).map(Money).ok_or_else(|| out_of_range("bigint"))),
+    scalar!("cash_numeric", |call; a: &Money| {
+        call.ctx.settings.locales.require_dollars()?;
+        Numeric::from_scaled(i128::from(a.0), 2)
+    }),
+    scalar!("numeric_cash", |call; value: &Numeric| {
+        call.ctx.settings.locales.require_dollars()?;
+        Money(value.mul(&Numeric::from(100))?.to_i64()?)
+    }),
+    scalar!("int4_cash", |call; value: i64| {
+        call.ctx.settings.locales.require_dollars()?;
+        Money(value * 100)
+    }),
+    scalar!("int8_cash", |call; value: i64| {
+        call.ctx.settings.locales.require_dollars()?;
+        value.checked_mul(100).map(Money).ok_or_else(|| out_of_range("bigint"))
+    }),
 ];
 
 fn checked(cents: Option<i64>) -> SqlResult<Money> {

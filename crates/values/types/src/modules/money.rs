@@ -1,4 +1,4 @@
-//! money, in the format of the C locale: dollars and cents.
+//! money, in the format of the locales C and `en_US`: dollars and cents.
 
 use super::CustomType;
 use crate::error::invalid_syntax;
@@ -7,7 +7,10 @@ use sqlstate::{SqlError, SqlResult};
 
 pub(super) const TYPE: CustomType = CustomType {
     is: |ty| ty == SqlType::MONEY,
-    parse: |text, _, _| parse(text).map(Datum::custom),
+    parse: |text, _, ctx| {
+        ctx.settings.locales.require_dollars()?;
+        parse(text).map(Datum::custom)
+    },
     receive: |input, _, _| Ok(Datum::custom(Money(input.i64()?))),
     load: None,
     ordered: true,
@@ -40,7 +43,8 @@ impl CustomValue for Money {
         SqlType::MONEY
     }
 
-    fn write_text(&self, _: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
+    fn write_text(&self, ctx: &EvalContext<'_>, out: &mut String) -> SqlResult<()> {
+        ctx.settings.locales.require_dollars()?;
         let cents = self.0.unsigned_abs();
         let dollars = (cents / 100).to_string();
         out.push_str(if self.0 < 0 { "-$" } else { "$" });
