@@ -25,6 +25,7 @@ mod places;
 mod probe;
 mod sabotage;
 mod starvation;
+mod static_knobs;
 pub mod sync;
 mod task_priority;
 mod thread_clock;
@@ -46,6 +47,7 @@ pub use probe::{PROBES, ProbePlace, probe_hits, sabotage_reached};
 pub use sabotage::sabotage;
 #[cfg(feature = "sabotage")]
 pub use sabotage::set_sabotage;
+pub use static_knobs::{AnyKnob, KnobAssignment, KnobValue, StaticKnob};
 pub use task_priority::{TaskPriority, UrgentJob, urgent};
 pub use thread_clock::ThreadClock;
 pub use workers::{STACK_BYTES, node_runtime};

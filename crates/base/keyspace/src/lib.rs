@@ -37,7 +37,7 @@ pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
 pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
-pub use lock::{LockMode, LockWait};
+pub use lock::{Isolation, LockMode, LockWait};
 pub use packed_map::PackedMap;
 pub use packed_write::PackedWrite;
 pub use shared_copy::shared_copy;

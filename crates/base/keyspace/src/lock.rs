@@ -1,4 +1,4 @@
-//! The modes in which a key is locked, and what a request does about a conflicting lock.
+//! The modes in which a key is locked, what a request does about a conflicting lock, and the isolation levels.
 
 use std::time::Duration;
 
@@ -80,4 +80,12 @@ pub enum LockWait {
     },
     NoWait,
     SkipLocked,
+}
+
+/// The isolation level of a transaction, from the weakest to the strongest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Isolation {
+    ReadCommitted,
+    RepeatableRead,
+    Serializable,
 }

@@ -115,7 +115,7 @@ impl SpanSet {
     }
 
     /// The span with which every encoding of the set begins, and the list that follows it. A set of at most one span is encoded
-    /// as that span, like the keys of a range before cluster version 9.
+    /// as that span.
     pub fn encoded_parts(&self) -> (Span, Option<&[Span]>) {
         match self.as_slice() {
             [] | [_] => (self.hull(), None),

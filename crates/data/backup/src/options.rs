@@ -1,6 +1,5 @@
 //! The options of a backup, which SQL and the command line share.
 
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -39,12 +38,12 @@ pub struct BackupOptions {
 }
 
 impl BackupOptions {
-    /// Fails if the options are malformed, or if a node of a cluster at this version might ignore one.
-    pub fn check(&self, cluster_version: u32) -> SqlResult<()> {
+    /// Fails if the options are malformed.
+    pub fn check(&self) -> SqlResult<()> {
         if self.exclude.iter().any(String::is_empty) {
             return Err(SqlError::invalid_parameter("the name of a database to exclude is empty"));
         }
-        if self.exclude.is_empty() { Ok(()) } else { require_v9(cluster_version, "excluding databases") }
+        Ok(())
     }
 
     pub(crate) fn full_every(&self) -> u64 {
@@ -64,11 +63,6 @@ pub fn passphrase_required() -> SqlError {
     let hint = "Give one with --passphrase-file, or WITH (passphrase = '…'). To let anyone who has the files read them, \
                 use --unencrypted, or WITH (unencrypted).";
     SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(hint)
-}
-
-/// Refuses an option that the nodes of the previous release would ignore.
-pub(crate) fn require_v9(cluster_version: u32, feature: &str) -> SqlResult<()> {
-    if cluster_version >= V9 { Ok(()) } else { Err(SqlError::needs_cluster_version(feature, V9)) }
 }
 
 /// True if `name` matches a pattern of [`BackupOptions::exclude`].

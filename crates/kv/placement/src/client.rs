@@ -143,7 +143,7 @@ impl LeaderClient {
     }
 
     /// Sends a request once. `None` if it has failed.
-    pub async fn tell(&self, request: ClusterRequest) -> Option<ClusterReply> {
+    async fn tell(&self, request: ClusterRequest) -> Option<ClusterReply> {
         let mut search = self.search(|| request.clone());
         call_once(&self.0.env, &*self.0.network, &mut search, self.leader()?).await.ok()?.ok()
     }

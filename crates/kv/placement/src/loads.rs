@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use env::Mono;
 use keyspace::{Key, NodeId, RangeId};
-use rpc::cluster::Demand;
-use rpc::load::{ClusterLoads, HOP, NodeShare, RangeLoad, Work, WorkReport};
+use rpc::load::{ClusterLoads, NodeShare, RangeLoad, Work, WorkReport};
 
 use crate::directory::Directory;
 
@@ -139,22 +138,6 @@ impl Loads {
         }
     }
 
-    /// Adds the keys of one second, which leaders report before cluster version 9. Each counts as a small read.
-    pub fn add_demand(&mut self, leader: NodeId, counted: &[Demand], directory: &Directory, now: Mono) {
-        let report = |of_range: &[Demand]| {
-            let range = of_range[0].range;
-            let gateways = Vec::from_iter(of_range.iter().map(|it| (it.gateway, it.keys.saturating_mul(HOP))));
-            Some(WorkReport {
-                range,
-                span_version: directory.get(range)?.descriptor.epoch.span,
-                during: Duration::from_secs(1),
-                work: Work { gateways, ..Work::default() },
-                ..WorkReport::default()
-            })
-        };
-        self.add(leader, counted.chunk_by(|a, b| a.range == b.range).filter_map(report).collect(), directory, now);
-    }
-
     pub fn forget_the_idle(&mut self, now: Mono) {
         self.ranges.retain(|_, it| (it.load.leader + it.load.requests) * it.fading(now, Duration::ZERO) >= LOAD_MIN);
     }
@@ -254,15 +237,6 @@ mod tests {
         let anchors = vec![("n".into(), 50), ("o".into(), 40), ("u".into(), 10), ("b".into(), 70)];
         loads.add(NodeId(1), vec![WorkReport { anchors, ..report(1, 1, 1_000) }], &directory, second(1));
         assert_eq!(loads.current(&directory, second(1))[&RANGE].partners, [(RangeId(3), 90.0)]);
-    }
-
-    #[test]
-    fn the_keys_that_the_previous_release_reports_count_as_requests() {
-        let (mut loads, directory) = (Loads::default(), directory());
-        let demand = |(gateway, keys)| Demand { range: RANGE, gateway: NodeId(gateway), keys };
-        loads.add_demand(NodeId(1), &[(1, 10), (2, 30)].map(demand), &directory, second(1));
-        let load = &loads.current(&directory, second(1))[&RANGE];
-        assert_eq!((load.requests, load.of_gateway(NodeId(2))), (1_800.0, 1_350.0));
     }
 
     #[test]

@@ -235,12 +235,6 @@ impl Shared {
                 Ok(ClusterReply::Share(self.must_lead()?.note_work(self, from, reports)))
             }
             ClusterRequest::ListLoads => Ok(ClusterReply::Loads(self.must_lead()?.loads(self.env.now()))),
-            // The sender's next request has the same keys by gateway, for all ranges whose leaders can move.
-            ClusterRequest::Loads { .. } => self.must_lead().map(|_| ClusterReply::Done),
-            ClusterRequest::Demand { counted } => {
-                self.must_lead()?.note_demand(from, &counted, self.env.now());
-                Ok(ClusterReply::Done)
-            }
             ClusterRequest::Damaged { replicas } => {
                 if self.must_lead()?.note_damaged(&replicas) {
                     self.update.notify_one();
@@ -389,7 +383,7 @@ impl Shared {
     }
 
     async fn begin(self: &Arc<Self>, term: u64) -> KvResult<()> {
-        crate::upgrade::to_version_8(&*self.range, term).await?;
+        crate::upgrade::to_floor(&*self.range, term).await?;
         // It may wait, which must not count towards the expiry of nodes. That starts when the registry is loaded.
         let floor = self.timestamp_floor(term).await?;
         let leading = Arc::new(Leading::load(term, &*self.range, &self.env, self.versions)?);

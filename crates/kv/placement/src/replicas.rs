@@ -140,7 +140,6 @@ pub struct Situation<'a> {
     /// The placement rules of tables, in key order. They apply to ranges that are entirely within one table.
     pub rules: &'a [(Span, PlacementRules)],
     pub regions: &'a Regions,
-    pub cluster_version: u32,
     pub directory: &'a Directory,
     /// The recent loads of the ranges in use.
     pub loads: &'a BTreeMap<RangeId, Load>,

@@ -1,9 +1,9 @@
-//! Converts the system range's metadata of a cluster below version 8.
+//! Converts the system range's metadata of a cluster below the floor.
 //!
-//! A node with such data talks only to builds that have the floor (`node::upgrade`), so a leader that gets here has a quorum
+//! A node with such data talks only to builds of the same floor (`node::upgrade`), so a leader that gets here has a quorum
 //! of them. It therefore does not wait for the other members, or for an operator's hold.
 
-use keyspace::cluster_version::V8;
+use keyspace::cluster_version::FLOOR;
 use rpc::cluster::Protection;
 use rpc::retention::Hold;
 use rpc::{KvError, KvResult, codec};
@@ -17,20 +17,20 @@ use crate::version::VERSION;
 const PROTECTIONS: &str = "protections";
 
 /// Runs before a leader reads anything else. Each step is one entry, and a later leader continues after an interruption.
-pub async fn to_version_8(range: &dyn SystemRange, term: u64) -> KvResult<()> {
+pub async fn to_floor(range: &dyn SystemRange, term: u64) -> KvResult<()> {
     let (version, is_new) = (range.number(VERSION)?, range.metadata(NODES)?.is_none());
-    if version < u64::from(V8) && !(version == 0 && is_new) {
-        range.raise(term, VERSION, u64::from(V8)).await?;
-        tracing::info!(from = version, "converted the cluster to version 8");
+    if version < u64::from(FLOOR) && !(version == 0 && is_new) {
+        range.raise(term, VERSION, u64::from(FLOOR)).await?;
+        tracing::info!(from = version, to = FLOOR, "converted the cluster to a newer version");
     }
-    // The previous release has left these behind at version 8 too, until a protection changed.
+    // Release 0.1.0 has left these behind at version 8 too, until a protection changed.
     if range.metadata(HOLDS)?.is_none()
         && let Some(record) = range.metadata(PROTECTIONS)?
     {
         let protections: Vec<Protection> = codec::decode_record(record)
             .map_err(|error| KvError::Corrupt { what: format!("the protected timestamps: {error}") })?;
         let holds: Vec<Hold> = protections.into_iter().map(Hold::from).collect();
-        range.put(term, HOLDS.into(), codec::encode_record(&holds, V8)).await?;
+        range.put(term, HOLDS.into(), codec::encode_record(&holds, FLOOR)).await?;
     }
     Ok(())
 }

@@ -13,14 +13,17 @@ use rpc::cluster::Versions;
 ///
 /// | version | adds |
 /// | --- | --- |
-/// | 8 | all that release 0173976 writes and sends |
-/// | 9 | all that release 0.2.0 adds |
+/// | 9 | all that release 0.2.0 writes and sends |
 /// | 10 | all that the next release adds |
 pub const VERSIONS: Versions = Versions { min: FLOOR, max: V10 };
 
 /// The metadata key of the cluster version.
 pub const VERSION: &str = "version";
 
+/// Versions that every cluster refuses: as too old if it has reached the floor, and otherwise as too new.
+pub const FLOOR_PROBE: Versions = Versions { min: FLOOR, max: FLOOR - 1 };
+
+const TOO_OLD: &str = "this build is too old";
 const TOO_NEW: &str = "this build is too new";
 
 /// Checks that a build supports the cluster version. The error is a message for the operator, which nodes of the
@@ -30,7 +33,7 @@ pub fn check(build: Versions, cluster: u32) -> Result<(), String> {
     let known = if min == max { format!("version {min}") } else { format!("versions {min} to {max}") };
     if max < cluster {
         return Err(format!(
-            "this build is too old: it knows {known}, and the cluster works at version {cluster}; start a newer build"
+            "{TOO_OLD}: it knows {known}, and the cluster works at version {cluster}; start a newer build"
         ));
     }
     if min > cluster {
@@ -44,6 +47,11 @@ pub fn check(build: Versions, cluster: u32) -> Result<(), String> {
 /// True if a cluster has sent `refusal` because its version is below those of the node's build.
 pub fn is_too_new(refusal: &str) -> bool {
     refusal.starts_with(TOO_NEW)
+}
+
+/// True if a cluster has sent `refusal` because its version is above those of the node's build.
+pub fn is_too_old(refusal: &str) -> bool {
+    refusal.starts_with(TOO_OLD)
 }
 
 /// The versions that a node reports. `known` is the cluster version as far as it knows. `limit` is the operator's, and
@@ -71,6 +79,12 @@ mod tests {
         let after = |refusal: &str| raised_offer(build, held, refusal).map(|versions| versions.max);
         assert_eq!([8, 10].map(|active| after(&check(held, active).unwrap_err())), [Some(8), None]);
         assert_eq!(after("the node is not a member"), None);
+    }
+
+    #[test]
+    fn the_probe_is_always_refused_and_tells_whether_the_floor_is_reached() {
+        let has_reached = |cluster| is_too_old(&check(FLOOR_PROBE, cluster).unwrap_err());
+        assert_eq!([2, FLOOR - 1, FLOOR, FLOOR + 1].map(has_reached), [false, false, true, true]);
     }
 
     #[test]

@@ -384,7 +384,7 @@ async fn the_founder_is_a_member_even_if_a_node_joins_before_its_first_heartbeat
 #[tokio::test]
 async fn the_active_version_is_the_one_that_all_members_know() {
     let build = |min, max| Versions { min, max };
-    let cluster = Cluster::of_builds(&[build(8, 8), build(8, 9)]);
+    let cluster = Cluster::of_builds(&[build(9, 9), build(9, 10)]);
     cluster.elect(1).await;
     let leader = cluster.placements[0].leader();
     let join = async |token: u64, versions| {
@@ -402,26 +402,26 @@ async fn the_active_version_is_the_one_that_all_members_know() {
             Err(error) => Err(error.to_string()),
         }
     };
-    assert_eq!(version_told_to(1, build(8, 8)).await, Ok(8));
-    join(2, build(8, 9)).await.unwrap();
-    let too_new = join(3, build(9, 10)).await.unwrap_err();
-    assert!(too_new.to_string().contains("this build is too new: it knows versions 9 to 10"), "{too_new}");
+    assert_eq!(version_told_to(1, build(9, 9)).await, Ok(9));
+    join(2, build(9, 10)).await.unwrap();
+    let too_new = join(3, build(10, 11)).await.unwrap_err();
+    assert!(too_new.to_string().contains("this build is too new: it knows versions 10 to 11"), "{too_new}");
 
     // One node was upgraded, and leads. The other counts as old until it reports its build.
     cluster.elect(2).await;
-    assert_eq!(version_told_to(2, build(8, 9)).await, Ok(8));
+    assert_eq!(version_told_to(2, build(9, 10)).await, Ok(9));
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert_eq!(version_told_to(1, build(8, 8)).await, Ok(8));
+    assert_eq!(version_told_to(1, build(9, 9)).await, Ok(9));
     tokio::time::sleep(Duration::from_millis(1500)).await;
-    assert_eq!(version_told_to(1, build(8, 9)).await, Ok(8));
-    while version_told_to(2, build(8, 9)).await != Ok(9) {
+    assert_eq!(version_told_to(1, build(9, 10)).await, Ok(9));
+    while version_told_to(2, build(9, 10)).await != Ok(10) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let too_old = "this build is too old: it knows version 8, and the cluster works at version 9; start a newer build";
-    assert!(join(4, build(8, 8)).await.unwrap_err().to_string().contains(too_old));
-    assert!(version_told_to(1, build(8, 8)).await.unwrap_err().contains(too_old));
-    join(5, build(9, 10)).await.unwrap();
-    assert_eq!(version_told_to(1, build(8, 9)).await, Ok(9));
+    let too_old = "this build is too old: it knows version 9, and the cluster works at version 10; start a newer build";
+    assert!(join(4, build(9, 9)).await.unwrap_err().to_string().contains(too_old));
+    assert!(version_told_to(1, build(9, 9)).await.unwrap_err().contains(too_old));
+    join(5, build(10, 11)).await.unwrap();
+    assert_eq!(version_told_to(1, build(9, 10)).await, Ok(10));
 }
 
 #[tokio::test]
@@ -429,7 +429,7 @@ async fn the_first_leader_converts_an_old_cluster_and_keeps_its_protections() {
     let (at, expires) = (Timestamp(5), Timestamp::MAX);
     let protections = vec![Protection { owner: "slot".into(), at, expires }];
     for version in [2, 7, 8_u64] {
-        let cluster = Cluster::of_builds(&[Versions { max: 8, ..VERSIONS }; 3]);
+        let cluster = Cluster::of_builds(&[Versions { max: VERSIONS.min, ..VERSIONS }; 3]);
         cluster.group.metadata_entries.lock().extend([
             ("version".to_owned(), version.to_be_bytes().to_vec().into()),
             ("protections".to_owned(), rpc::codec::encode_record(&protections, 0)),
@@ -438,7 +438,7 @@ async fn the_first_leader_converts_an_old_cluster_and_keeps_its_protections() {
         *cluster.group.refused.lock() = Some("holds");
         cluster.elect(1).await;
         assert_eq!(cluster.placements[0].leader().protections().await.unwrap(), protections);
-        assert_eq!(cluster.replicas[0].number("version").unwrap(), 8);
+        assert_eq!(cluster.replicas[0].number("version").unwrap(), 9);
     }
 }
 

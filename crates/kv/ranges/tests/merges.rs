@@ -101,6 +101,13 @@ async fn two_ranges(seed: u64, nodes: u64) -> (Cluster, Client) {
     (cluster, client)
 }
 
+pub async fn move_leader(cluster: &Cluster, key: &str, to: u64) {
+    while cluster.leader(key).await != to {
+        cluster.client().admin(key, AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
 pub fn ranges(cluster: &Cluster, node: u64) -> Vec<u64> {
     cluster.store(node).local_descriptors().iter().map(|(descriptor, _)| descriptor.id.0).collect()
 }
@@ -163,8 +170,9 @@ async fn a_merge_keeps_the_reads_and_intents_of_the_right_range() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_range_with_locked_rows_is_not_frozen_before_version_9() {
-    let (_cluster, client) = two_ranges(21, 3).await;
+async fn a_range_with_locked_rows_and_another_leader_is_not_frozen() {
+    let (cluster, client) = two_ranges(21, 3).await;
+    move_leader(&cluster, "k10", cluster::others(cluster.leader("k").await)[0]).await;
     let merge = Merge::of(&client, "k", "k10").await;
     let holder = client.0.txn();
     client.lock(holder, "k13", LockMode::Update, LockWait::NoWait).await.unwrap();

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use keyspace::cluster_version::V9;
 use keyspace::{BlockBuilder, Key, PackedWrite, ReplicaId, Span, Timestamp, TxnId};
 use rpc::range::*;
 use storage::{Batch, Durability, RaftLog};
@@ -34,10 +33,6 @@ async fn resolve(client: &Client, (txn, at): (TxnId, Timestamp)) {
     client.0.ask(&Key::from("n"), RangeBody::Resolve(ResolveRequest { txn, commit_at: Some(at), keys })).await.unwrap();
 }
 
-fn upgrade(cluster: &Cluster, nodes: u64) {
-    (1..=nodes).for_each(|node| cluster.store(node).learn_cluster_version(V9));
-}
-
 async fn check(cluster: &Cluster, client: &Client, nodes: u64) {
     for key in ["n0000", "n1999"] {
         assert_eq!(client.get(key).await.unwrap().as_deref(), Some("new"));
@@ -47,20 +42,15 @@ async fn check(cluster: &Cluster, client: &Client, nodes: u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn from_cluster_version_9_a_run_is_logged_once() {
-    for is_upgraded in [false, true] {
-        let (cluster, client) = replicated(1, 3).await;
-        if is_upgraded {
-            upgrade(&cluster, 3);
-        }
-        let committed = commit_run(&client).await;
-        let leader = cluster.leader("n").await;
-        let before = cluster.log_bytes(leader, &[2]);
-        resolve(&client, committed).await;
-        let logged = cluster.log_bytes(leader, &[2]) - before;
-        assert_eq!(logged < ROWS as u64, is_upgraded, "{logged} bytes");
-        check(&cluster, &client, 3).await;
-    }
+async fn a_run_is_logged_once() {
+    let (cluster, client) = replicated(1, 3).await;
+    let committed = commit_run(&client).await;
+    let leader = cluster.leader("n").await;
+    let before = cluster.log_bytes(leader, &[2]);
+    resolve(&client, committed).await;
+    let logged = cluster.log_bytes(leader, &[2]) - before;
+    assert!(logged < ROWS as u64, "{logged} bytes");
+    check(&cluster, &client, 3).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -73,7 +63,6 @@ async fn a_named_run_is_replayed_after_a_power_loss() {
             (1..=3).for_each(|node| cluster.crash_after_background_flush(node));
             (1..=3).for_each(|node| cluster.start(node));
         }
-        upgrade(&cluster, 3);
         resolve(&client, committed).await;
         cluster.restart_all(3).await;
         check(&cluster, &client, 3).await;
@@ -84,7 +73,6 @@ async fn a_named_run_is_replayed_after_a_power_loss() {
 async fn a_named_run_is_found_after_a_split_and_a_merge() {
     for merges in [false, true] {
         let (mut cluster, client) = replicated(3, 3).await;
-        upgrade(&cluster, 3);
         let committed = commit_run(&client).await;
         split(&client, "m", 3).await;
         if merges {
@@ -101,7 +89,6 @@ async fn a_named_run_is_found_after_a_split_and_a_merge() {
 async fn a_snapshot_brings_the_run_that_a_later_entry_names() {
     let cluster = Cluster::new(4, 2, |_| {});
     let client = cluster.bootstrap(1).await;
-    upgrade(&cluster, 2);
     let committed = commit_run(&client).await;
     let add = vec![replica(2, 202, ReplicaRole::Learner)];
     client.admin("n", AdminRequest::ChangeReplicas { add, remove: vec![] }).await.unwrap();
@@ -128,7 +115,6 @@ async fn destroying_a_damaged_right_side_keeps_the_run_that_the_left_side_replay
         cluster.sync(node);
         cluster.crash_after_background_flush(node);
         cluster.start(node);
-        upgrade(&cluster, 3);
         resolve(&client, committed).await;
         split(&client, "m", 3).await;
         until("applying the split", || cluster.replica(node, 3).is_some_and(|(_, applied)| applied > 0)).await;

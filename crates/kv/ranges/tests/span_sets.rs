@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use crate::cluster::{self, Client, Cluster, others, replica, until, writes};
-use crate::merges::{Merge, merged_without_one, ranges};
-use keyspace::cluster_version::V9;
-use keyspace::{Key, NodeId, RANGE_SPANS_MAX, RangeId, ReplicaId, Span, SpanSet};
+use crate::merges::{Merge, merged_without_one, move_leader, ranges};
+use keyspace::{Key, RANGE_SPANS_MAX, RangeId, ReplicaId, Span, SpanSet};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
 use storage::Engine;
@@ -23,10 +22,6 @@ async fn split_off(client: &Client, spans: SpanSet, right: u64) -> KvResult<Vec<
         AdminReply::Descriptors(descriptors) => Ok(descriptors),
         other => panic!("{other:?}"),
     }
-}
-
-fn upgrade(cluster: &Cluster, nodes: impl IntoIterator<Item = u64>) {
-    nodes.into_iter().for_each(|node| cluster.store(node).learn_cluster_version(V9));
 }
 
 /// Writes the rows k00 to k49.
@@ -51,7 +46,6 @@ fn odd_tens() -> SpanSet {
 async fn interleaved(seed: u64) -> (Cluster, Client) {
     let cluster = Cluster::new(seed, 4, |knobs| knobs.snapshot_part_bytes = 200);
     let client = cluster.bootstrap(3).await;
-    upgrade(&cluster, 1..=4);
     put_all(&client, "0").await;
     let sides = split_off(&client, odd_tens(), 5).await.unwrap();
     assert_eq!(sides.iter().map(|side| (side.id.0, side.spans.len())).collect::<Vec<_>>(), [(2, 3), (5, 2)]);
@@ -77,7 +71,6 @@ async fn interleaved_ranges_serve_only_their_own_keys_and_merge_again() {
 
     put_all(&client, "1").await;
     cluster.restart_all(3).await;
-    upgrade(&cluster, 1..=3);
     check_all(&client, "1").await;
     Merge::of(&client, "k", "k10").await.carry_out().await;
     assert_eq!(client.scan("k", "l").await.unwrap().len(), 50);
@@ -174,29 +167,11 @@ async fn a_busy_merge_keeps_locks_and_reroutes_their_waiters() {
     assert!(waiting.await.unwrap().unwrap().newer.is_some());
 }
 
-async fn move_leader(cluster: &Cluster, key: &str, to: u64) {
-    while cluster.leader(key).await != to {
-        cluster.client().admin(key, AdminRequest::TransferLeader { to: NodeId(to) }).await.unwrap();
-        sleep(Duration::from_millis(200)).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn locks_keep_a_range_with_another_leader_from_being_frozen() {
-    let (cluster, client) = interleaved(6).await;
-    move_leader(&cluster, "k10", others(cluster.leader("k").await)[0]).await;
-    client.lock(client.0.txn(), "k15", LockMode::Update, BLOCK).await.unwrap();
-    let merge = Merge::of(&client, "k", "k10").await;
-    merge.begin().await.unwrap();
-    assert_eq!(merge.freeze().await, Err(KvError::Refused { why: "rows of it are locked".into() }));
-}
-
 /// The frozen replica overlaps the snapshots of both new ranges. The one with its lowest key must wait for the other.
 #[tokio::test(start_paused = true)]
 async fn a_node_catches_up_after_a_subsumed_range_has_lost_its_lowest_key() {
     for keep in [1_u64 << 20, 500] {
         let (mut cluster, client, away) = merged_without_one(keep).await;
-        upgrade(&cluster, others(away));
         split_off(&client, set(&[("k10", "k20")]), 6).await.unwrap();
         for value in ["1", "2", "3"] {
             put_all(&client, value).await;
@@ -211,19 +186,12 @@ async fn a_node_catches_up_after_a_subsumed_range_has_lost_its_lowest_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn several_spans_need_the_cluster_version_and_are_limited() {
-    let (cluster, client) = cluster::replicated(7, 3).await;
-    assert!(matches!(split_off(&client, odd_tens(), 5).await, Err(KvError::Refused { .. })));
+async fn the_spans_of_a_range_are_limited() {
+    let (_cluster, client) = cluster::replicated(7, 3).await;
     for (at, right) in [("m", 5), ("t", 6)] {
         cluster::split(&client, at, right).await;
     }
-    let merge = Merge::of(&client, "k", "t").await;
-    merge.begin().await.unwrap();
-    let frozen = merge.freeze().await.unwrap();
-    merge.settle(&frozen).await;
-    assert!(matches!(merge.subsume(frozen.clone()).await, Err(KvError::Refused { .. })));
-    upgrade(&cluster, 1..=3);
-    merge.subsume(frozen).await.unwrap();
+    Merge::of(&client, "k", "t").await.carry_out().await;
 
     let prefixes = |count: usize| (0..count).map(|n| Span::prefix(format!("l{:05}", 2 * n).as_str().into())).collect();
     assert!(matches!(split_off(&client, prefixes(RANGE_SPANS_MAX - 1), 7).await, Err(KvError::Refused { .. })));

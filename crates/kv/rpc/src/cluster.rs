@@ -65,11 +65,9 @@ pub enum ClusterRequest {
     AcceptSessions,
     /// Reports quarantined replicas of the sender, which must be replaced.
     Damaged { replicas: Vec<(RangeId, ReplicaId)> },
-    /// Reports the keys requested from the sender's leaders since its last report, before cluster version 9.
-    Loads { counted: Vec<(RangeId, u64)> },
-    /// Reports the work of the ranges that the sender leads. It needs cluster version 9.
+    /// Reports the work of the ranges that the sender leads.
     Work { reports: Vec<WorkReport> },
-    /// Lists the loads of nodes and ranges. It needs cluster version 9.
+    /// Lists the loads of nodes and ranges.
     ListLoads,
     /// Reports a node's locality. The response has those of all nodes.
     Locality { node: NodeId, locality: Locality },
@@ -84,8 +82,6 @@ pub enum ClusterRequest {
     Retention(Box<RetentionRequest>),
     /// To a node: starts or polls a step of a garbage collection on demand.
     CollectionStep(StepRequest),
-    /// Reports which gateways the keys of [`ClusterRequest::Loads`] were requested by.
-    Demand { counted: Vec<Demand> },
     /// Lists the ranges that violate their table's placement rules.
     Violations,
     /// Ranges that have fewer voters than they should.
@@ -94,7 +90,7 @@ pub enum ClusterRequest {
     LaggingVoters,
     /// Reports a node's free bytes if its disk is low. The response lists all low disks.
     Disk { node: NodeId, free_bytes: Option<u64> },
-    /// Replaces [`ClusterRequest::Disk`] at cluster version 9, and adds the speed of the disk.
+    /// Like [`ClusterRequest::Disk`], with the speed of the disk.
     DiskReport(DiskReport),
     /// To a node: a request to its SQL layer, encoded by `sql`.
     Sessions { question: Bytes },
@@ -109,7 +105,7 @@ pub enum ClusterRequest {
     /// To a node, from the system range's leader in the term after `term`: stops the oracle of `term`, and returns its next
     /// timestamp. Needs cluster version 10.
     HandOverOracle { term: u64 },
-    /// To a node: closes `at` in those of these ranges that it leads under the same epoch (rule 69). Needs cluster version 9.
+    /// To a node: closes `at` in those of these ranges that it leads under the same epoch (rule 69).
     CloseRanges { at: Timestamp, ranges: Vec<(RangeId, Epoch)> },
     /// To any node: reports the generation of the sender's directory, and asks for those of all nodes. Needs cluster version 10.
     Generation { own: u64 },
@@ -249,14 +245,6 @@ pub struct Protection {
     pub at: Timestamp,
     /// The hold ends when the oracle reaches this timestamp.
     pub expires: Timestamp,
-}
-
-/// The keys that one gateway has requested from one range since the last report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Demand {
-    pub range: RangeId,
-    pub gateway: NodeId,
-    pub keys: u64,
 }
 
 /// A batch of timestamps, with the catalog version at them.
@@ -404,7 +392,7 @@ pub enum ManualMove {
         to: NodeId,
     },
     /// Moves the voters, and then the leader, to the nodes of another range, for a merge. Neither range is balanced meanwhile. The
-    /// request lapses unless it is repeated. It needs cluster version 9.
+    /// request lapses unless it is repeated.
     Beside {
         other: RangeId,
     },

@@ -36,7 +36,7 @@ pub enum AskError {
 }
 
 /// Why an older node is refused, and what its operator can do.
-pub(crate) const UPGRADE_ADVICE: &str = "this release runs only beside release 0173976 at cluster version 8: upgrade to that release \
+pub(crate) const UPGRADE_ADVICE: &str = "this release runs only beside release 0.2.0 at cluster version 9: upgrade to that release \
     and version first, or stop all nodes and start them with this one";
 
 /// Why a request to a range has failed. It had no effect and never will, except for `Ambiguous`, `Unavailable` and

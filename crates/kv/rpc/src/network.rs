@@ -89,7 +89,7 @@ pub trait Transport: Network {
     /// Identifies this process as `node` of `cluster`. Before that it can only send and serve [`Transport::ask`].
     fn identify(&self, cluster: u64, node: NodeId);
 
-    /// Sets whether peers are refused whose build has no floor, as that of the previous release. It applies to later
+    /// Sets whether peers are refused whose build has a lower floor, as that of the previous release. It applies to later
     /// handshakes, and no peer can connect before [`Transport::serve`].
     fn require_floor(&self, is_required: bool);
 

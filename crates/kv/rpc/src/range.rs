@@ -22,7 +22,7 @@ use crate::cluster::TimestampReply;
 /// The keys and the replicas of a range. The range itself is the authority on it.
 ///
 /// A range keeps its lowest key until it is subsumed, and of two ranges that have held a key, the later one has the higher
-/// `epoch.span`. Before cluster version 9, a range has one span.
+/// `epoch.span`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeDescriptor {
     pub id: RangeId,
@@ -72,7 +72,6 @@ pub enum RangeBody {
     FollowerRead(FollowerReadRequest),
     Close(CloseRequest),
     /// Fences a span for a reader at any replica, without reading (protocol.md, rule 67). The reply is [`RangeReply::Closed`].
-    /// Cluster version 9 adds it.
     Fence {
         span: Span,
         at: Timestamp,
@@ -90,8 +89,7 @@ pub enum RangeBody {
     FreshGet {
         key: Key,
     },
-    /// Reads the newest version of a key that has no base, if possible without a timestamp (protocol.md, rule 63). It needs
-    /// cluster version 9.
+    /// Reads the newest version of a key that has no base, if possible without a timestamp (protocol.md, rule 63).
     LatestGet {
         key: Key,
     },
@@ -116,7 +114,7 @@ pub enum RangeBody {
         txn: TxnId,
         keys: Vec<Key>,
     },
-    /// The same for deletions, from cluster version 9. Their implicit locks also exclude KEY SHARE.
+    /// The same for deletions. Their implicit locks also exclude KEY SHARE.
     IntendDeletes {
         txn: TxnId,
         keys: Vec<Key>,
@@ -663,7 +661,7 @@ pub enum AdminRequest {
     /// Clears the sticky bit.
     LetMerge,
     /// Separates the range's keys in `spans` from its other keys. The side without the range's lowest key becomes `right`. If one
-    /// side has no keys, as in a retry, nothing changes. The response has the current descriptors. It needs cluster version 9.
+    /// side has no keys, as in a retry, nothing changes. The response has the current descriptors.
     SplitOff {
         spans: SpanSet,
         right: RangeId,

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, Budget, Env, FastPath, PinnedMemory};
-use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::local::LocalRanges;
@@ -237,9 +236,9 @@ impl TxnClient {
     pub(crate) async fn read_latest(&self, key: &Key) -> TxnResult<Option<Bytes>> {
         let router = &self.shared.router;
         let _protection = router.readers.protect_future();
-        let request = match router.cluster_version() >= V9 && !router.may_inherit(key) {
-            true => RangeBody::LatestGet { key: key.clone() },
-            false => RangeBody::FreshGet { key: key.clone() },
+        let request = match router.may_inherit(key) {
+            true => RangeBody::FreshGet { key: key.clone() },
+            false => RangeBody::LatestGet { key: key.clone() },
         };
         match self.ask(key, request).await? {
             RangeReply::LatestValue { value } | RangeReply::FreshValue { value, .. } => Ok(value),

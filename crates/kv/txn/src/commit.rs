@@ -50,7 +50,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use env::sync::Mutex;
 use env::{BoxFuture, FastPath, buggify};
-use keyspace::cluster_version::V9;
 use keyspace::{Key, Span, Timestamp};
 use rpc::KvError;
 use rpc::range::{LockTableId, LockedKey, Mutation, Writes};
@@ -282,7 +281,6 @@ impl<'a> Commit<'a> {
         mutations.len() <= SMALL_KEYS_MAX
             && mutations.iter().map(bytes).sum::<usize>() <= SMALL_BYTES_MAX
             && self.version_key.is_none()
-            && self.core.client.router.cluster_version() >= V9
             && self.core.fast_paths.take(FastPath::DeferredResolution)
     }
 

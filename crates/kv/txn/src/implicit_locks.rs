@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, TxnId, index_prefix};
 use rpc::range::{LockMode, RangeBody, RangeReply};
 
@@ -28,7 +27,7 @@ impl Transaction {
     /// The same for the entries of one index that are about to be deleted, in any order. Their rows must be locked, so that no
     /// other transaction can change them.
     pub async fn lock_freed_implicitly(&self, keys: &mut [&[u8]]) -> TxnResult<bool> {
-        if self.core().client.router.cluster_version() < V9 || self.is_speculative() {
+        if self.is_speculative() {
             return Ok(false);
         }
         let Some((first, last)) = keys.iter().min().zip(keys.iter().max()) else { return Ok(true) };

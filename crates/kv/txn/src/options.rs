@@ -4,14 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use env::FastPaths;
+pub use keyspace::Isolation;
 use keyspace::{Timestamp, TxnId};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Isolation {
-    ReadCommitted,
-    RepeatableRead,
-    Serializable,
-}
 
 #[derive(Clone, Debug)]
 pub struct TxnOptions {

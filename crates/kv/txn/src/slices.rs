@@ -3,7 +3,6 @@
 //! The choice rests on the range cache. It is only a hint, because a row is valid in any slice.
 
 use env::FastPath;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, Slices, TxnId, system_span};
 
 use crate::shared::Client;
@@ -11,10 +10,6 @@ use crate::slice_demand::WantedSlices;
 use crate::{Transaction, TxnClient};
 
 impl Client {
-    fn may_use_slices(&self) -> bool {
-        self.router.has_peers() && self.router.cluster_version() >= V9
-    }
-
     fn slice_beside(&self, slices: Slices, txn: TxnId, written: Key) -> Option<u32> {
         let route = self.router.cached(&written).filter(|route| !route.contains(&slices.tail()))?;
         let slice = slices.owned_by(&route.descriptor.spans);
@@ -43,7 +38,7 @@ impl Transaction {
     /// a plain id.
     pub fn slice_for_row(&self, slices: Slices) -> Option<u32> {
         let core = self.core();
-        if !core.fast_paths.is_enabled(FastPath::RowIdSlice) || !core.client.may_use_slices() {
+        if !core.fast_paths.is_enabled(FastPath::RowIdSlice) || !core.client.router.has_peers() {
             return None;
         }
         let written = core.state.lock().buffer.first_mapped_key(&system_span().end);
@@ -58,7 +53,7 @@ impl Transaction {
 impl TxnClient {
     /// The gateway's own slice, for an insert that would otherwise be forwarded. Without one, the insert counts as demand.
     pub fn slice_for_lone_insert(&self, slices: Slices) -> Option<u32> {
-        if self.shared.may_use_slices() { self.shared.own_slice(slices, None) } else { None }
+        if self.shared.router.has_peers() { self.shared.own_slice(slices, None) } else { None }
     }
 
     /// Call it once a second.

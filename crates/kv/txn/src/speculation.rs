@@ -23,7 +23,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use env::{BoxFuture, FastPath};
 use futures::future::try_join_all;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, TableId, Timestamp};
 use rpc::range::{LockWait, SequenceOptions};
 
@@ -43,10 +42,10 @@ impl TxnClient {
         self.shared.is_far.store(is_far, Relaxed);
     }
 
-    /// True if requests to the oracle leave this node's region, and all nodes can validate a speculative transaction.
+    /// True if requests to the oracle leave this node's region.
     #[inline]
     pub fn is_far(&self) -> bool {
-        self.shared.is_far.load(Relaxed) && self.cluster_version() >= V9
+        self.shared.is_far.load(Relaxed)
     }
 
     /// Fetches ids for the speculative transactions of the next few seconds, with one request. They stay usable while the result

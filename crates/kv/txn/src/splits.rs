@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use env::BoxFuture;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, RangeId, ReplicaId, SpanSet};
 use rpc::KvError;
 use rpc::cluster::IdKind;
@@ -44,19 +43,9 @@ impl TxnClient {
         }
     }
 
-    /// Makes every range that has keys both in and outside `spans` separate them. Before cluster version 9 that takes a split at
-    /// each bound.
+    /// Makes every range that has keys both in and outside `spans` separate them.
     pub fn split_off(&self, spans: SpanSet) -> BoxFuture<'_, TxnResult<()>> {
         Box::pin(async move {
-            if self.cluster_version() < V9 {
-                for span in spans.as_slice() {
-                    self.split_at(span.start.clone()).await?;
-                    if span.end != Key::MAX {
-                        self.split_at(span.end.clone()).await?;
-                    }
-                }
-                return Ok(());
-            }
             let (mut left, mut backoff) = (spans.clone(), Backoff::new());
             while !left.is_empty() {
                 let range = self.describe(left.start()).await?;

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use env::BoxFuture;
-use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::cluster::IdKind;
 use rpc::local::{LocalGet, LocalRanges, LocalValue};
@@ -115,10 +114,6 @@ impl Directory for Instant {
             replicas: vec![replica],
         };
         Box::pin(std::future::ready(Ok((descriptor, Some(NodeId(1))))))
-    }
-
-    fn cluster_version(&self) -> u32 {
-        V9
     }
 }
 

@@ -27,7 +27,7 @@ const ROOT: &str = "root";
 const POSTGRES_SETTINGS: [(&str, &str); 2] =
     [("default_transaction_isolation", "read committed"), ("server_version", "18")];
 
-/// The parameters of a cluster that begins with PostgreSQL's defaults. It needs cluster version 9.
+/// The parameters of a cluster that begins with PostgreSQL's defaults.
 #[derive(Clone)]
 pub struct LikePostgres {
     /// A superuser. It may be `root`.

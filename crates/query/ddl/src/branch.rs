@@ -1,7 +1,6 @@
 //! The parent, the privileges, the settings and the expiry time of a branch.
 
 use catalog::{Acl, AclClass, AclItem, Catalog, DatabaseDescriptor, Privileges, StoredSettings};
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::datetime::from_unix_ms;
 use types::{Datum, Oid, SqlType};
@@ -82,9 +81,6 @@ pub fn acl_after_reset(catalog: &Catalog, parent: &DatabaseDescriptor, branch: &
 
 /// The value of the option EXPIRES: a point in time, or an interval from now.
 pub fn expiry_time(editor: &Editor<'_>, text: &str) -> SqlResult<i64> {
-    if editor.cx.txn.cluster_version() < V9 {
-        return Err(SqlError::needs_cluster_version("option \"expires\"", V9));
-    }
     let (eval, now) = (editor.cx.executor.eval(), from_unix_ms(editor.cx.txn.timestamp().at.unix_ms()));
     // A bare number would count as seconds, and drop the branch sooner than its author may expect.
     let parse = |ty| Datum::parse(text, ty, &eval).ok().filter(|_| text.trim().parse::<f64>().is_err());

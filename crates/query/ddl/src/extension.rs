@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use catalog::{ExtensionDescriptor, ObjectId, RoutineDescriptor, TextSearchKind};
-use keyspace::cluster_version::V9;
 use sqlstate::{Retry, SCHEMA_CHANGED, SqlError, SqlResult};
 use types::Oid;
 
@@ -34,12 +33,6 @@ impl ExtensionStep {
         }
         if extension.owner.is_some() && editor.catalog.temporary_schema() == Some(extension.schema) {
             return Err(SqlError::not_supported("an extension in a temporary schema"));
-        }
-        // The previous release lacks their built-in functions.
-        if matches!(extension.name.as_str(), "amcheck" | "moddatetime" | "postgis")
-            && editor.cx.txn.cluster_version() < V9
-        {
-            return Err(SqlError::needs_cluster_version(format!("extension \"{}\"", extension.name), V9));
         }
         if extension.name == "postgis" && !functions::library::is_linked("postgis") {
             return Err(SqlError::missing_feature("gis"));

@@ -4,7 +4,6 @@ use std::mem::discriminant;
 use std::sync::Arc;
 
 use catalog::{DatabaseDescriptor, DescriptorKind, Membership, RoleDescriptor, builtin};
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{
     AlterRole, CreateRole, DropBehavior, DropObjects, MembershipOptions, Name, RoleChange, RoleName, RoleOption,
@@ -98,14 +97,9 @@ fn verifier(editor: &Editor<'_>, password: Option<&str>) -> SqlResult<Option<Str
         return Ok(None);
     }
     let stored = (editor.cx.hash_password)(password);
-    if is_md5(&stored) {
-        if editor.cx.txn.cluster_version() < V9 {
-            return Err(SqlError::needs_cluster_version("an MD5 password hash", V9));
-        }
-        // Only version 18 has the setting.
-        if editor.cx.settings.current_setting("md5_password_warnings").is_ok_and(|value| value == "on") {
-            editor.notices().warning(sqlstate::DEPRECATED_FEATURE, "setting an MD5-encrypted password");
-        }
+    // Only version 18 has the setting.
+    if is_md5(&stored) && editor.cx.settings.current_setting("md5_password_warnings").is_ok_and(|value| value == "on") {
+        editor.notices().warning(sqlstate::DEPRECATED_FEATURE, "setting an MD5-encrypted password");
     }
     Ok(Some(stored))
 }

@@ -11,7 +11,6 @@ use catalog::{
 use env::BoxFuture;
 use planner::statistics::TableStatistics;
 use sqlstate::SqlResult;
-use txn::SequenceState;
 use types::{Oid, Row};
 
 use crate::selection::Selection;
@@ -165,8 +164,8 @@ pub trait ViewHost: Send + Sync {
     /// The statistics of a table that has been analysed.
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<TableStatistics>>;
 
-    /// The current value of a sequence.
-    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>>;
+    /// The current `last_value` and `is_called` of a sequence.
+    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<(i64, bool)>>;
 
     /// The rows of a view of the server's own state, such as `pg_locks`. `None` for any other relation.
     fn server_rows<'a>(

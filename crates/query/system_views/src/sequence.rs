@@ -2,13 +2,12 @@
 
 use catalog::SequenceDescriptor;
 use sqlstate::SqlResult;
-use txn::SequenceState;
 use types::{Datum, Row};
 
 use crate::VirtualContext;
 
 /// `log_cnt` counts values that PostgreSQL has logged ahead to its WAL, so it is always 0 here.
 pub(super) async fn row(cx: &VirtualContext<'_>, sequence: &SequenceDescriptor) -> SqlResult<Row> {
-    let SequenceState { last_value, is_called } = cx.host.sequence_state(sequence).await?;
+    let (last_value, is_called) = cx.host.sequence_state(sequence).await?;
     Ok(vec![Datum::Int8(last_value), Datum::Int8(0), Datum::Bool(is_called)])
 }

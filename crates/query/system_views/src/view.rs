@@ -85,7 +85,7 @@ pub(super) async fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>
     let mut rows = Vec::new();
     for table in relations(cx, selection, "S", "sequencename") {
         let RelationKind::Sequence(descriptor) = &table.kind else { continue };
-        let state = cx.host.sequence_state(descriptor).await?;
+        let (last_value, is_called) = cx.host.sequence_state(descriptor).await?;
         rows.push(row! { selection;
             schemaname: cx.schema_name(table.schema),
             sequencename: &table.name,
@@ -97,7 +97,7 @@ pub(super) async fn sequences(cx: &VirtualContext<'_>, selection: &Selection<'_>
             increment_by: descriptor.increment,
             cycle: descriptor.cycle,
             cache_size: descriptor.cache,
-            last_value: state.is_called.then_some(state.last_value),
+            last_value: is_called.then_some(last_value),
         });
     }
     Ok(rows)

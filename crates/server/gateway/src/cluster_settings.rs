@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use catalog_store::rows::{parse_setting, setting_key, setting_value};
 use env::{BoxFuture, Knobs, Reloadable};
-use keyspace::cluster_version::V9;
 use keyspace::{Span, Timestamp};
 use peers::proto::SettingsChanged;
 use peers::proto::broadcast::Event;
@@ -102,9 +101,6 @@ impl Server {
     }
 
     async fn check_survivable(&self) -> SqlResult<()> {
-        if self.config.txn.cluster_version() < V9 {
-            return Err(SqlError::needs_cluster_version("surviving a region", V9));
-        }
         let count = self.regions(|node| node.live).await?.len();
         if count >= survival::REGIONS_MIN {
             return Ok(());

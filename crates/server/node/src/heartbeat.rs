@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use env::sync::Mutex;
 use env::{BoxFuture, Env, Mono};
-use keyspace::cluster_version::V9;
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
@@ -330,16 +329,12 @@ impl Heartbeat {
             return;
         }
         reported.is_low = free_bytes.is_some();
-        let tell = || match self.contact.version() >= V9 {
-            true => {
-                let slow = self.contact.slow_nodes(self.env.now());
-                ClusterRequest::DiskReport(DiskReport { node, free_bytes, speed, slow })
-            }
-            false => ClusterRequest::Disk { node, free_bytes },
+        let tell = || {
+            let slow = self.contact.slow_nodes(self.env.now());
+            ClusterRequest::DiskReport(DiskReport { node, free_bytes, speed, slow })
         };
         let (low, slow) = match self.placement.leader().ask_within(self.env.knobs().node_heartbeat, tell).await {
             Ok(ClusterReply::Disks { low, slow }) => (low, slow),
-            Ok(ClusterReply::LowDisks { nodes }) => (nodes, Vec::new()),
             Ok(_) | Err(_) => {
                 reported.heartbeats_left = reported.failures.min(DISK_REPORT_HEARTBEATS);
                 reported.failures += 1;

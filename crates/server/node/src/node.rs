@@ -259,7 +259,6 @@ impl Node {
         // Table locks skip this node until its first heartbeat, so those that it has missed are fetched after that.
         let leased = self.0.env.timeout(self.0.env.knobs().node_heartbeat, self.0.txn.lease().confirm(life.first));
         leased.await.ok_or("no heartbeat has been acknowledged")?.map_err(|error| error.to_string())?;
-        self.check_setup_version()?;
         self.0.sql.prepare_for_sessions().await.map_err(|error| error.to_string())?;
         match catalog_store::store_conversions(self.0.sql.catalogs()).await {
             Ok(0) => {}

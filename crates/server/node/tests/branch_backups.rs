@@ -7,8 +7,6 @@ use std::time::Duration;
 use env::Knobs;
 use external::ExternalDir;
 use node::{Cluster, ClusterOptions, Disk};
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
@@ -32,11 +30,10 @@ impl Site {
         Site { host: Arc::new(TestHost::new(1)), files: ExternalDir::in_memory() }
     }
 
-    async fn start(&self, knobs: Knobs, versions: Versions) -> (Cluster, Client) {
+    async fn start(&self, knobs: Knobs) -> (Cluster, Client) {
         let mut cluster =
             Cluster::without_nodes(self.host.clone(), ClusterOptions { nodes: 1, disk: Disk::Memory, knobs });
         cluster.set_external_dir(self.files.clone());
-        cluster.set_versions(versions);
         cluster.grow().await.unwrap();
         sleep(Duration::from_secs(3)).await;
         let root = connect(cluster.node(0)).await;
@@ -73,7 +70,7 @@ async fn change_a_row_in_branch(cluster: &Cluster, root: &Client, number: u32) {
 
 #[tokio::test(start_paused = true)]
 async fn ten_branches_add_little_to_a_backup() {
-    let (cluster, root) = Site::new().start(Knobs::default(), VERSIONS).await;
+    let (cluster, root) = Site::new().start(Knobs::default()).await;
     let full = back_up_shop(&cluster, &root, 10_000).await;
     assert!(full > 190_000, "{full}");
     for number in 1..=10 {
@@ -91,20 +88,6 @@ async fn ten_branches_add_little_to_a_backup() {
     execute(&root, &["RESTORE DATABASE test5 AS copy FROM 'file:b'"]).await;
     let read = "SELECT count(*), sum(id) FILTER (WHERE note = 'x') FROM item";
     assert_eq!(run(&connect_to(cluster.node(0), "copy").await, read).await, "10000 5");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_cluster_at_version_8_writes_the_old_format() {
-    let (cluster, root) = Site::new().start(Knobs::default(), Versions { max: VERSIONS.min, ..VERSIONS }).await;
-    let full = back_up_shop(&cluster, &root, 2_000).await;
-    change_a_row_in_branch(&cluster, &root, 1).await;
-    execute(&root, &[BACKUP]).await;
-    assert!(last_backup_bytes(&root).await > full * 9 / 10);
-    let options = [
-        ("BACKUP TO 'file:b' WITH (exclude_databases = 'test1')", "0A000"),
-        ("RESTORE DATABASE test1 AS copy FROM 'file:b' WITH (map_roles = '*=root')", "0A000"),
-    ];
-    check(&root, &options).await;
 }
 
 const CONTENT: &str = "
@@ -153,7 +136,7 @@ async fn digests(cluster: &Cluster, root: &Client) -> BTreeMap<String, String> {
 #[tokio::test(start_paused = true)]
 async fn a_tree_of_branches_is_restored_as_it_was_at_any_time() {
     let (site, knobs) = (Site::new(), || Knobs { scan_page_bytes: 1024, ..Knobs::default() });
-    let (cluster, root) = site.start(knobs(), VERSIONS).await;
+    let (cluster, root) = site.start(knobs()).await;
     execute(&root, &["CREATE DATABASE top"]).await;
     execute_in(&cluster, "top", &[CONTENT]).await;
     let (mut moments, mut change) = (Vec::new(), 0);
@@ -184,7 +167,7 @@ async fn a_tree_of_branches_is_restored_as_it_was_at_any_time() {
             execute(&root, &[&format!("RESTORE DATABASE {database} AS {copy} {source}")]).await;
             assert_eq!(run(&connect_to(cluster.node(0), &copy).await, DIGEST).await, *digest, "{copy}");
         }
-        let (restored, root) = site.start(knobs(), VERSIONS).await;
+        let (restored, root) = site.start(knobs()).await;
         execute(&root, &[&format!("RESTORE {source}"), COLLECT]).await;
         assert_eq!(run(&root, BRANCHES).await, *branches, "moment {moment}");
         assert_eq!(digests(&restored, &root).await, *expected, "moment {moment}");
@@ -196,7 +179,7 @@ async fn a_tree_of_branches_is_restored_as_it_was_at_any_time() {
 #[tokio::test(start_paused = true)]
 async fn an_excluded_database_is_not_restored() {
     let site = Site::new();
-    let (cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (cluster, root) = site.start(Knobs::default()).await;
     let full = back_up_shop(&cluster, &root, 2_000).await;
     change_a_row_in_branch(&cluster, &root, 1).await;
     execute_in(&cluster, "shop", &["UPDATE item SET note = md5(note)", "COMMENT ON TABLE item IS 'left out'"]).await;
@@ -209,7 +192,7 @@ async fn an_excluded_database_is_not_restored() {
     ];
     check(&root, &refusals).await;
 
-    let (restored, other) = site.start(Knobs::default(), VERSIONS).await;
+    let (restored, other) = site.start(Knobs::default()).await;
     execute(&other, &["RESTORE FROM 'file:b'"]).await;
     let other = connect(restored.node(0)).await;
     check(&other, &[(DATABASES, "test1"), (BRANCHES, "0 rows"), ("CREATE TABLE t ()", "0 rows")]).await;
@@ -223,7 +206,7 @@ async fn an_excluded_database_is_not_restored() {
 
 #[tokio::test(start_paused = true)]
 async fn an_excluded_database_leaves_no_values_in_statistics() {
-    let (cluster, root) = Site::new().start(Knobs::default(), VERSIONS).await;
+    let (cluster, root) = Site::new().start(Knobs::default()).await;
     let backup = "BACKUP TO 'file:b' WITH (full, exclude_databases = 'private')";
     let columns = "md5(g::text) AS a, md5('b' || g) AS b, md5('c' || g) AS c FROM generate_series(1, 200) g";
     execute(&root, &["CREATE DATABASE private", "CREATE TABLE kept AS SELECT 7 AS n", "ANALYZE kept"]).await;
@@ -239,12 +222,12 @@ async fn an_excluded_database_leaves_no_values_in_statistics() {
 #[tokio::test(start_paused = true)]
 async fn a_database_takes_its_defaults_to_another_cluster_and_needs_the_memberships_of_its_policies() {
     let (site, roles) = (Site::new(), "CREATE USER ann; CREATE ROLE interns");
-    let (_cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (_cluster, root) = site.start(Knobs::default()).await;
     let content = "GRANT interns TO ann; ALTER ROLE ann SET search_path = tenant;
         CREATE TABLE t (n int); CREATE POLICY hide ON t AS RESTRICTIVE TO interns USING (false)";
     execute(&root, &[roles, content, "ALTER SYSTEM SET TimeZone = 'Asia/Tokyo'", BACKUP]).await;
 
-    let (other, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (other, root) = site.start(Knobs::default()).await;
     let restore = "RESTORE DATABASE cairn AS copy FROM 'file:b'";
     let accepting = "RESTORE DATABASE cairn AS accepted FROM 'file:b' WITH (map_roles = 'interns=interns')";
     execute(&root, &[roles]).await;
@@ -273,11 +256,11 @@ async fn a_database_keeps_the_built_in_defaults_in_a_cluster_that_has_others() {
         ("TimeZone", "Asia/Tokyo"),
     ];
     let (site, show) = (Site::new(), others.map(|(name, _)| format!("SHOW {name}")).join("; "));
-    let (_cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (_cluster, root) = site.start(Knobs::default()).await;
     execute(&root, &["CREATE USER ann", BACKUP]).await;
     let expected = run(&root, &show).await;
 
-    let (other, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (other, root) = site.start(Knobs::default()).await;
     execute(&root, &["CREATE USER ann; ALTER ROLE ann SET TimeZone = 'Europe/Oslo'"]).await;
     for (name, text) in others {
         execute(&root, &[&format!("ALTER SYSTEM SET {name} = '{text}'")]).await;
@@ -291,14 +274,14 @@ async fn a_database_keeps_the_built_in_defaults_in_a_cluster_that_has_others() {
 #[tokio::test(start_paused = true)]
 async fn a_restore_names_all_missing_roles_and_can_replace_them() {
     let site = Site::new();
-    let (cluster, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (cluster, root) = site.start(Knobs::default()).await;
     execute(&root, &["CREATE ROLE ann; CREATE ROLE bob; CREATE ROLE eve", "CREATE DATABASE shop OWNER ann"]).await;
     let content =
         "CREATE TABLE t (n int); ALTER TABLE t OWNER TO ann; GRANT SELECT ON t TO bob; GRANT INSERT ON t TO eve;
         SELECT lo_create(700); ALTER LARGE OBJECT 700 OWNER TO ann";
     execute_in(&cluster, "shop", &[content, BACKUP]).await;
 
-    let (other, root) = site.start(Knobs::default(), VERSIONS).await;
+    let (other, root) = site.start(Knobs::default()).await;
     let restore = |roles: &str| format!("RESTORE DATABASE shop FROM 'file:b' WITH (map_roles = '{roles}')");
     let error = root.batch_execute("RESTORE DATABASE shop FROM 'file:b'").await.unwrap_err();
     assert_eq!(error.as_db_error().unwrap().message(), r#"roles "ann", "bob", "eve" do not exist"#);

@@ -1,18 +1,14 @@
 //! A change of the catalog binds the next statement on every node, and statements ask for none (protocol.md, rule 62).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Knobs;
 use node::Cluster;
-use placement::version::VERSIONS;
-use rpc::cluster::{ClusterRequest, Versions};
+use rpc::cluster::ClusterRequest;
 use rpc::{Fate, Request};
 use tokio::time::sleep;
 use tokio_postgres::Client;
 
-use crate::cluster::{options, until};
-use crate::host::TestHost;
 use crate::sql_client::{connect, connect_as, execute, requests, run, start_cluster};
 
 const SCHEMA: &str = "
@@ -153,32 +149,6 @@ async fn a_node_that_was_skipped_as_dead_asks_the_oracle() {
     cluster.network().heal();
     sleep(Duration::from_secs(3)).await;
     assert_eq!(run(&after_return, "TABLE t").await, DENIED);
-}
-
-#[tokio::test(start_paused = true)]
-async fn statements_ask_the_oracle_until_all_nodes_announce() {
-    let mut cluster = Cluster::without_nodes(Arc::new(TestHost::new(1)), options(3));
-    cluster.set_versions(Versions { max: VERSIONS.min, ..VERSIONS });
-    for _ in 0..3 {
-        cluster.grow().await.unwrap();
-    }
-    cluster.until_replicated().await;
-    set_up(&cluster).await;
-    cluster.set_versions(VERSIONS);
-    for node in [2, 1] {
-        cluster.stop(node).await;
-        cluster.restart(node).await.unwrap();
-    }
-    sleep(Duration::from_secs(3)).await;
-    let ann = in_block(&cluster, "BEGIN").await;
-    assert_eq!(timestamps(&cluster, &ann, &["SELECT 1 FROM t", "SELECT 2 FROM t"]).await, 2);
-
-    cluster.stop(0).await;
-    cluster.restart(0).await.unwrap();
-    until("raising the version", || cluster.node(2).cluster_version() == VERSIONS.max).await;
-    sleep(Duration::from_secs(3)).await;
-    let ann = in_block(&cluster, "BEGIN").await;
-    assert_eq!(timestamps(&cluster, &ann, &["SELECT 1 FROM t", "SELECT 2 FROM t"]).await, 0);
 }
 
 /// The table `p` has a range of its own, which the second node leads. Returns a session on the third node that has read its row.

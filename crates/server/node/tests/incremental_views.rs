@@ -6,12 +6,8 @@ use std::time::Duration;
 use env::Knobs;
 use external::{ExternalDir, MemoryFiles};
 use node::Cluster;
-use placement::version::VERSIONS;
-use rpc::cluster::Versions;
 use tokio_postgres::Client;
 
-use crate::cluster::{options, until};
-use crate::host::TestHost;
 use crate::sql_client::{connect, connect_as, connect_to, execute, run, start_cluster};
 
 const CREATE: &str = "CREATE MATERIALIZED VIEW v WITH (refresh = 'incremental') AS";
@@ -624,26 +620,4 @@ async fn the_job_does_not_make_a_writer_fail() {
     execute(&reader, &["BEGIN", "TABLE rate"]).await;
     execute(&client, &["DELETE FROM t"]).await;
     wait_for(&client, "TABLE v", "0").await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn cluster_version_8_has_only_the_views_that_its_nodes_can_maintain() {
-    let mut cluster = Cluster::without_nodes(Arc::new(TestHost::new(1)), options(1));
-    cluster.set_versions(Versions { max: VERSIONS.min, ..VERSIONS });
-    cluster.grow().await.unwrap();
-    let client = connect(cluster.node(0)).await;
-    let table = "CREATE TABLE t (n int); INSERT INTO t VALUES (1), (2), (3)";
-    execute(&client, &[table, &format!("{CREATE} SELECT max(n) FROM t")]).await;
-    let creates = ["array_agg(n)", "concat(n)"]
-        .map(|value| format!("CREATE MATERIALIZED VIEW w WITH (refresh = 'incremental') AS SELECT {value} FROM t"));
-    assert_eq!([run(&client, &creates[0]).await, run(&client, &creates[1]).await], ["0A000", "0A000"]);
-    let computed = run(&client, COMPUTED).await;
-    cluster.set_versions(VERSIONS);
-    cluster.stop(0).await;
-    cluster.restart(0).await.unwrap();
-    until("raising the version", || cluster.node(0).cluster_version() == VERSIONS.max).await;
-    let client = connect(cluster.node(0)).await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    execute(&client, &[&creates[0], "DELETE FROM t WHERE n = 3", REFRESH]).await;
-    assert_eq!([run(&client, "TABLE v").await, run(&client, COMPUTED).await], ["2", computed.as_str()]);
 }

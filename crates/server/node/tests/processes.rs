@@ -176,7 +176,7 @@ fn three_started_at_once_form_one_cluster_and_come_back() {
 }
 
 #[test]
-fn a_store_of_an_old_cluster_version_works_at_version_8_and_then_records_it() {
+fn a_store_of_an_old_cluster_version_works_at_the_floor_and_then_records_it() {
     const VERSION: &[u8] = b"n/version";
     let open = async |data: &Path| loop {
         // The node's last tasks may still hold its directory.
@@ -189,17 +189,17 @@ fn a_store_of_an_old_cluster_version_works_at_version_8_and_then_records_it() {
         for _start in 0..2 {
             let mut config = NodeConfig { formation: Formation::Alone, ..NodeConfig::default() };
             // The version would otherwise rise further.
-            config.versions.max = 8;
+            config.versions.max = 9;
             let process = listeners().await.start(folder, config, env()).await.unwrap();
-            assert_eq!((process.node().cluster_version(), process.node().txn().cluster_version()), (8, 8));
+            assert_eq!((process.node().cluster_version(), process.node().txn().cluster_version()), (9, 9));
             assert!(limited("becoming ready", process.node().until_ready()).await);
             write(&process, "one").await;
             tokio::time::sleep(Duration::from_millis(500)).await;
             limited("stopping", process.stop()).await;
             drop(process);
             let (engine, mut batch) = (limited("letting go", open(folder)).await, Batch::new());
-            assert_eq!(engine.get(Family::Local, VERSION).unwrap().unwrap()[..], 8_u32.to_be_bytes());
-            batch.put(Family::Local, VERSION, 7_u32.to_be_bytes().to_vec());
+            assert_eq!(engine.get(Family::Local, VERSION).unwrap().unwrap()[..], 9_u32.to_be_bytes());
+            batch.put(Family::Local, VERSION, 8_u32.to_be_bytes().to_vec());
             engine.write(&batch, Durability::Logged).and_then(|()| engine.sync()).unwrap();
         }
     });

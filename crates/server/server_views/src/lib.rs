@@ -69,13 +69,14 @@ impl ViewHost for ServerViews<'_> {
         own.or_else(|| self.views.statistics.get(table).map(|(statistics, _)| statistics))
     }
 
-    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<SequenceState>> {
-        match self.server {
-            Some(server) => server.sequence_state(sequence),
-            None => {
-                Box::pin(std::future::ready(Ok(SequenceState::initial(catalog_store::sequence::options(sequence)))))
-            }
-        }
+    fn sequence_state<'a>(&'a self, sequence: &'a SequenceDescriptor) -> BoxFuture<'a, SqlResult<(i64, bool)>> {
+        Box::pin(async move {
+            let state = match self.server {
+                Some(server) => server.sequence_state(sequence).await?,
+                None => SequenceState::initial(catalog_store::sequence::options(sequence)),
+            };
+            Ok((state.last_value, state.is_called))
+        })
     }
 
     fn server_rows<'a>(

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use catalog_store::SchemaAnnouncements;
 use env::{BoxFuture, FastPath, FastPaths};
 use keyspace::TxnId;
-use keyspace::cluster_version::V9;
 use txn::{Announced, ChangeAnnouncer, TxnError, TxnResult};
 
 use crate::Locks;
@@ -31,8 +30,6 @@ impl CatalogChanges {
     pub fn announcements(&self, fast_paths: &FastPaths) -> SchemaAnnouncements {
         let tables = &self.locks.tables;
         let is_pending = !fast_paths.take(FastPath::AnnouncedChange)
-            // Nodes of earlier versions announce nothing.
-            || self.locks.node.txn.cluster_version() < V9
             || self.locks.node.txn.lease().is_off()
             || tables.were_announced() && tables.may_be_changing(CATALOG_CHANGES);
         // The counter is read last, so that an announcement is found either pending or ended.

@@ -48,7 +48,7 @@ pub use self::session_memory::{ITEM_BYTES, SessionMemory};
 pub use self::startup::parse_options;
 pub use self::system_time::system_time;
 pub use self::value::{Identity, Value};
-pub use self::version::{SERVER_VERSION, check_storable, choose_version};
+pub use self::version::choose_version;
 
 /// The value of `role` while statements run as the session user.
 const NO_ROLE: &str = "none";

@@ -1,9 +1,8 @@
 //! The modes of a transaction: isolation level, access mode, and AS OF SYSTEM TIME.
 
-use keyspace::Timestamp;
+use keyspace::{Isolation, Timestamp};
 use sqlstate::SqlResult;
 use syntax::ast::{IsolationLevel, TransactionMode};
-use txn::Isolation;
 
 use crate::{Active, Value};
 

@@ -1,13 +1,10 @@
 //! The setting `server_version`. It is chosen at login, because the client reads it only then.
 
 use catalog::{DatabaseDescriptor, RoleDescriptor, ServerVersion};
-use keyspace::cluster_version::V9;
-use sqlstate::{SqlError, SqlResult};
 
-use crate::ids::IDS;
 use crate::{ClusterValues, SettingId, Settings, check, definition, definitions};
 
-pub const SERVER_VERSION: &str = "server_version";
+const SERVER_VERSION: &str = "server_version";
 
 /// The version of a new session. The sources have their usual precedence, and [`Settings::at_login`] reports invalid values.
 pub fn choose_version(
@@ -20,15 +17,6 @@ pub fn choose_version(
     let assigned = sources.into_iter().flatten().filter(|(name, _)| name.eq_ignore_ascii_case(SERVER_VERSION));
     let texts = cluster.text(SERVER_VERSION).into_iter().chain(assigned.map(|(_, text)| text.clone()));
     texts.rev().find_map(|text| check::server_version(&text).ok()).unwrap_or_default()
-}
-
-/// Fails if a value of this setting must not be stored yet, because the previous release would not accept it.
-pub fn check_storable(name: &str, cluster_version: u32) -> SqlResult<()> {
-    let is_new = |id: SettingId| id == IDS.server_version || id.definition().since > ServerVersion::V15;
-    if cluster_version < V9 && definition::find(name).is_some_and(is_new) {
-        return Err(SqlError::needs_cluster_version(format!("parameter \"{name}\""), V9));
-    }
-    Ok(())
 }
 
 impl Settings {
@@ -45,19 +33,5 @@ impl Settings {
 
     fn has(&self, id: SettingId) -> bool {
         id.definition().since <= self.active.server_version
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_new_settings_are_not_stored_beside_the_previous_release() {
-        for name in ["Server_Version", "io_combine_limit"] {
-            assert_eq!(check_storable(name, V9 - 1).unwrap_err().state(), "0A000");
-            assert!(check_storable(name, V9).is_ok());
-        }
-        assert!(check_storable("work_mem", V9 - 1).is_ok());
     }
 }

@@ -15,13 +15,9 @@ use types::{
 
 use crate::codec::{take_list, take_number};
 
-/// The format that this release writes. The previous release writes the lowest one that can express a program.
+/// The format of a program.
 const VERSION: u8 = 4;
-/// The first format with [`Layout::composites`].
-const WITH_COMPOSITES: u8 = 2;
-/// The first format with [`Layout::zoned`].
-const WITH_ZONED: u8 = 4;
-/// The flag of a key column with the linguistic collation of its database. No such database exists before cluster version 9.
+/// The flag of a key column with the linguistic collation of its database.
 const COLLATION_FOLLOWS: u8 = 4;
 
 /// Filters rows and sends some of their columns, as a tuple ([`rows::take_tuple`]).
@@ -175,7 +171,7 @@ fn is_listed(function: FunctionId) -> bool {
 impl Program {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![VERSION];
-        put_whole_layout(&mut out, &self.layout);
+        put_layout(&mut out, &self.layout);
         out.push(u8::from(self.filter.is_some()));
         if let Some(filter) = &self.filter {
             codec::put(&mut out, filter);
@@ -193,11 +189,11 @@ impl Program {
     /// `None` for a version that this build does not know; an error for malformed bytes.
     pub fn decode(bytes: &[u8]) -> Result<Option<Program>, Malformed> {
         let (version, mut input) = bytes.split_first().ok_or(Malformed)?;
-        if !(1..=VERSION).contains(version) {
+        if *version != VERSION {
             return Ok(None);
         }
         let input = &mut input;
-        let layout = take_layout_of(*version, input)?;
+        let layout = take_layout(input)?;
         let filter = match take_u8(input)? {
             0 => None,
             _ => Some(codec::take(input)?),
@@ -219,34 +215,7 @@ impl Program {
     }
 }
 
-pub(crate) fn put_whole_layout(out: &mut Vec<u8>, layout: &Layout) {
-    put_layout(out, layout);
-    stored::put_uint(out, layout.composites.len() as u64);
-    for (column, layout) in &layout.composites {
-        stored::put_uint(out, u64::from(*column));
-        layout.put(out);
-    }
-    stored::put_uint(out, layout.zoned.len() as u64);
-    layout.zoned.iter().for_each(|column| stored::put_uint(out, u64::from(*column)));
-}
-
-pub(crate) fn take_whole_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
-    take_layout_of(VERSION, input)
-}
-
-fn take_layout_of(version: u8, input: &mut &[u8]) -> Result<Layout, Malformed> {
-    let mut layout = take_layout(input)?;
-    if version >= WITH_COMPOSITES {
-        layout.composites = take_list(input, |input| Ok((take_number(input)?, CompositeLayout::take(input, 0)?)))?;
-    }
-    if version >= WITH_ZONED {
-        layout.zoned = take_list(input, take_number)?;
-    }
-    Ok(layout)
-}
-
-/// The part of a layout that all formats have.
-fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
+pub(crate) fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
     stored::put_uint(out, layout.width as u64);
     stored::put_uint(out, layout.key.len() as u64);
     for (column, position) in &layout.key {
@@ -268,9 +237,16 @@ fn put_layout(out: &mut Vec<u8>, layout: &Layout) {
         stored::put_uint(out, *position as u64);
         stored::put(out, missing);
     }
+    stored::put_uint(out, layout.composites.len() as u64);
+    for (column, layout) in &layout.composites {
+        stored::put_uint(out, u64::from(*column));
+        layout.put(out);
+    }
+    stored::put_uint(out, layout.zoned.len() as u64);
+    layout.zoned.iter().for_each(|column| stored::put_uint(out, u64::from(*column)));
 }
 
-fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
+pub(crate) fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
     let width = usize::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
     if width > 10_000 {
         return Err(Malformed);
@@ -294,7 +270,9 @@ fn take_layout(input: &mut &[u8]) -> Result<Layout, Malformed> {
         let id = u32::try_from(stored::take_uint(input)?).map_err(|_| Malformed)?;
         value.push((id, take_position(input, width)?, stored::take(input)?));
     }
-    Ok(Layout { key, value, width, ..Layout::default() })
+    let composites = take_list(input, |input| Ok((take_number(input)?, CompositeLayout::take(input, 0)?)))?;
+    let zoned = take_list(input, take_number)?;
+    Ok(Layout { key, value, width, composites, zoned, ..Layout::default() })
 }
 
 fn take_position(input: &mut &[u8], width: usize) -> Result<usize, Malformed> {
@@ -388,18 +366,6 @@ mod tests {
         assert_eq!(row(run(42, "y")).as_deref(), Some(r#"[Text("y")]"#));
         assert_eq!(row(run(1, "x")).as_deref(), Some(r#"[Text("x")]"#));
         assert_eq!(row(run(1, "y")), None);
-    }
-
-    #[test]
-    fn the_shorter_formats_of_the_previous_release_are_read() {
-        let (bytes, mut layout) = (program().encode(), Vec::new());
-        put_layout(&mut layout, &program().layout);
-        // Two empty lists follow the layout.
-        let rest = &bytes[1 + layout.len() + 2..];
-        for (version, lists) in [(1, 0), (2, 1), (3, 1)] {
-            let old = [&[version][..], &layout, &[0][..lists], rest].concat();
-            assert_eq!(Program::decode(&old).unwrap().unwrap().encode(), bytes);
-        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use types::stored::Malformed;
 use types::{Datum, stored};
 
 use crate::codec::{checked, whole};
-use crate::program::{put_whole_layout, take_whole_layout};
+use crate::program::{put_layout, take_layout};
 
 /// A longer value is not likely to be a word, or to repeat.
 const SHORT_BYTES_MAX: usize = 32;
@@ -37,7 +37,7 @@ impl PartialEq for ColumnSource {
 impl ColumnSource {
     fn new(layout: Layout) -> ColumnSource {
         let mut identity = Vec::new();
-        put_whole_layout(&mut identity, &layout);
+        put_layout(&mut identity, &layout);
         ColumnSource(Arc::new(Source { hash: FixedState::default().hash_one(&identity), identity, layout }))
     }
 
@@ -47,7 +47,7 @@ impl ColumnSource {
     }
 
     pub fn from_identity(identity: &[u8]) -> Result<ColumnSource, Malformed> {
-        checked(whole(identity, take_whole_layout)?, |layout| layout.width == 1).map(ColumnSource::new)
+        checked(whole(identity, take_layout)?, |layout| layout.width == 1).map(ColumnSource::new)
     }
 
     /// The source of each column of the row of a program's layout.

@@ -13,6 +13,7 @@ use crate::archive::{Backups, Manifest};
 use crate::options::BackupOptions;
 use crate::protocol::{ActiveJobs, BackupPlan, Call, FinishBackup, Pack, Packed, PlanBackup, Task, Written};
 use crate::time::{backup_name, format_timestamp};
+use crate::upgrade;
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -156,7 +157,8 @@ impl Driver<'_> {
     }
 
     async fn new_plan(&self, backups: &Backups, active: &ActiveJobs, options: &BackupOptions) -> SqlResult<BackupPlan> {
-        options.check(active.cluster_version)?;
+        upgrade::check_cluster(active)?;
+        options.check()?;
         let (as_of, exclude) = (options.as_of, options.exclude.clone());
         let mut request = PlanBackup { as_of, exclude, accepts_deltas: true, ..PlanBackup::default() };
         // A cluster that gets its archive back continues its own backups, so that they cover the time in between.

@@ -11,6 +11,7 @@ use crate::archive::{Backups, DataFile, Delta, Layer, Manifest, RestorePoint};
 use crate::block::Block;
 use crate::protocol::{ActiveJobs, Call, LinkStorages, Load, Position, RestorePlan, Selection};
 use crate::selection::scope::Scope;
+use crate::upgrade;
 
 const PARALLEL_LOADS: usize = 4;
 
@@ -29,7 +30,8 @@ impl Driver<'_> {
     }
 
     async fn run_restore(&self, point: &RestorePoint, scope: &Scope) -> SqlResult<Job> {
-        scope.check(self.call::<ActiveJobs>(Call::ListJobs(())).await?.cluster_version)?;
+        upgrade::check_cluster(&self.call(Call::ListJobs(())).await?)?;
+        scope.check()?;
         let backups = self.archive.backups().await?;
         let chain = self.archive.whole_chain(&backups, &point.backup).await?;
         let selection = self.select(point, scope, &chain, &backups).await?;

@@ -10,6 +10,7 @@ use env::{BoxFuture, Env};
 use external::{ExternalDir, Store};
 use jobs::{Job, Lease};
 use keyspace::Timestamp;
+use keyspace::cluster_version::FLOOR;
 use prost::Message;
 use sqlstate::SqlResult;
 use tokio::sync::Notify;
@@ -76,7 +77,8 @@ impl Site {
         let (env, store) = (kv_cluster::env(), Store::of_url("file:a", Some(&ExternalDir::in_memory()), true).unwrap());
         let archive = Archive::create(&env, store.clone(), None).await.unwrap();
         let clock_ms = AtomicU64::new(1_795_233_600_000);
-        Site { env, store, archive, clock_ms, active: Mutex::default(), resume: Notify::new() }
+        let active = Mutex::new(ActiveJobs { cluster_version: FLOOR, ..ActiveJobs::default() });
+        Site { env, store, archive, clock_ms, active, resume: Notify::new() }
     }
 
     fn tick(&self) -> u64 {

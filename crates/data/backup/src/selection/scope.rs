@@ -6,8 +6,6 @@ use std::fmt;
 use sqlstate::{SqlError, SqlResult};
 use types::NAME_BYTES_MAX;
 
-use crate::options::require_v9;
-
 /// With neither a database nor a table, the whole cluster.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Scope {
@@ -77,17 +75,14 @@ impl Scope {
         Ok(())
     }
 
-    /// Fails if the options do not fit the scope, or if a node of a cluster at this version might ignore one.
-    pub fn check(&self, cluster_version: u32) -> SqlResult<()> {
-        if self.roles.is_empty() {
-            return Ok(());
-        }
-        if self.is_cluster() {
+    /// Fails if the options do not fit the scope.
+    pub fn check(&self) -> SqlResult<()> {
+        if !self.roles.is_empty() && self.is_cluster() {
             return Err(SqlError::invalid_parameter(
                 "roles can be mapped only in the restore of a database or a table",
             ));
         }
-        require_v9(cluster_version, "mapping roles")
+        Ok(())
     }
 
     pub fn database(name: &str, new_name: Option<&str>) -> SqlResult<Scope> {

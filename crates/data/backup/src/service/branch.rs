@@ -13,7 +13,6 @@ use catalog_store::rows::ahead_rows;
 use env::BoxFuture;
 use futures::future::try_join_all;
 use jobs::Lease;
-use keyspace::cluster_version::V9;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span, table_span};
 use sqlstate::{SqlError, SqlResult};
 use txn::{Base, Link, Transaction, TxnOptions, TypeOid};
@@ -78,7 +77,7 @@ impl Service {
                     continue;
                 }
                 relocation.new_storage = new.0;
-                if relations.get(&old).is_some_and(|table| table.is_maintained()) && txn.cluster_version() >= V9 {
+                if relations.get(&old).is_some_and(|table| table.is_maintained()) {
                     relocation.indexes.push(IndexId::VIEW_STATE.0);
                 }
                 let (bases, rows) = (bases_of(relocation, at, older, &plan.types), ahead_rows(new, None));

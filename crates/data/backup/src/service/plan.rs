@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jobs::{Job, JobUpdate, Lease, protection_owner};
-use keyspace::cluster_version::V9;
 use keyspace::encoding::take_uint;
 use keyspace::{IndexId, Span, TableId, Timestamp, index_span};
 use prost::Message;
@@ -106,8 +105,7 @@ impl Service {
         let existing = first.indexes_without(&excluded);
         let all = &existing | &later.indexes_without(&excluded);
         let covered = if manifest.parent.is_some() { existing } else { Indexes::new() };
-        let has_deltas = request.accepts_deltas && manifest.cluster_version >= V9;
-        if has_deltas {
+        if request.accepts_deltas {
             manifest.deltas = deltas::choose(&self.links_between(since, at).await?, &all, &covered, since);
         }
         let mut base = &all - &covered;
@@ -119,7 +117,7 @@ impl Service {
         let spans = |indexes: Indexes| -> Vec<Span> {
             indexes.into_iter().map(|(storage, index)| index_span(storage, index)).collect()
         };
-        let catalog = catalog_spans((!request.exclude.is_empty()).then_some(&all), has_deltas);
+        let catalog = catalog_spans((!request.exclude.is_empty()).then_some(&all), request.accepts_deltas);
         if since == at {
             return Ok(vec![(Layer::CatalogBase, catalog), (Layer::Base, spans(base))]);
         }

@@ -50,7 +50,7 @@ pub struct FeedTable {
     /// The composite types in the expressions, by the OIDs of their relations.
     #[prost(btree_map = "uint32, message", tag = "5")]
     pub row_types: BTreeMap<u32, Attributes>,
-    /// The names that the columns in the expressions had when those were bound, by id. Cluster version 9 adds it.
+    /// The names that the columns in the expressions had when those were bound, by id.
     #[prost(btree_map = "uint32, string", tag = "6")]
     pub names: BTreeMap<u32, String>,
 }
@@ -107,7 +107,7 @@ pub struct Destination {
     /// A file of certificate revocation lists in the external directory.
     #[prost(string, optional, tag = "12")]
     pub crl_file: Option<String>,
-    /// The extensions of OAUTHBEARER, as `key=value,…`. Cluster version 9 adds it.
+    /// The extensions of OAUTHBEARER, as `key=value,…`.
     #[prost(string, optional, tag = "13")]
     pub sasl_extensions: Option<String>,
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catalog::Catalog;
 use env::{BoxFuture, Mono};
 use jobs::{Job, JobKind, JobState, Lease, NewJob, ProtectionScope, protection_owner};
-use keyspace::cluster_version::{V9, V10};
+use keyspace::cluster_version::V10;
 use keyspace::{Key, Span, Timestamp};
 use prost::Message as _;
 use sqlstate::{SqlError, SqlResult};
@@ -42,7 +42,7 @@ struct Checkpoint {
     scanned: Vec<u8>,
     #[prost(message, optional, tag = "3")]
     skipped: Option<Skipped>,
-    /// The former names of columns at `position`, by the OIDs of their tables. Cluster version 9 adds it.
+    /// The former names of columns at `position`, by the OIDs of their tables.
     #[prost(btree_map = "uint32, message", tag = "4")]
     names: BTreeMap<u32, FormerNames>,
 }
@@ -155,7 +155,6 @@ impl FeedJobs {
         let checkpoint = Checkpoint::decode(stored).map_err(corrupt)?;
         let position = Timestamp(checkpoint.position.unwrap_or(feed.start));
         feed.protect(service, job.id, position).await?;
-        let keeps_names = service.txn.cluster_version() >= V9;
         let complete = upgrade::completed(&feed, service, job, position).await?;
         if complete != *feed {
             return complete.replace(service, job.id, &details).await;
@@ -174,7 +173,6 @@ impl FeedJobs {
             delivery,
             previous: current.clone(),
             current,
-            keeps_names,
             compared: BTreeSet::new(),
             arrivals: Vec::new(),
             catalog: None,
@@ -232,8 +230,6 @@ struct FeedRun<'s> {
     /// The last two versions of the catalog that the feed has reached.
     previous: Version,
     current: Version,
-    /// The cluster version at the start of the run allows names in the checkpoint.
-    keeps_names: bool,
     /// The tables that were compared when `current` began, each as the table that the feed names and the one with the rows.
     compared: BTreeSet<(Oid, Oid)>,
     /// Those of them whose rows are still to be created. They follow the other changes of that transaction, which may delete
@@ -297,18 +293,18 @@ impl FeedRun<'_> {
             self.delivery.flush().await?;
             let (resolved, catalog) = (round.resolved(), round.catalog());
             let has_lost_table = self.feed.tables_in(&catalog).len() < self.feed.tables.len();
-            let must_restart = has_lost_table || !self.keeps_names && self.service.txn.cluster_version() >= V9;
-            if !self.is_checkpoint_due() && !must_restart {
+            if !self.is_checkpoint_due() && !has_lost_table {
                 continue;
             }
             self.store(Some(resolved), Vec::new()).await?;
             self.service.advance_protection(&owner, resolved).await?;
-            if self.feed.resolved_ms.is_some_and(|ms| must_restart || resolved.unix_ms() - announced.unix_ms() >= ms) {
+            if self.feed.resolved_ms.is_some_and(|ms| has_lost_table || resolved.unix_ms() - announced.unix_ms() >= ms)
+            {
                 announced = resolved;
                 self.delivery.add(|| Ok(vec![Message::resolved(resolved)])).await?;
                 self.delivery.flush().await?;
             }
-            if must_restart {
+            if has_lost_table {
                 return Ok(catalog);
             }
         }
@@ -349,7 +345,7 @@ impl FeedRun<'_> {
         self.add_arrivals().await?;
         self.delivery.note_constraints(&catalog);
         let at = catalog.base();
-        let names = if self.keeps_names { self.current.names_under(&self.feed, &catalog) } else { Names::new() };
+        let names = self.current.names_under(&self.feed, &catalog);
         self.previous = std::mem::replace(&mut self.current, Version { catalog, names });
         self.position = at.before();
         let Comparisons { departures, pairs, arrivals } =

@@ -3,7 +3,6 @@
 use catalog::{Catalog, DescriptorKind, Table};
 use jobs::Job;
 use keyspace::Timestamp;
-use keyspace::cluster_version::V9;
 use sqlstate::SqlResult;
 
 use super::definition::{Attributes, Feed, FeedTable};
@@ -18,9 +17,7 @@ pub(super) async fn completed(feed: &Feed, service: &Service, job: &Job, positio
     for table in feed.tables.iter_mut().filter(|table| table.row_types.is_empty()) {
         record_row_types(table, &catalog, bound_at);
     }
-    if service.txn.cluster_version() >= V9 {
-        feed.tables.iter_mut().filter(|table| table.names.is_empty()).for_each(|table| table.record_names(&catalog));
-    }
+    feed.tables.iter_mut().filter(|table| table.names.is_empty()).for_each(|table| table.record_names(&catalog));
     Ok(feed)
 }
 

@@ -11,7 +11,7 @@ use types::Oid;
 
 use super::definition::{Feed, FeedTable};
 
-/// The earlier names of a table's columns. It is part of the checkpoint from cluster version 9 on.
+/// The earlier names of a table's columns. It is part of the checkpoint.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct FormerNames {
     /// For each name that has left the table, the next name of its column. That is empty for a dropped column.

@@ -12,8 +12,8 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use keyspace::{Key, Locality, NodeId, PlacementRules, RangeId, ReplicaId, SYSTEM_RANGE, Span, SpanSet, Timestamp};
 use rpc::cluster::{
-    ClusterReply, ClusterResponse, ClusterState, Demand, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, ManualMove,
-    NodeInfo, NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
+    ClusterReply, ClusterResponse, ClusterState, IDS_PER_REQUEST_MAX, IdKind, JoinRequest, ManualMove, NodeInfo,
+    NodeMode, NodeModeStatus, NodeStatus, Versions, WaitEdge,
 };
 use rpc::codec::{self, Wire};
 use rpc::load::{ClusterLoads, NodeShare, WorkReport};
@@ -112,7 +112,6 @@ impl State {
             unheard: &self.registry.unheard(),
             rules: &self.rules,
             regions: &self.regions,
-            cluster_version: self.version,
             directory: &self.directory,
             loads: &self.loads.current(&self.directory, shared.env.now()),
             repair_after: shared.env.knobs().repair_after,
@@ -623,11 +622,6 @@ impl Leading {
         let (State { loads, directory, .. }, now) = (&mut *self.state.lock(), shared.env.now());
         loads.add(leader, reports, directory, now);
         loads.share(leader, Duration::from_secs(shared.env.knobs().range_load_seconds as u64), now)
-    }
-
-    pub fn note_demand(&self, leader: NodeId, counted: &[Demand], now: Mono) {
-        let State { loads, directory, .. } = &mut *self.state.lock();
-        loads.add_demand(leader, counted, directory, now);
     }
 
     pub fn loads(&self, now: Mono) -> ClusterLoads {

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use keyspace::cluster_version::V9;
 use keyspace::{NodeId, RangeId};
 use rpc::cluster::NodeMode;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
@@ -80,13 +79,8 @@ fn keep_copies(model: &NodeModel<'_>, decision: &mut Decision) -> bool {
     else {
         return true;
     };
-    // A leader of the previous release does not demote.
-    let may_stay =
-        |replica: &ReplicaDescriptor| replica.role == ReplicaRole::Learner || model.situation.cluster_version >= V9;
     let stays = |replica: &mut ReplicaDescriptor| {
-        model.topology.keeps_copy(decision.range, replica.node)
-            && may_stay(replica)
-            && reason_to_leave(model, entry, replica).is_none()
+        model.topology.keeps_copy(decision.range, replica.node) && reason_to_leave(model, entry, replica).is_none()
     };
     demote.extend(remove.extract_if(.., stays).filter(|replica| replica.role == ReplicaRole::Voter));
     !(promote.is_empty() && demote.is_empty() && remove.is_empty())

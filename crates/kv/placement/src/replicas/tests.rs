@@ -199,7 +199,6 @@ impl Cluster {
             penalised: &self.penalised,
             rules: &self.rules,
             regions: &self.regions,
-            cluster_version: keyspace::cluster_version::V9,
             directory: &self.directory,
             loads: &self.rates,
             repair_after: REPAIR,

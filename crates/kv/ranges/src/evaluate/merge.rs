@@ -130,7 +130,7 @@ async fn subsume(
         if !are_colocated(&before, &right) {
             return Err(refused("the replicas of the two ranges are not on the same nodes"));
         }
-        split::check_spans(request, &before.spans.union(&right.spans))?;
+        split::check_spans(&before.spans.union(&right.spans))?;
         let step = Step::Subsume { right: right.clone(), low_water, attempt };
         propose(request, &ticket, step, Input::ProposeSplit).await?;
     }

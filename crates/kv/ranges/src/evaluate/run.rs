@@ -8,7 +8,6 @@ use std::pin::pin;
 use bytes::Bytes;
 use env::{hesitate, probe};
 use keyspace::branch::INHERITED;
-use keyspace::cluster_version::V9;
 use keyspace::{Block, BlockBuilder, PackedWrite, Timestamp, TxnId};
 use mvcc::Intent;
 use rpc::range::{IngestRequest, PrewriteRunRequest, RunOutcome};
@@ -158,7 +157,7 @@ pub(super) async fn propose_run(request: &Evaluation<'_>, ticket: &Ticket, run: 
     let pending = Some(request.replica.empty_spans.begin_run(run.rows.clone()));
     let (term, epoch, engine) = (ticket.term, ticket.epoch, shared.engine.clone());
     let permit = shared.admission.may_prepare_run();
-    let (bytes, is_named) = (run.rows.bytes().len(), run.resolves_intent && shared.cluster_version() >= V9);
+    let (bytes, is_named) = (run.rows.bytes().len(), run.resolves_intent);
     if is_named {
         probe!("run_resolved_by_name");
     }

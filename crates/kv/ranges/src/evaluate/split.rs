@@ -1,6 +1,5 @@
 //! The requests that split a range. The side with its lowest key stays, and the other side becomes a new range.
 
-use keyspace::cluster_version::V9;
 use keyspace::{Key, RANGE_SPANS_MAX, RangeId, ReplicaId, SPLIT_KEY_BYTES_MAX, SYSTEM_RANGE, Span, SpanSet};
 use rpc::range::AdminReply;
 use rpc::{KvError, KvResult};
@@ -34,13 +33,11 @@ pub async fn split_off(
 }
 
 /// Fails unless a split or a merge may leave a range with these spans.
-pub fn check_spans(request: &Evaluation<'_>, spans: &SpanSet) -> KvResult<()> {
-    let why = match spans.len() {
-        2.. if request.shared.cluster_version() < V9 => format!("a range of several spans needs cluster version {V9}"),
-        count if count > RANGE_SPANS_MAX => format!("a range may have at most {RANGE_SPANS_MAX} spans"),
-        _ => return Ok(()),
-    };
-    Err(KvError::Refused { why })
+pub fn check_spans(spans: &SpanSet) -> KvResult<()> {
+    if spans.len() > RANGE_SPANS_MAX {
+        return Err(KvError::Refused { why: format!("a range may have at most {RANGE_SPANS_MAX} spans") });
+    }
+    Ok(())
 }
 
 async fn admit(request: &Evaluation<'_>) -> KvResult<Ticket> {
@@ -64,8 +61,8 @@ async fn separate(
         return Ok(AdminReply::Descriptors(vec![(*descriptor).clone()]));
     }
     let (kept, given) = if inside.start() < outside.start() { (inside, outside) } else { (outside, inside) };
-    check_spans(request, &kept)?;
-    check_spans(request, &given)?;
+    check_spans(&kept)?;
+    check_spans(&given)?;
     let split_keys = split_keys(&kept, &given);
     if split_keys.iter().any(|key| key.len() > SPLIT_KEY_BYTES_MAX) {
         return Err(KvError::Refused { why: format!("a split key may have at most {SPLIT_KEY_BYTES_MAX} bytes") });

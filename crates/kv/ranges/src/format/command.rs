@@ -4,10 +4,10 @@
 //!   version 1 │ term 8 │ epoch 8+8 │ sequence 8 │ kind 1 │ body
 //!   writes:  (family and kind 1, key, value or end of a span)*
 //!   split:   the first key that is split off │ right range │ its replicas
-//!            or, from cluster version 9: the spans that are split off │ …
+//!            or: the spans that are split off │ …
 //!   run:     timestamp 8 │ writer 8 │ resolves an intent 1 │ block
 //!            or, compressed: … │ length of the block 8 │ the block in LZ4
-//!   named run, from cluster version 9:  timestamp 8 │ writer 8 │ the first key
+//!   named run:  timestamp 8 │ writer 8 │ the first key
 //! ```
 //!
 //! The leader evaluates a request and replicates only its effects. A command also carries the term and epoch of its
@@ -50,7 +50,6 @@ pub enum Body {
         change: MetadataChange,
     },
     /// The range's keys in `spans` become the range `right`. `right_replicas` is in the order of the descriptor's replicas.
-    /// Before cluster version 9, `spans` is one span that ends at [`Key::MAX`].
     Split {
         spans: SpanSet,
         right: RangeId,

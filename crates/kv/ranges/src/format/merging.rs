@@ -1,5 +1,4 @@
-//! Range merges: the *left* range subsumes the *right* one, whose lowest key is higher. Before cluster version 9 they are
-//! adjacent.
+//! Range merges: the *left* range subsumes the *right* one, whose lowest key is higher.
 //!
 //! ```text
 //!   coordinator (node/maintenance/merges) the left range                 the right range

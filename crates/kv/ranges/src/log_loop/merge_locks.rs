@@ -4,7 +4,6 @@
 //! leadership is transferred meanwhile. If one is lost anyway, so are the right range's locks, which their holders detect at commit.
 
 use env::probe;
-use keyspace::cluster_version::V9;
 use keyspace::{RangeId, SpanSet};
 
 use super::peer::Peer;
@@ -13,8 +12,7 @@ use crate::format::merging::Merging;
 
 /// True if `left` can take over the locks of a range that is frozen for it now.
 pub fn may_move_to(replicas: &Replicas, left: RangeId) -> bool {
-    replicas.shared.cluster_version() >= V9
-        && replicas.peers.get(&left).is_some_and(|left| leads(left) && left.leader_transfer.is_none())
+    replicas.peers.get(&left).is_some_and(|left| leads(left) && left.leader_transfer.is_none())
 }
 
 /// True if `left` is about to subsume a range that has locks on this node.
@@ -28,10 +26,6 @@ pub fn are_expected(replicas: &Replicas, left: RangeId) -> bool {
 pub fn move_to(replicas: &Replicas, left: RangeId, right: RangeId, gained: &SpanSet) {
     // A leader that applies the merge from an earlier term does not know what its predecessor has granted since.
     let Some(left) = replicas.peers.get(&left).filter(|left| leads(left)) else { return };
-    // Older nodes could not adopt the ids of the merged table.
-    if replicas.shared.cluster_version() < V9 {
-        return;
-    }
     let right = replicas.peers.get(&right).filter(|right| leads(right) && !env::sabotage("merge_without_locks"));
     let right = right.map(|right| &right.replica.locks);
     if right.is_some_and(|locks| !locks.is_empty()) {

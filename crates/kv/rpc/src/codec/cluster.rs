@@ -1,4 +1,5 @@
 //! The encoding of cluster requests. The tags below are the format: add new ones, and never change one.
+//! The request tags 26 and 31 are reserved.
 
 use super::wire::{wire_enum, wire_protobuf, wire_struct};
 use crate::cluster::*;
@@ -37,7 +38,6 @@ wire_enum!(ClusterRequest {
     24 => Disk { node, free_bytes },
     80 => DiskReport(report),
     25 => PassOn { from, to, request },
-    26 => Loads { counted },
     70 => Work { reports },
     71 => ListLoads,
     27 => LackingVoters,
@@ -46,7 +46,6 @@ wire_enum!(ClusterRequest {
     30 => Protections,
     50 => Retention(request),
     51 => CollectionStep(request),
-    31 => Demand { counted },
     32 => Traffic { after_ms },
     33 => RemovedReplicas { replicas },
     34 => WallClock,
@@ -105,7 +104,6 @@ wire_struct!(JoinRequest { token, rpc_address, sql_address, http_address, versio
 wire_struct!(Protection { owner, at, expires });
 wire_protobuf!(ForwardRequest, ForwardResponse);
 wire_protobuf!(Hold, Jumps, Retention, RetentionRequest, StepRequest, StepStatus);
-wire_struct!(Demand { range, gateway, keys });
 wire_struct!(Work { leader, follower, gateways, timestamps });
 wire_struct!(WorkReport { range, span_version, during, work, anchors, ascending });
 wire_struct!(NodeShare { load, mean, nodes });

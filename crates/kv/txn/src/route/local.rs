@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use env::{FastPath, FastPaths};
-use keyspace::cluster_version::V9;
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
@@ -57,7 +56,7 @@ impl Router {
     /// Has the leader fence the part of `span` that one range has, and waits for this node's replica. `None` if there is none, or
     /// it lags, or the leader refuses.
     pub async fn fence(&self, span: &Span, at: Timestamp, txn: Option<TxnId>) -> Option<FencedSpan> {
-        let (ranges, mut backoff) = (self.local.as_deref().filter(|_| self.cluster_version() >= V9)?, Backoff::new());
+        let (ranges, mut backoff) = (self.local.as_deref()?, Backoff::new());
         loop {
             let (route, span) = self.route_scan(span, false, &mut backoff).await.ok()?;
             let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
@@ -82,7 +81,7 @@ impl Router {
 
     /// The nodes that can run [`Router::fence`] for `key`, according to the range cache, in ascending order.
     pub fn replicas_of(&self, key: &Key) -> Vec<NodeId> {
-        let route = self.cached(key).filter(|_| self.cluster_version() >= V9 && !self.may_inherit(key));
+        let route = self.cached(key).filter(|_| !self.may_inherit(key));
         let mut nodes = Vec::from_iter(route.iter().flat_map(|route| &route.descriptor.replicas).map(|it| it.node));
         nodes.sort_unstable();
         nodes
@@ -98,7 +97,7 @@ impl Router {
 
     /// The newest version of `key`, if a leader on this node can read it without a timestamp (protocol.md, rule 63).
     pub fn get_undated_here(&self, key: &Key) -> Option<Option<Bytes>> {
-        let LocalLeader { ranges, range, epoch } = self.local_leader(key).filter(|_| self.cluster_version() >= V9)?;
+        let LocalLeader { ranges, range, epoch } = self.local_leader(key)?;
         ranges.get_undated(range, epoch, key)
     }
 

@@ -4,7 +4,7 @@
 //! records the cluster version that its features need, and a build that does not know that version refuses to use it.
 //! The rest of the catalog stays usable.
 
-use keyspace::cluster_version::{V9, V10};
+use keyspace::cluster_version::V10;
 use sqlstate::{SqlError, SqlResult};
 
 use super::{Descriptor, TableDescriptor};
@@ -17,10 +17,6 @@ type Feature = (u32, fn(&TableDescriptor) -> bool);
 
 /// The features of relations that the previous release lacks.
 const NEW_FEATURES: &[Feature] = &[
-    (V9, |table| table.colocate_with.is_some()),
-    (V9, |table| table.own_bound.is_some()),
-    (V9, |table| table.columns.iter().any(|column| column.ty.collation.is_linguistic_default())),
-    (V9, |table| table.partition_scheme().is_some_and(|scheme| scheme.partitions.has_links())),
     (V10, |table| table.option("ttl_time_zone").is_some()),
     (V10, calls_variant),
     (V10, |table| table.option(super::VIEW_SETTINGS).is_some()),

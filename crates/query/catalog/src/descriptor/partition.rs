@@ -151,10 +151,6 @@ impl PartitionList {
         (self.linked, self.by_position) = (other.linked.clone(), other.by_position.clone());
     }
 
-    pub(crate) fn has_links(&self) -> bool {
-        !self.linked.is_empty()
-    }
-
     /// A copy in which `change` has been applied to each partition.
     pub(crate) fn changed(&self, mut change: impl FnMut(&mut Partition)) -> PartitionList {
         let mut changed = PartitionList { listed: self.listed.clone(), ..PartitionList::default() };

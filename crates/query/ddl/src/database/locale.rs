@@ -5,7 +5,6 @@
 
 use catalog::DatabaseDescriptor;
 use catalog::locale::{Locale, newest_order_version};
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::{Collation, CollationRules, OrderVersion};
 
@@ -56,14 +55,7 @@ impl LocaleOptions {
         };
         self.set_names(editor, database, template)?;
         self.set_provider(editor, database, template)?;
-        let rules = self.icu_rules.as_deref().filter(|rules| !rules.is_empty());
-        if editor.cx.txn.cluster_version() < V9 {
-            rules.into_iter().for_each(|rules| warn(editor, rules, ""));
-            database.builtin_locale = None;
-            use_code_points(editor, database, "");
-            return Ok(());
-        }
-        if rules.is_some() {
+        if self.icu_rules.as_deref().is_some_and(|rules| !rules.is_empty()) {
             return Err(SqlError::not_supported("ICU_RULES"));
         }
         if let Some(locale) = &database.icu_locale {

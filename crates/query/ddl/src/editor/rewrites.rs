@@ -7,9 +7,7 @@ use catalog::{
     Catalog, ColumnId, Descriptor, DescriptorId, DescriptorKind, ObjectId, RelationKind, StoredExpr, Table,
     TableDescriptor, TypeDefinition,
 };
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
-use txn::Transaction;
 use types::Oid;
 
 use super::changes::Changes;
@@ -38,12 +36,6 @@ impl OnlineRewrite {
             OnlineRewrite::Ending { job, .. } => Some(*job),
         }
     }
-}
-
-/// False while a node of the previous release may run a job. It would fail at the end if a table had changed meanwhile, or if
-/// a view had to be bound again.
-pub fn all_nodes_replan(txn: &Transaction) -> bool {
-    txn.cluster_version() >= V9
 }
 
 /// True for a dependent that ALTER TABLE CONCURRENTLY binds again when a column changes its type.

@@ -105,9 +105,6 @@ async fn replan(editor: &mut Editor<'_>, job: u64) -> SqlResult<()> {
     if !has_changed && planned.is_empty() {
         return Ok(());
     }
-    if !rewrites::all_nodes_replan(editor.cx.txn) {
-        return Err(refusal());
-    }
     // This write orders the change with the end of the job, and with other changes of its tables.
     editor.save(Descriptor::Relation(editor.table(first.oid)));
     for PlannedRewrite { target, values } in planned.into_values() {

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use catalog::quote::split_name;
 use catalog::{LeadingColumn, Privileges, RelationKind, Securable, TableDescriptor};
 use keyspace::PlacementRules;
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{Name, Setting};
 
@@ -25,9 +24,6 @@ fn find(settings: &[Setting]) -> Option<&Setting> {
 /// Stores the table that the parameter names, if it is among `settings`.
 pub fn declare(editor: &Editor<'_>, table: &mut TableDescriptor, settings: &[Setting]) -> SqlResult<()> {
     let Some(setting) = find(settings) else { return Ok(()) };
-    if editor.cx.txn.cluster_version() < V9 {
-        return Err(SqlError::needs_cluster_version(format!("parameter \"{PARAMETER}\""), V9));
-    }
     let names: Vec<Name> = split_name(&value_of(setting))?.into_iter().map(|part| Name::new(part, 0)).collect();
     if !(1..=3).contains(&names.len()) {
         return Err(SqlError::new(sqlstate::INVALID_NAME, "invalid name syntax"));

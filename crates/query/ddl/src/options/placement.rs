@@ -3,12 +3,9 @@
 //!
 //! They are stored as written, and read by `TableDescriptor::placement_rules`.
 
-use catalog::{Persistence, TableDescriptor};
+use catalog::Persistence;
 use keyspace::Constraints;
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
-
-use crate::editor::Editor;
 
 /// The longest list of constraints. Placement evaluates it for every node, and quotes it for every range that violates it.
 const CONSTRAINTS_BYTES_MAX: usize = 1024;
@@ -26,14 +23,6 @@ pub fn check(name: &str, value: &str, persistence: Persistence) -> SqlResult<boo
         return Err(SqlError::not_supported(format!("parameter \"{name}\" on a temporary table")));
     }
     Ok(true)
-}
-
-/// The writers of an earlier release would not announce their commits.
-pub fn check_global(editor: &Editor<'_>, table: &TableDescriptor) -> SqlResult<()> {
-    if table.is_global() && editor.cx.txn.cluster_version() < V9 {
-        return Err(SqlError::needs_cluster_version("a global table", V9));
-    }
-    Ok(())
 }
 
 fn check_replicas(value: &str) -> SqlResult<()> {

@@ -379,9 +379,8 @@ pub fn check_identity_type(ty: SqlType) -> SqlResult<()> {
 /// Fails if a view, trigger, function or generated column uses the column. As in PostgreSQL, those are not bound again, except
 /// the views and policies of ALTER TABLE CONCURRENTLY.
 pub fn check_unused(editor: &Editor<'_>, table: &TableDescriptor, column: &ColumnDescriptor) -> SqlResult<()> {
-    let binds_again = editor.online.is_some() && rewrites::all_nodes_replan(editor.cx.txn);
     for edge in editor.catalog.dependents(ObjectId::Column { table: table.oid, column: column.id }) {
-        if binds_again && rewrites::is_bound_again(&editor.catalog, edge.dependent) {
+        if editor.online.is_some() && rewrites::is_bound_again(&editor.catalog, edge.dependent) {
             continue;
         }
         let depends = |prefix: &str| {

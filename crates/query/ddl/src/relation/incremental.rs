@@ -1,7 +1,7 @@
 //! The parameters `refresh` and `settings` of a materialized view, and the computation of a view that is incremental.
 
 use catalog::{RelationKind, Table, TableDescriptor, TableUse, TableUses, VALUE_SETTINGS, VIEW_SETTINGS};
-use keyspace::cluster_version::{V9, V10};
+use keyspace::cluster_version::V10;
 use keyspace::table_span;
 use planner::optimise::incremental::Circuit;
 use planner::plan::Node;
@@ -97,10 +97,7 @@ pub fn check_relations(editor: &Editor<'_>) -> SqlResult<()> {
             // A restore defines a view before its sources are populated and its owner has privileges.
             let bound = planner::bind::bind_stored_definition(query, editor.binder().environment())?;
             let cancellation = || editor.cx.check_cancellation();
-            let circuit = Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
-            if circuit.needs_version_9 && editor.cx.txn.cluster_version() < V9 {
-                return Err(SqlError::needs_cluster_version("maintaining this query incrementally", V9));
-            }
+            Circuit::of_plan(&editor.catalog, &editor.path, bound.plan, bound.slots, &cancellation)?;
         }
     }
     Ok(())

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catalog::{
-    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, ObjectId, OwnBound, Partition, PartitionBound,
-    PartitionList, PartitionScheme, RelationKind, StoredExpr, Table, TableDescriptor,
+    ColumnDescriptor, ColumnId, IndexColumn, IndexDescriptor, ObjectId, OwnBound, PartitionBound, PartitionList,
+    PartitionScheme, RelationKind, StoredExpr, Table, TableDescriptor,
 };
-use keyspace::cluster_version::V9;
 use sqlstate::{SqlError, SqlResult};
 use types::{Collation, Oid};
 
@@ -121,16 +120,11 @@ pub fn tree(editor: &Editor<'_>, table: &Table) -> Vec<Table> {
 
 /// Makes `table` a partition of `parent`. The caller saves it.
 pub fn add(editor: &mut Editor<'_>, parent: Oid, table: &mut TableDescriptor, bound: PartitionBound) {
-    let stores_own_bound = editor.cx.txn.cluster_version() >= V9;
     table.partition_of = Some(parent);
     edit_partitions(editor, parent, |partitions| {
-        if stores_own_bound {
-            let own = OwnBound { ordinal: partitions.next_ordinal(), bound };
-            partitions.link(table.oid, &own);
-            table.own_bound = Some(Arc::new(own));
-        } else {
-            partitions.list(Partition { table: table.oid, bound });
-        }
+        let own = OwnBound { ordinal: partitions.next_ordinal(), bound };
+        partitions.link(table.oid, &own);
+        table.own_bound = Some(Arc::new(own));
     });
 }
 

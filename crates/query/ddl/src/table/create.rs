@@ -84,7 +84,6 @@ pub async fn start(
     let options = options::table::of_table(&kind, destination.persistence, &storage.options)?;
     let mut table =
         TableDescriptor { options, ..creation::new_relation(editor, &destination, name.as_str(), kind).await? };
-    options::placement::check_global(editor, &table)?;
     options::colocation::declare(editor, &mut table, &storage.options)?;
     Ok(table)
 }

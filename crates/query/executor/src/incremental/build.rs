@@ -3,7 +3,6 @@
 use catalog::Table;
 use env::{BoxFuture, FastPath};
 use keyspace::Timestamp;
-use keyspace::cluster_version::V9;
 use planner::optimise::incremental::{Circuit, Grouping, Mapping, Step, StepKind};
 use sqlstate::SqlResult;
 use txn::Isolation;
@@ -112,8 +111,7 @@ impl Build<'_> {
 
     /// Fills the state of a grouping from a query that aggregates, and returns true, if there is one.
     async fn load_groups(&self, step: &Step, grouping: &Grouping) -> SqlResult<bool> {
-        let is_allowed =
-            self.ctx.fast_paths().is_enabled(FastPath::GroupedViewBuild) && self.ctx.txn().cluster_version() >= V9;
+        let is_allowed = self.ctx.fast_paths().is_enabled(FastPath::GroupedViewBuild);
         let Some(query) = self.circuit.partial_groups(step, grouping).filter(|_| is_allowed) else { return Ok(false) };
         self.ctx.fast_paths().count(FastPath::GroupedViewBuild);
         let mut cursor = Cursor::open(self.ctx, query)?;

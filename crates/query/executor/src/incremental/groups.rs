@@ -48,7 +48,7 @@ struct Group {
     folds: Vec<FoldState>,
     /// The counted values that have several spellings, and whose spelling a result may show.
     ambiguous_values: i64,
-    /// The values of its `min` and `max` are stored. Only cluster version 9 has groups without them.
+    /// The values of its `min` and `max` are stored.
     has_values: bool,
 }
 

@@ -9,7 +9,6 @@ use env::BoxFuture;
 use gateway::{JobService, Server};
 use jobs::{Control, INCREMENTAL_VIEW, Job, JobError, JobKind, JobState, NewJob, ProtectionScope, protection_owner};
 use keyspace::Timestamp;
-use keyspace::cluster_version::V9;
 use sqlstate::SqlResult;
 use types::Oid;
 
@@ -92,12 +91,8 @@ impl ViewJobs {
     }
 
     /// The age at which the timestamp of a view is stored although no source has changed. The view protects the history since the
-    /// stored timestamp, so a lag beyond the retention would delay garbage collection. Nodes of cluster version 8 know only the stored
-    /// timestamp, and would report its age as lag.
+    /// stored timestamp, so a lag beyond the retention would delay garbage collection.
     fn idle_lag(&self) -> Duration {
-        if self.server.config.txn.cluster_version() < V9 {
-            return IDLE_LAG_MIN;
-        }
         self.server.history_retention().clamp(IDLE_LAG_MIN, IDLE_LAG_MAX)
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use external::ExternalDir;
-use keyspace::cluster_version::{FLOOR, V9};
+use keyspace::cluster_version::FLOOR;
 use node::{
     Directories, Disk, Formation, ListenersConfig, Locality, MAX_CONNECTIONS_LIMIT, MemoryPlan, NodeConfig,
     SQL_MEMORY_MIN,
@@ -438,12 +438,7 @@ impl Settings {
             if u32::from(version.get()) < FLOOR {
                 return Err(Failure::new(format!(
                     "--cluster-version-max is {version}, but this release cannot work below cluster version {FLOOR}: remove the \
-                     limit or raise it, or stay with release 0173976"
-                )));
-            }
-            if is_like_postgres && u32::from(version.get()) < V9 {
-                return Err(Failure::new(format!(
-                    "--like-postgres needs cluster version {V9}, but --cluster-version-max is {version}"
+                     limit or raise it, or stay with release 0.2.0"
                 )));
             }
             knobs.cluster_version_max.set(version.get().into());
@@ -589,7 +584,6 @@ mod tests {
     #[test]
     fn like_postgres_refuses_what_contradicts_it() {
         for (flags, part) in [
-            ("--like-postgres --cluster-version-max 8", "needs cluster version 9"),
             ("--like-postgres --init-user ann", "POSTGRES_USER"),
             ("--like-postgres --certs-dir certs", "trust excludes"),
             ("--init-dir scripts", "needs --like-postgres"),

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use catalog_store::rows::{setting_key, setting_value};
 use keyspace::Locality;
-use keyspace::cluster_version::V9;
 use peers::NodeRow;
 use sqlstate::SqlResult;
 use txn::Transaction;
@@ -39,7 +38,7 @@ impl Server {
         };
         // A region counts while it is down, so that a restart cannot weaken the default.
         let stays = |node: &NodeRow| !matches!(node.state, "leaving" | "decommissioned");
-        Ok(takes_default && self.config.txn.cluster_version() >= V9 && self.regions(stays).await?.len() >= REGIONS_MIN)
+        Ok(takes_default && self.regions(stays).await?.len() >= REGIONS_MIN)
     }
 
     /// The regions of the nodes that `counts`.

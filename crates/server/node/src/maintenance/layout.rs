@@ -8,12 +8,10 @@ mod span_map;
 use std::sync::Arc;
 
 use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, Table, ValueEncoding};
-use keyspace::cluster_version::V9;
 use keyspace::{
     IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix, index_span,
     table_span,
 };
-use ranges::Store;
 use rpc::{KvError, KvResult};
 
 use self::span_map::SpanMap;
@@ -282,18 +280,17 @@ impl Layout {
 #[derive(Clone)]
 pub struct Layouts {
     sql: Arc<gateway::Server>,
-    store: Store,
     cached: Arc<tokio::sync::Mutex<Arc<Layout>>>,
 }
 
 impl Layouts {
-    pub fn new(sql: Arc<gateway::Server>, store: Store) -> Layouts {
-        Layouts { sql, store, cached: Arc::default() }
+    pub fn new(sql: Arc<gateway::Server>) -> Layouts {
+        Layouts { sql, cached: Arc::default() }
     }
 
-    /// False before cluster version 9, and while `cairn.colocation` is off.
+    /// False while `cairn.colocation` is off.
     pub fn have_groups(&self) -> bool {
-        self.store.cluster_version() >= V9 && self.sql.colocates()
+        self.sql.colocates()
     }
 
     pub async fn current(&self) -> KvResult<Arc<Layout>> {

@@ -11,14 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::{Env, Mono};
-use keyspace::cluster_version::V9;
 use keyspace::{Key, RangeId, SYSTEM_RANGE, SpanSet};
 use placement::Placement;
 use ranges::Store;
 use ranges::replica::load::{Sample, Window};
 use rpc::KvResult;
-use rpc::cluster::{ClusterRequest, Demand, ReplicaStatus};
-use rpc::load::{HOP, NodeShare, WorkReport};
+use rpc::cluster::ReplicaStatus;
+use rpc::load::{NodeShare, WorkReport};
 use rpc::range::ReplicaRole;
 use tokio::sync::watch;
 
@@ -131,18 +130,7 @@ impl Loads {
         if reports.is_empty() {
             return None;
         }
-        if self.store.cluster_version() >= V9 {
-            return self.placement.leader().report_work(reports).await;
-        }
-        // The previous release counts keys, and a small request has one.
-        let (mut counted, mut demand) = (Vec::new(), Vec::new());
-        for WorkReport { range, work, .. } in reports {
-            counted.push((range, work.gateways.iter().map(|(_, work)| work / HOP).sum()));
-            demand.extend(work.gateways.into_iter().map(|(gateway, work)| Demand { range, gateway, keys: work / HOP }));
-        }
-        self.placement.leader().tell(ClusterRequest::Loads { counted }).await;
-        self.placement.leader().tell(ClusterRequest::Demand { counted: demand }).await;
-        None
+        self.placement.leader().report_work(reports).await
     }
 
     async fn split_if_busy(&self, status: &ReplicaStatus, busy: &mut Busy) -> KvResult<()> {

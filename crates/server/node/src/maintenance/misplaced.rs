@@ -199,7 +199,7 @@ mod tests {
     struct Ranges(Vec<SpanSet>);
 
     impl Ranges {
-        /// Contiguous ranges, as before cluster version 9.
+        /// Contiguous ranges.
         fn split_at(keys: &[Key]) -> Ranges {
             let bounds = [&[system_span().end], keys, &[Key::MAX]].concat();
             Ranges(

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::BoxFuture;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, RANGE_SPANS_MAX, SYSTEM_RANGE, SpanSet};
 use placement::can_colocate;
 use ranges::format::merging::are_colocated;
@@ -66,10 +65,7 @@ impl Mover {
 
     /// Refuses a move that could not be completed, before anything is changed for it.
     async fn check(&self, source: &RangeDescriptor, keys: &SpanSet, target: &RangeDescriptor) -> KvResult<()> {
-        let Merges { store, placement, .. } = &self.merges;
-        if store.cluster_version() < V9 {
-            return Err(refused("moving keys between ranges needs cluster version 9"));
-        }
+        let placement = &self.merges.placement;
         if source.id == SYSTEM_RANGE || target.id == SYSTEM_RANGE {
             return Err(refused("the system range stays apart"));
         }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use catalog_store::unlisted_rules;
 use env::{Env, Mono, probe};
-use keyspace::cluster_version::V9;
 use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
 use placement::Placement;
 use ranges::Store;
@@ -147,14 +146,13 @@ impl Splitter {
         layout: &Layout,
         split: LoadSplit<'_>,
     ) -> KvResult<bool> {
-        let LoadSplit { cuts, mut logs, why, accept } = split;
+        let LoadSplit { cuts, logs, why, accept } = split;
         let cuts = cuts.into_iter().filter_map(|cut| self.at_row(range.id, layout, cut).transpose());
         let mut cuts = cuts.collect::<KvResult<Vec<Position>>>()?;
         cuts.retain(|cut| layout.may_cut_at(cut));
         if cuts.is_empty() || self.awaits_descriptor(range.id, layout).await? {
             return Ok(false);
         }
-        logs.retain(|_| self.store.cluster_version() >= V9);
         let (mut parts, mut is_split) = (VecDeque::from([(range.spans.clone(), &cuts[..])]), false);
         while let Some((spans, cuts)) = parts.pop_front() {
             let (before, [cut, after @ ..]) = cuts.split_at(cuts.len() / 2) else { continue };

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use env::Mono;
 use keyspace::Timestamp;
-use keyspace::cluster_version::V9;
 
 use super::Node;
 
@@ -57,7 +56,7 @@ impl Node {
             loop {
                 env.sleep(env.knobs().node_heartbeat.max(PAUSE_PER_REPLICA * self.0.store.replica_count() as u32))
                     .await;
-                if self.is_outside_primary_region() && self.0.txn.cluster_version() >= V9 {
+                if self.is_outside_primary_region() {
                     let at_first = Mono(env.now().0.saturating_sub(INITIAL_LAG.as_nanos() as u64));
                     complete_at = self.advance_recovery_point(&mut candidates).await.or(complete_at).or(Some(at_first));
                 } else {

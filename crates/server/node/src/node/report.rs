@@ -60,7 +60,7 @@ impl Node {
         if !self.hears_leader() {
             return None;
         }
-        crate::status::loads::fetch(&self.0.env, &self.0.placement, self.cluster_version()).await
+        crate::status::loads::fetch(&self.0.env, &self.0.placement).await
     }
 
     /// What this node has collected of the processors, memory and disks of all nodes, including the dead ones.

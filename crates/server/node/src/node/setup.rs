@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use catalog_store::{LikePostgres, Setup};
 use env::sync::Mutex;
-use keyspace::cluster_version::V9;
 use txn::TxnResult;
 
 use super::Node;
@@ -59,13 +58,5 @@ impl Node {
             self.0.sql.load_settings().await.map_err(|error| error.to_string())?;
         }
         Ok(())
-    }
-
-    /// The defaults need cluster version 9, which the founder learns from a heartbeat.
-    pub(super) fn check_setup_version(&self) -> Result<(), String> {
-        match self.setup() == Setup::Due && self.cluster_version() < V9 {
-            true => Err("the cluster version is not known yet".to_owned()),
-            false => Ok(()),
-        }
     }
 }

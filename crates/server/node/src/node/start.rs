@@ -194,7 +194,7 @@ impl Node {
     /// Starts the tasks that decide which keys share a range.
     fn spawn_range_maintenance(&self) {
         let Inner { env, store, placement, txn, sql, mover, traffic, stopping, .. } = &*self.0;
-        let layouts = Layouts::new(sql.clone(), store.clone());
+        let layouts = Layouts::new(sql.clone());
         let splitter = Splitter::new(env.clone(), store.clone(), txn.clone(), placement.clone(), layouts.clone());
         let loads = Loads {
             env: env.clone(),

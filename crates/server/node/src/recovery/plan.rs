@@ -14,7 +14,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::cluster_version::V9;
 use keyspace::{Key, SYSTEM_RANGE, Span, SpanSet, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
@@ -222,7 +221,6 @@ fn go_on_alone(
     plan: &mut Plan,
     notes: &mut Vec<String>,
 ) {
-    let are_contiguous = reports.iter().all(|report| report.version < V9);
     let mut latest_first: Vec<&Left<'_>> = chosen.values().collect();
     latest_first.sort_by_key(|copy| Reverse(copy.replica.span));
     for copy in latest_first {
@@ -237,12 +235,6 @@ fn go_on_alone(
             Some(other) => notes.push(format!("The replicas of r{range} are removed: it was merged into r{other}.")),
             None => {
                 others.retain(|other| other.node != copy.node);
-                // A range that can have only one span has also lost all keys after those.
-                let taken = if are_contiguous && !taken.is_empty() {
-                    Span::new(taken.start().clone(), Key::MAX).into()
-                } else {
-                    taken
-                };
                 let kept = spans.difference(&taken);
                 let action = Action::Alone {
                     last_term: *last_term,
@@ -464,11 +456,7 @@ mod tests {
     fn steps(plan: &Plan) -> Vec<String> {
         let step = |step: &Step| {
             let what = match &step.action {
-                Action::Alone { config, span, without, .. } => {
-                    let rest = without.to_set().iter().find(|span| span.end == Key::MAX).cloned();
-                    let end = rest.map_or_else(String::new, |rest| format!(" to {}", rest.start));
-                    format!("alone under {config}.{span}{end}")
-                }
+                Action::Alone { config, span, .. } => format!("alone under {config}.{span}"),
                 Action::Remove { .. } => "removed".to_owned(),
                 Action::Empty { start, end, span } => format!("empty from {} to {} under {span}", start.0, end.0),
             };
@@ -583,7 +571,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_missed_a_split_gives_the_keys_up() {
-        // Range 2 was split at k and at p. The middle part survives elsewhere, and the last part is lost.
+        // Range 2 was split at k and at p. The middle part survives elsewhere, and the last one only in the old replica.
         let old = replica(2, 1, ("c", "Max"), 9);
         let mut cut_off = replica(4, 3, ("k", "p"), 9);
         cut_off.span = 9;
@@ -591,8 +579,9 @@ mod tests {
         let made =
             plan(&[report(1, vec![system(1), old]), report(3, vec![system(3), cut_off])], 0, PlanOptions::default());
         let made = made.unwrap();
-        assert_eq!(steps(&made), ["r4: n3 alone under 1000004.10", "r2: n1 alone under 1000004.8 to k"]);
-        assert!(made.notes.iter().any(|note| note.starts_with("No replica has survived of the keys [p, Max).")));
+        assert_eq!(steps(&made), ["r4: n3 alone under 1000004.10", "r2: n1 alone under 1000004.8"]);
+        let Action::Alone { without, .. } = &made.steps[1].action else { panic!("{made:?}") };
+        assert_eq!(*without, Spans::of(&Span::new(Key::from("k"), Key::from("p")).into()));
 
         // Range 2 has subsumed range 3.
         let mut whole = replica(2, 3, ("c", "Max"), 9);
@@ -614,10 +603,7 @@ mod tests {
         // Range 2 has missed that range 4 took two spans from it. No replica of the keys from r to t is left.
         let old = with_gaps(replica(2, 1, ("c", "Max"), 9), &[("r", "t")]);
         let taken = with_gaps(Replica { span: 9, ..replica(4, 3, ("e", "p"), 9) }, &[("g", "m")]);
-        let on = |node, replica_of_rows| Report {
-            version: V9,
-            ..report(node, vec![replica(1, node, SYSTEM, 9), replica_of_rows])
-        };
+        let on = |node, replica_of_rows| report(node, vec![replica(1, node, SYSTEM, 9), replica_of_rows]);
         let made =
             plan(&[on(1, old), on(3, taken)], 50, PlanOptions { empties_lost_ranges: true, ..PlanOptions::default() })
                 .unwrap();

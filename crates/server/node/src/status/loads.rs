@@ -1,15 +1,11 @@
 //! Fetches the estimated loads from the system range's leader.
 
 use env::Env;
-use keyspace::cluster_version::V9;
 use peers::Loads;
 use placement::Placement;
 
-/// `None` if the leader does not respond promptly, or if the cluster version has no estimates.
-pub async fn fetch(env: &Env, placement: &Placement, cluster_version: u32) -> Option<Loads> {
-    if cluster_version < V9 {
-        return None;
-    }
+/// `None` if the leader does not respond promptly.
+pub async fn fetch(env: &Env, placement: &Placement) -> Option<Loads> {
     let limit = env.knobs().node_heartbeat;
     let loads = env.timeout(limit, placement.leader().loads(limit)).await?.ok()?;
     let cores = |micros_per_second: u64| micros_per_second as f64 / 1e6;

@@ -65,7 +65,7 @@ impl ClusterSight {
         self.peers.list().into_iter().filter(move |info| info.live && info.node != own).map(|info| info.node)
     }
 
-    /// The node modes that operators have set. A leader of an older version does not respond.
+    /// The node modes that operators have set.
     pub(crate) async fn modes(&self) -> Vec<NodeModeStatus> {
         let limit = self.env.knobs().rpc_timeout;
         match self.placement.leader().ask_within(limit, || ClusterRequest::NodeModes).await {
@@ -169,7 +169,7 @@ impl ClusterView for ClusterSight {
     }
 
     fn loads(&self) -> BoxFuture<'_, Option<Loads>> {
-        Box::pin(super::loads::fetch(&self.env, &self.placement, self.contact.version()))
+        Box::pin(super::loads::fetch(&self.env, &self.placement))
     }
 
     fn until_quorum_is_lost(&self) -> BoxFuture<'_, String> {

@@ -17,9 +17,6 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     let definition = name.map(settings::cluster_setting).transpose()?;
     let assignment = definition.zip(variable.value.as_deref());
     let text = assignment.map(|(definition, values)| settings::cluster_text(definition, values)).transpose()?;
-    if let Some((definition, _)) = assignment {
-        settings::check_storable(definition.name, cx.server().config.txn.cluster_version())?;
-    }
     let survived_region = cx.server().survives_region();
     store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
     if name == Some("cairn.primary_region") && !survived_region && cx.server().survives_region() {

@@ -441,7 +441,6 @@ impl services::Settings for Host<'_> {
     fn stored_setting(&self, catalog: &Catalog, set: &SetVariable) -> SqlResult<Option<(String, String)>> {
         let Some(text) = variable::assigned_text(self.cx, catalog, set)? else { return Ok(None) };
         let name = settings::stored_name(catalog, &set.name, &text)?;
-        settings::check_storable(&name, self.cx.server().config.txn.cluster_version())?;
         // An unknown group is only a warning, so that a dump can be restored before its groups exist.
         if name == gateway::resource_groups::MEMBERSHIP
             && let Some(warning) = self.cx.server().resource_groups.warning_for(&text)

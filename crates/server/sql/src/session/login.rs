@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable, ServerVersion};
+use catalog::{Catalog, DatabaseDescriptor, Privileges, RoleDescriptor, Securable};
 use env::BoxFuture;
 use gateway::{Server, SessionState, requests, reserved_sessions};
-use settings::{ClusterValues, Identity, SERVER_VERSION, Settings, check_storable, choose_version, parse_options};
+use settings::{ClusterValues, Identity, Settings, choose_version, parse_options};
 use sqlstate::{Notice, SqlError, SqlResult};
 
 use super::admission::Admission;
@@ -101,10 +101,6 @@ fn settings_of(
 ) -> SqlResult<(Settings, Vec<SqlError>)> {
     let client = client_settings(startup)?;
     let chosen = choose_version(&cluster, database, role, &client);
-    // The session could store views and routines that the previous release cannot read.
-    if chosen > ServerVersion::V15 && client.iter().any(|(name, _)| name.eq_ignore_ascii_case(SERVER_VERSION)) {
-        check_storable(SERVER_VERSION, server.config.txn.cluster_version())?;
-    }
     let version = format!("{}.0 (Cairn {})", chosen.major(), server.config.version);
     let version_number = chosen.number().to_string();
     let statement_kb = (server.config.env.knobs().statement_bytes >> 10).to_string();

@@ -18,7 +18,6 @@ use env::{FastPath, TaskPriority};
 use executor::{Anchor, Insertion, RowWrite};
 use gateway::carried::{CarriedValues, sequence_descriptor};
 use gateway::proxies::image_of;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, NodeId, Span};
 use peers::proto::{ForwardedStatement, GeneratedValues, SequenceValues};
 use prost::Message;
@@ -42,14 +41,10 @@ pub struct Expected {
 
 /// True if the statement is a write, and the cluster can run such a write at another node.
 pub fn may_apply(cx: &StatementContext, request: Request<'_>) -> bool {
-    let txn = &cx.server().config.txn;
-    let is_supported = match request.prepared.statement {
-        Some(Statement::Update(_) | Statement::Delete(_)) => txn.may_begin_elsewhere(),
-        Some(Statement::Insert(_)) => txn.may_begin_elsewhere() && txn.cluster_version() >= V9,
-        _ => false,
-    };
+    let is_write =
+        matches!(request.prepared.statement, Some(Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_)));
     // A proxy would run the statement at the normal priority.
-    is_supported && TaskPriority::current() == TaskPriority::Normal
+    is_write && cx.server().config.txn.may_begin_elsewhere() && TaskPriority::current() == TaskPriority::Normal
 }
 
 impl Expected {

@@ -1,10 +1,9 @@
-//! Faults that give ranges interleaved spans, and move spans between busy ranges. They need cluster version 9.
+//! Faults that give ranges interleaved spans, and move spans between busy ranges.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use env::probe;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, Span, SpanSet, system_span};
 use node::Node;
 
@@ -63,11 +62,11 @@ impl Saboteur {
         self.world.elapsed() + ATTEMPTS_TIME
     }
 
-    /// The first node from `first` on that serves clients at cluster version 9.
+    /// The first node from `first` on that serves clients.
     fn coordinator(&self, first: usize) -> Option<(usize, Node)> {
         let nodes = (first..self.cluster.len()).chain(0..first);
         let mut running = nodes.filter_map(|node| Some((node, self.cluster.node(node)?)));
-        running.find(|(node, it)| self.cluster.gateways().get(*node).is_some() && it.txn().cluster_version() >= V9)
+        running.find(|(node, _)| self.cluster.gateways().get(*node).is_some())
     }
 
     /// The keys at which spans may begin, in order. Those of existing spans add the tables that were split through SQL.

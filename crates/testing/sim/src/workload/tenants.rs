@@ -14,8 +14,7 @@ pub(super) static TENANTS: Script = Script {
     checks_catalog: false,
 };
 
-/// `colocate_with` is not supported before cluster version 9.
-const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED, sqlstate::FEATURE_NOT_SUPPORTED];
+const ERRORS: &[&str] = &[sqlstate::DEADLOCK_DETECTED];
 
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS tenants (id int PRIMARY KEY, total bigint NOT NULL);

@@ -11,10 +11,10 @@ use crate::load::{Bank, CONFLICTS};
 use crate::system::{build_cache, job, wait};
 
 /// The commit of the only release that runs beside this one.
-pub const PREVIOUS_RELEASE: &str = "0173976";
+pub const PREVIOUS_RELEASE: &str = "af5cf96";
 
 /// The cluster version at which an upgrade to this build ends.
-const NEWEST_VERSION: u32 = 8;
+const NEWEST_VERSION: u32 = 10;
 
 const VERSION: &str = "SELECT setting FROM cairn.settings WHERE name = 'cluster_version'";
 

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use columnar::{BLOCK_ROWS_MAX, Block, BlockKeys, ChangedRow, ColumnSource, Patch};
 use env::Caching;
 use keyspace::branch::INHERITED;
-use keyspace::cluster_version::V9;
 use keyspace::{Key, Span};
 use rpc::{KvError, KvResult};
 
@@ -298,9 +297,8 @@ impl<'r> BlockReader<'r> {
         }
     }
 
-    /// The previous release would write versions without marks.
     fn may_write_files(&self) -> bool {
-        self.partition == Partition::Stored && !self.is_one_off && self.page.request.shared.cluster_version() >= V9
+        self.partition == Partition::Stored && !self.is_one_off
     }
 
     fn has_intents(&self, span: &Span) -> bool {

@@ -16,7 +16,7 @@ type Holders = Vec<(Key, Vec<Held>)>;
 /// The header of a part: the table's id and its count of parts.
 type Part = ((LockTableId, u64), Holders);
 
-/// Follows the first part if a merge has left some, which happens only from cluster version 9 on.
+/// Follows the first part if a merge has left some.
 type InheritedIds = Vec<(TxnId, Inherited)>;
 
 /// An upper bound of the size of a lock besides its key.

@@ -20,7 +20,6 @@ pub fn apply(editor: &mut Editor<'_>, mut table: TableDescriptor, action: &Alter
                 false => options::table::of_table(&table.kind, table.persistence, settings)?,
             };
             options::merge(&mut table.options, given);
-            options::placement::check_global(editor, &table)?;
             options::colocation::declare(editor, &mut table, settings)?;
             options::colocation::check_keys(editor, &table, settings)?;
             if is_view {

@@ -1,8 +1,7 @@
 //! The second step of a fragment on an index that is not covering. The ranges of the index have sent primary keys, and those of
 //! the table run the fragment over the rows with these keys.
 //!
-//! The gateway runs it over the rows that come back as they are: the transaction's own, those with large values, and all from a
-//! node of the previous release.
+//! The gateway runs it over the rows that come back as they are: the transaction's own, and those with large values.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -25,8 +25,6 @@ pub struct Circuit {
     pub is_approximate: bool,
     /// The definitions of the row types whose values its operators pass on.
     pub row_types: BTreeSet<String>,
-    /// Nodes of cluster version 8 cannot maintain it.
-    pub needs_version_9: bool,
     pub(super) definitions: UsedDefinitions,
     pub(super) slots: usize,
     /// No plan of the circuit has a column id from this one on.

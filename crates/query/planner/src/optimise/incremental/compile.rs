@@ -57,7 +57,6 @@ impl Circuit {
             groupings: 0,
             is_approximate: false,
             is_queried: false,
-            needs_version_9: false,
         };
         let (root, key) = (compiler.step(&plan, 0)?, key_of(&plan));
         compiler.sign(&key);
@@ -71,7 +70,6 @@ impl Circuit {
             signature: compiler.signature,
             member_signatures: compiler.member_signatures,
             is_approximate: compiler.is_approximate,
-            needs_version_9: compiler.needs_version_9,
             row_types: compiler.row_types,
             definitions,
             slots: compiler.cx.slots,
@@ -99,7 +97,6 @@ struct Compiler<'a, 'c> {
     is_approximate: bool,
     /// An operator above the present node computes its rows by queries.
     is_queried: bool,
-    needs_version_9: bool,
 }
 
 impl Compiler<'_, '_> {
@@ -282,7 +279,6 @@ impl Compiler<'_, '_> {
     fn sign_node(&mut self, plan: &Plan) -> SqlResult<()> {
         require_supported(&plan.node)?;
         self.check_node(plan)?;
-        self.needs_version_9 = true;
         let (mut node, row) =
             (plan.node.clone(), plan.node.inputs().into_iter().flat_map(output_ids).collect::<Vec<usize>>());
         node.inputs_mut().into_iter().for_each(|input| *input = Plan::one_row());
@@ -350,7 +346,6 @@ impl Compiler<'_, '_> {
     /// Notes the definitions that decide the text form of these types, such as enum labels. False if that is not enough.
     fn follows_types(&mut self, types: Vec<SqlType>) -> bool {
         let types = types_within(types, &self.catalog.definitions(self.path));
-        self.needs_version_9 = true;
         self.objects.extend(types.iter().filter_map(|ty| ObjectId::of_type(ty.oid)));
         !types.into_iter().any(names_object)
     }

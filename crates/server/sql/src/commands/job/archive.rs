@@ -23,7 +23,7 @@ pub async fn back_up(
     let Options { passphrase, unencrypted, detached, backup: mut options, .. } =
         Options::check(options, options::OF_BACKUP)?;
     options.as_of = as_of.map(|at| at.0);
-    options.check(service.backup.peers.cluster_version())?;
+    options.check()?;
     let is_schedule = options.every_ms.is_some();
     if is_schedule && as_of.is_some() {
         return Err(SqlError::invalid_parameter("a schedule cannot have AS OF SYSTEM TIME"));
@@ -64,7 +64,7 @@ pub async fn restore(
     };
     scope.keeps_oids = options.keep_oids;
     scope.map_roles(&options.map_roles)?;
-    scope.check(service.backup.peers.cluster_version())?;
+    scope.check()?;
     let archive = cx.guard(open(cx, service, url, &options)).await?;
     let source = SourceCluster::new(options.from_cluster.as_deref(), service.backup.cluster)?;
     let point = cx.guard(archive.restore_point(as_of, source)).await?;

@@ -6,7 +6,7 @@ use catalog::builtin::roles::WRITE_SERVER_FILES;
 use catalog::{Catalog, StoredExpr, Table};
 use changes::feed::{Destination, Feed, FeedColumn, FeedTable};
 use functions::Expr;
-use keyspace::cluster_version::{V9, V10};
+use keyspace::cluster_version::V10;
 use planner::bind::{self, Definition, Environment};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{self, AlterChangefeed, ChangefeedSource, CreateChangefeed, ExprKind, RoleName, Target};
@@ -116,9 +116,6 @@ fn require_privileges(cx: &StatementContext, catalog: &Catalog, verb: &str, url:
 
 /// Fails unless the destination works.
 async fn check(cx: &StatementContext, feed: &Feed, options: &StatementOptions) -> SqlResult<()> {
-    if feed.destination.sasl_extensions.is_some() && cx.server().config.txn.cluster_version() < V9 {
-        return Err(SqlError::needs_cluster_version("option \"sasl_extensions\"", V9));
-    }
     if feed.omits_children && cx.server().config.txn.cluster_version() < V10 {
         return Err(SqlError::needs_cluster_version("option \"omit_children\"", V10));
     }
@@ -153,9 +150,7 @@ impl Binding<'_> {
         followed.filter =
             written.filter.as_ref().map(|it| self.expr(it, Definition::IndexPredicate(table))).transpose()?;
         followed.record_row_types(self.catalog);
-        if self.cx.server().config.txn.cluster_version() >= V9 {
-            followed.record_names(self.catalog);
-        }
+        followed.record_names(self.catalog);
         Ok(followed)
     }
 
