@@ -329,6 +329,11 @@ impl fmt::Debug for Span {
     }
 }
 
+/// The keys of a table up to the start of the next storage id, so that adjacent tables share one split key.
+pub fn storage_span(storage: TableId) -> Span {
+    Span::new(table_span(storage).start, table_span(TableId(storage.0 + 1)).start)
+}
+
 /// All keys of a table.
 pub fn table_span(table: TableId) -> Span {
     let mut prefix = Vec::with_capacity(9);

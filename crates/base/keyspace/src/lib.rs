@@ -35,7 +35,7 @@ use std::sync::LazyLock;
 
 pub use block::{Block, BlockBuilder, Entries};
 pub use ids::{Epoch, IndexId, NodeId, RangeId, ReplicaId, TableId};
-pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, table_span};
+pub use key::{Key, Span, compare_keys, index_prefix, index_span, row_boundary, storage_span, table_span};
 pub use locality::{Constraint, Constraints, Locality, PlacementRules};
 pub use lock::{Isolation, LockMode, LockWait};
 pub use packed_map::PackedMap;

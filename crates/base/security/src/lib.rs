@@ -23,6 +23,7 @@ mod node;
 mod password;
 mod refusals;
 mod revocation;
+mod stored_password;
 mod stream;
 mod throttle;
 mod verifier;
@@ -35,6 +36,7 @@ pub use error::{Error, Result};
 pub use host_rules::{Login, Method};
 pub use node::{Security, SecurityConfig, TlsSession};
 pub use password::NodePassword;
+pub use stored_password::{Md5Hash, Verifier, hash_password};
 pub use stream::{Peekable, Stream};
 pub use throttle::{Throttle, decoy_salt};
 

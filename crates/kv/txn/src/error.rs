@@ -96,6 +96,15 @@ impl TxnError {
     pub(crate) fn serialization(why: Conflict, key: Option<Key>, other: Option<TxnId>) -> TxnError {
         TxnError::Serialization { why, key, other }
     }
+
+    /// For the failure of a request that belongs to no transaction, which therefore cannot be a conflict.
+    pub fn unavailable(error: KvError) -> TxnError {
+        match error {
+            KvError::NotSupported { what } => TxnError::NotSupported { what },
+            KvError::Corrupt { what } => TxnError::Corrupt { what },
+            other => TxnError::Unavailable { why: other.to_string(), range: None },
+        }
+    }
 }
 
 impl From<env::PinnedMemoryExceeded> for TxnError {

@@ -8,6 +8,7 @@ use catalog_store::UsedTables;
 use env::sync::Mutex;
 use env::{FastPaths, Reservation};
 use executor::CancelToken;
+use functions::SeededRandom;
 use keyspace::TxnId;
 use monitor::Totals;
 use monitor::proto::{Progress, Tls};
@@ -22,7 +23,6 @@ use crate::carried::CarriedValues;
 use crate::ddl_scope::DdlScope;
 use crate::pinned_names::PinnedNames;
 use crate::providers::{CursorRow, PreparedRow};
-use crate::random::SeededRandom;
 use crate::rewindable::Rewindable;
 use crate::sequence::SessionSequences;
 

@@ -12,9 +12,7 @@ use rpc::cluster::{ClusterReply, ClusterRequest, TimestampReply};
 use rpc::fetch_log::FetchLog;
 use rpc::range::{RangeBody, RangeDescriptor, RangeResponse};
 use rpc::{BoxFuture, KvError, KvResult, Network, NetworkError, Request, Response};
-use txn::{TxnClient, TxnResult};
-
-use crate::oracle::unavailable;
+use txn::{TxnClient, TxnError, TxnResult};
 
 /// A gateway is gone when this many requests in a row have found no process there, which takes 600 ms.
 const REFUSALS_MAX: u32 = 12;
@@ -41,7 +39,7 @@ impl ClusterDirectory {
 impl txn::Directory for ClusterDirectory {
     fn locate(&self, key: &Key) -> env::BoxFuture<'_, TxnResult<(RangeDescriptor, Option<NodeId>)>> {
         let key = key.clone();
-        Box::pin(async move { self.find(&key).await.map_err(unavailable) })
+        Box::pin(async move { self.find(&key).await.map_err(TxnError::unavailable) })
     }
 
     fn leader_here(&self, range: RangeId) -> Option<NodeId> {

@@ -20,14 +20,11 @@ use catalog_store::{rows, unlisted_rules};
 use env::sync::RwLock;
 use env::{BoxFuture, Env};
 use keyspace::cluster_version::V10;
-use keyspace::{Locality, NodeId, PlacementRules, TableId, Timestamp};
+use keyspace::{Locality, NodeId, PlacementRules, TableId, Timestamp, storage_span};
 use placement::{Placement, REPLICAS};
 use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use txn::{CatalogWrites, Isolation, PlacementGuard, TxnClient, TxnError, TxnOptions, TxnResult};
-
-use crate::maintenance::thresholds::storage_span;
-use crate::oracle::unavailable;
 
 /// How long a write waits for replicas to move.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -175,7 +172,7 @@ impl Residency {
         let span = storage_span(storage);
         let mut at = span.start.clone();
         while at < span.end {
-            let range = self.txn.describe(&at).await.map_err(unavailable)?;
+            let range = self.txn.describe(&at).await.map_err(TxnError::unavailable)?;
             if !span.contains_span(&range.spans.hull()) || !range.replicas.iter().all(&is_allowed) {
                 return Ok(Some(range));
             }
@@ -187,7 +184,9 @@ impl Residency {
     /// The localities of all nodes, from the leader. Those of the last heartbeats may lack a node that has just joined.
     async fn localities(&self) -> TxnResult<BTreeMap<NodeId, Locality>> {
         let report = || ClusterRequest::Locality { node: self.node, locality: self.locality.clone() };
-        let ClusterReply::Localities { nodes } = self.placement.leader().ask(report).await.map_err(unavailable)? else {
+        let ClusterReply::Localities { nodes } =
+            self.placement.leader().ask(report).await.map_err(TxnError::unavailable)?
+        else {
             return Err(TxnError::Unavailable { why: "unexpected kind of response".into(), range: None });
         };
         let members = self.placement.peers().list().into_iter();

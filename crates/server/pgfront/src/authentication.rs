@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use gateway::{Credential, Md5Hash};
 use pgwire::messages::startup::Authentication;
-use security::{Login, Method, TlsSession, decoy_salt};
+use security::{Login, Md5Hash, Method, TlsSession, decoy_salt};
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::account::{Account, Credential};
 use crate::front::{Front, Gateway};
 use crate::wire::Wire;
 use crate::{backend, scram};
@@ -31,7 +31,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     client: &Client<'_>,
 ) -> SqlResult<&'static str> {
     let Client { user, database, address, tls, system_user } = *client;
-    let account = gateway.server.account(user).await?;
+    let account = Account::load(&gateway.server, user).await?;
     let login = Login {
         user,
         database: Some(database),

@@ -23,6 +23,7 @@
 // The future of a client's session nests the futures of everything that it may run.
 #![recursion_limit = "256"]
 
+mod account;
 mod authentication;
 mod backend;
 mod connection;
@@ -38,5 +39,6 @@ mod startup;
 mod transcode;
 mod wire;
 
+pub use account::{Account, Credential};
 pub use front::{Front, Gateway, Limits};
 pub use scram::password_matches;

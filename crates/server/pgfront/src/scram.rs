@@ -1,11 +1,11 @@
 //! The SCRAM-SHA-256 exchange, with channel binding where there is TLS. `pgwire` does the cryptography.
 
 use bytes::Bytes;
-use gateway::Verifier;
 use pgwire::api::auth::sasl::scram::{SCRAM_ITERATIONS, ScramSecret, ScramServerAuth, gen_salted_password};
 use pgwire::error::PgWireError;
 use pgwire::messages::startup::Authentication;
 use security::TlsSession;
+use security::Verifier;
 use sql::{SqlError, SqlResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 

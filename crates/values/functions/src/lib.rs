@@ -27,6 +27,7 @@ mod native;
 mod primitive;
 pub mod resolve;
 mod scalar;
+mod seeded_random;
 pub mod set_returning;
 pub mod sql_json;
 mod tree;
@@ -40,6 +41,7 @@ pub use scalar::{
     Native, apply_typmod, call, check_collation, indeterminate_collation, native, nest_arrays, satisfies_typmod,
     uses_ctype, write_json,
 };
+pub use seeded_random::SeededRandom;
 pub use tree::{
     Aggregate, Domain, DomainCheck, Expr, FieldUse, PostponedChecks, Quantifier, Routine, SliceBounds, SortKey,
     UserAggregate, codec, populates_row,

@@ -30,7 +30,7 @@ use catalog::{Catalog, Table};
 use catalog_store::rows;
 use catalog_store::unlisted_rules::{self, Reason};
 use env::probe;
-use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, table_span};
+use keyspace::{IndexId, Key, SYSTEM_RANGE, Span, TableId, Timestamp, index_span, storage_span, table_span};
 use rpc::range::{AdminReply, AdminRequest, KeyValue, RangeBody, RangeReply};
 use rpc::retention::Retention;
 use tokio::sync::watch;
@@ -39,8 +39,6 @@ use txn::{CatalogTimestamp, LockMode, LockSpec, LockWait, ScanSpec, TxnError, Tx
 use crate::maintenance::bases::Bases;
 use crate::maintenance::garbage::SPLIT_BYTES_MIN;
 use crate::maintenance::history::History;
-use crate::maintenance::thresholds::storage_span;
-use crate::oracle::unavailable;
 
 pub struct Clearing {
     history: History,
@@ -254,7 +252,7 @@ impl Clearing {
         if notes.is_empty() {
             return Ok(());
         }
-        self.history.store.raise_gc_threshold(SYSTEM_RANGE, threshold).await.map_err(unavailable)?;
+        self.history.store.raise_gc_threshold(SYSTEM_RANGE, threshold).await.map_err(TxnError::unavailable)?;
         for note in notes {
             let ahead = rows::ahead_rows(note.storage, note.index);
             let claim_key = rows::ahead_claim(&note.key).expect("it was parsed as a note");
@@ -298,11 +296,11 @@ impl Clearing {
     async fn let_merge(&self, span: &Span) -> TxnResult<()> {
         let mut at = span.start.clone();
         while at <= span.end {
-            let range = self.history.txn.describe(&at).await.map_err(unavailable)?.spans;
+            let range = self.history.txn.describe(&at).await.map_err(TxnError::unavailable)?.spans;
             let own = range.span_at(&at).expect("a range is described by one of its keys");
             if own.start == *range.start() && own.start >= span.start {
                 let let_merge = RangeBody::Admin(AdminRequest::LetMerge);
-                self.history.txn.ask(&own.start, let_merge).await.map_err(unavailable)?;
+                self.history.txn.ask(&own.start, let_merge).await.map_err(TxnError::unavailable)?;
             }
             if own.end == Key::MAX {
                 break;
@@ -319,7 +317,7 @@ impl Clearing {
             let began = self.history.env.now();
             let rest = Span::new(from.clone(), span.end.clone());
             let body = RangeBody::Admin(AdminRequest::Clear { span: rest, threshold });
-            match self.history.txn.ask(&from, body).await.map_err(unavailable)? {
+            match self.history.txn.ask(&from, body).await.map_err(TxnError::unavailable)? {
                 RangeReply::Admin(AdminReply::Cleared { versions: more, until }) if until > from || more > 0 => {
                     (from, versions) = (until, versions + more);
                 }

@@ -10,12 +10,11 @@ use std::sync::Arc;
 use catalog::{Catalog, ColocationGroup, Descriptor, DescriptorSet, Table, ValueEncoding};
 use keyspace::{
     IndexId, Key, PlacementRules, Slices, Span, SpanSet, TableId, Timestamp, encoding, index_prefix, index_span,
-    table_span,
+    storage_span, table_span,
 };
 use rpc::{KvError, KvResult};
 
 use self::span_map::SpanMap;
-use super::thresholds::storage_span;
 
 /// Values that share a prefix of this length count as one. A range repeats its bounds for each member.
 const VALUE_BYTES_MAX: usize = 256;

@@ -16,7 +16,6 @@ use txn::{Keep, TxnClient, TxnError, TxnOptions, TxnResult, WantedSlices};
 
 use super::layout::Layouts;
 use super::moves::Mover;
-use crate::oracle::unavailable;
 
 /// The interval that [`TxnClient::take_wanted_slices`] expects.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -119,7 +118,7 @@ impl SliceAllocator {
                 }
                 Err(error) => {
                     self.spare.push((slices, number));
-                    outcome = Err(unavailable(error));
+                    outcome = Err(TxnError::unavailable(error));
                 }
             }
         }
@@ -133,14 +132,14 @@ impl SliceAllocator {
             return Ok(());
         }
         let (leader, table) = (self.mover.merges.placement.leader(), table_span(slices.0));
-        let loads = leader.loads(self.env.knobs().rpc_timeout).await.map_err(unavailable)?;
+        let loads = leader.loads(self.env.knobs().rpc_timeout).await.map_err(TxnError::unavailable)?;
         let is_hot = loads.ranges.iter().filter_map(|range| range.ascending.as_ref()).any(|key| table.contains(key));
         if is_hot { Ok(()) } else { Err(refused("a slice beside the only range, which is not overloaded")) }
     }
 
     /// A key of each range that still lacks a slice and may get one.
     async fn targets(&self, wanted: &WantedSlices) -> TxnResult<Vec<Key>> {
-        let (slices, layout) = (wanted.slices, self.layouts.current().await.map_err(unavailable)?);
+        let (slices, layout) = (wanted.slices, self.layouts.current().await.map_err(TxnError::unavailable)?);
         let (mut targets, mut lacking) = (Vec::new(), BTreeSet::new());
         for key in &wanted.for_ranges {
             let range = self.txn.describe(key).await?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use catalog_store::unlisted_rules;
 use env::{Env, Mono, probe};
-use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix};
+use keyspace::{RangeId, SYSTEM_RANGE, Slices, Span, SpanSet, index_prefix, storage_span};
 use placement::Placement;
 use ranges::Store;
 use rpc::cluster::ReplicaStatus;
@@ -19,7 +19,6 @@ use rpc::{KvError, KvResult};
 use txn::TxnClient;
 
 use super::layout::{Layout, Layouts, Position};
-use super::thresholds::storage_span;
 use super::{halving, slices};
 
 /// The growth, in percent, after which a range that could not be split is measured again.

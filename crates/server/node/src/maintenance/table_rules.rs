@@ -14,7 +14,7 @@ use std::sync::Arc;
 use catalog::{Catalog, Mark};
 use catalog_store::unlisted_rules;
 use env::Env;
-use keyspace::{NodeId, PlacementRules, Span, SpanSet, TableId, Timestamp, catalog_version_key};
+use keyspace::{NodeId, PlacementRules, Span, SpanSet, TableId, Timestamp, catalog_version_key, storage_span};
 use placement::{Placement, Regions};
 use ranges::Store;
 use rpc::range::{AdminRequest, RangeBody};
@@ -23,8 +23,6 @@ use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
 use crate::heartbeat::Contact;
 use crate::maintenance::nearest_region::nearest_region;
-use crate::maintenance::thresholds::storage_span;
-use crate::oracle::unavailable;
 use crate::timeline::Collector;
 
 pub struct TableRules {
@@ -59,20 +57,20 @@ impl TableRules {
         let term = *self.store.system_term().borrow();
         let Some(term) = term else { return Ok(()) };
         // Reading the local version keys is cheap.
-        let newest = |key| self.store.system_key(&key, None).map(|found| found.newest).map_err(unavailable);
+        let newest = |key| self.store.system_key(&key, None).map(|found| found.newest).map_err(TxnError::unavailable);
         let newest = [newest(catalog_version_key())?, newest(unlisted_rules::version_key())?];
         if *told != Some((term, newest, self.regions()?)) {
             // This node's copy of the settings may be older than what the previous leader has stored.
             let loaded = self.sql.load_settings().await;
             loaded.map_err(|error| TxnError::Unavailable { why: error.to_string(), range: None })?;
             let regions = self.regions()?;
-            self.placement.set_regions(regions.clone()).await.map_err(unavailable)?;
+            self.placement.set_regions(regions.clone()).await.map_err(TxnError::unavailable)?;
             // One snapshot, because rules pass between the two places.
             let txn = self.txn.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
             let catalog = self.sql.catalogs().at(txn.timestamp(), None).await?;
             let unlisted = unlisted_rules::read(&txn).await?;
             txn.commit().await?;
-            self.placement.govern(rules(&catalog, unlisted)).await.map_err(unavailable)?;
+            self.placement.govern(rules(&catalog, unlisted)).await.map_err(TxnError::unavailable)?;
             *told = Some((term, newest, regions));
         }
         self.cut().await;
@@ -81,7 +79,7 @@ impl TableRules {
 
     fn regions(&self) -> TxnResult<Regions> {
         let (primary, survives_region) = (self.sql.primary_region(), self.sql.survives_region());
-        let current = self.placement.regions().map_err(unavailable)?.nearest;
+        let current = self.placement.regions().map_err(TxnError::unavailable)?.nearest;
         let nearest = primary.as_deref().filter(|_| survives_region).and_then(|primary| {
             let round_trips = self.timeline.probes().into_iter().flat_map(|(from, probe)| {
                 probe.vitals.round_trips.into_iter().filter_map(move |it| Some((from, NodeId(it.peer), it.micros?)))

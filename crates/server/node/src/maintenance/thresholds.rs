@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use catalog::Catalog;
 use keyspace::encoding::take_uint;
-use keyspace::{Span, SpanSet, TableId, Timestamp, table_span};
+use keyspace::{Span, SpanSet, TableId, Timestamp, storage_span};
 use rpc::retention::Retention;
 
 pub struct Thresholds {
@@ -77,11 +77,6 @@ impl Thresholds {
         });
         tables.skip_while(|(table, _)| table.end <= span.start).take_while(|(table, _)| table.start < span.end)
     }
-}
-
-/// The keys up to the start of the next storage id, so that adjacent tables share one split key.
-pub fn storage_span(storage: TableId) -> Span {
-    Span::new(table_span(storage).start, table_span(TableId(storage.0 + 1)).start)
 }
 
 #[cfg(test)]

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use catalog::{Descriptor, RelationKind};
 use catalog_store::rows::descriptor_span;
-use keyspace::{SpanSet, TableId, Timestamp};
+use keyspace::{SpanSet, TableId, Timestamp, storage_span};
 use mvcc::{Direction, Limits, Visit};
 use storage::Snapshot;
 
 use super::file::Report;
-use crate::maintenance::thresholds::storage_span;
 
 /// The storage id and the full name of each table and sequence. There are none without a replica of the system range.
 pub fn read(snapshot: &dyn Snapshot) -> storage::Result<Vec<(u64, String)>> {

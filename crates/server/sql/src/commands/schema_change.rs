@@ -322,7 +322,7 @@ impl Host<'_> {
             session: self.cx.state().id,
             extension: self.cx.state().ddl.script.get().map(|script| script.extension),
             wants_report: self.work.wants_report,
-            hash_password: gateway::password::stored_form,
+            hash_password: security::hash_password,
             executor: &self.ctx,
             client: self,
             queries: self,

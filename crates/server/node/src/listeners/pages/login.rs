@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use catalog::{Catalog, DatabaseDescriptor, Privileges, Securable};
 use console::{Client, Credentials, Denial, User};
-use gateway::{Account, Credential};
+use pgfront::{Account, Credential};
 use security::{Login, Method, Security};
 use serde_json::{Value, json};
 use types::Oid;
@@ -95,10 +95,10 @@ impl Gate<'_> {
     async fn account(&self, user: &str) -> Result<Account, Denial> {
         let (env, server) = (self.node.env(), self.node.sql());
         let current = match self.node.hears_leader() {
-            true => env.timeout(2 * env.knobs().node_heartbeat, server.account(user)).await.and_then(Result::ok),
+            true => env.timeout(2 * env.knobs().node_heartbeat, Account::load(server, user)).await.and_then(Result::ok),
             false => None,
         };
-        current.or_else(|| server.cached_account(user)).ok_or_else(|| Denial::Unavailable(NO_ROLES.into()))
+        current.or_else(|| Account::cached(server, user)).ok_or_else(|| Denial::Unavailable(NO_ROLES.into()))
     }
 
     /// Fails if the host rules refuse the client.
