@@ -2,7 +2,7 @@
 //!
 //! The metadata holds the members, and the upper bounds of issued timestamps and ids. A lagging replica has lower
 //! bounds and fewer members. The surviving nodes know from their data what is in use, and the bounds are raised above
-//! that, so that nothing is issued twice (`node/recovery`).
+//! that, so that nothing is issued twice (`recovery`).
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@
 //!   Deletions are always accepted, because they are the way to free space.
 //! * **The system range** is exempt. It is small, and the cluster cannot work without it.
 //! * A replica in a **joint configuration** takes entries until that has ended.
-//! * The leader of the system range reports which nodes are low or unresponsive (`node/heartbeat.rs`). Without such a
+//! * The leader of the system range reports which nodes are low or unresponsive (`membership/heartbeat.rs`). Without such a
 //!   report no follower rejects entries.
 //!
 //! A full follower lags, and does not help if another node is lost. It is not stopped or moved, because other disks may

@@ -2,7 +2,7 @@
 //!
 //! When a majority of a range's replicas is permanently lost, one survivor continues alone with whatever data it has.
 //! That forfeits Raft's guarantees, so it never happens automatically. An operator inspects the stopped stores and
-//! decides for all of them together (`node/recovery`). Each store is then changed with one batch:
+//! decides for all of them together (`recovery`). Each store is then changed with one batch:
 //!
 //! ```text
 //!   replay         applies the entries that are known to be committed, as every start does

@@ -9,7 +9,7 @@ use rpc::{KvError, KvResult};
 
 const ATTEMPT: u64 = 7;
 
-/// The steps of `node/maintenance/merges.rs`.
+/// The steps of `maintenance/merges.rs`.
 pub struct Merge {
     client: Client,
     left: RangeDescriptor,

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use env::Env;
-use node::NodeError;
-use node::recovery::{self, Changed, Left, Plan, Report, Stopped};
+use recovery::{Changed, Left, Plan, RecoveryError, Report, Stopped};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -136,7 +135,7 @@ fn accept_loss(data: &Path, keys: &KeySource, yes: bool) -> Result<(), Failure> 
 fn with_store<T>(
     data: &Path,
     keys: &KeySource,
-    work: impl FnOnce(&Stopped) -> Result<T, NodeError>,
+    work: impl FnOnce(&Stopped) -> Result<T, RecoveryError>,
 ) -> Result<T, Failure> {
     let keys = block_on(keys.load())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

@@ -21,6 +21,8 @@ pub mod statements;
 mod totals;
 mod usage;
 
+use std::time::Duration;
+
 pub use self::events::EventLog;
 pub use self::keys::{KeyName, KeyNames};
 pub use self::latency::Latency;
@@ -34,4 +36,13 @@ pub use errors::ErrorLogLimit;
 /// The longest prefix of `text` within `bytes_max`.
 pub fn truncated(text: &str, bytes_max: usize) -> &str {
     &text[..text.floor_char_boundary(bytes_max)]
+}
+
+/// A duration in its largest fitting unit.
+pub fn brief(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ 120..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
 }

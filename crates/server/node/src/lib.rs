@@ -12,7 +12,8 @@
 //! nodes over its own host, disks and network. [`Listeners`] is the part that a process adds: sockets.
 //! [`Cluster`] is several nodes in one process, and [`LocalCluster`] offers one to the tests of other programs.
 //!
-//! [`form`](mod@form) describes how a cluster is formed, and [`recovery`] how it continues after losing its majority.
+//! [`form`](mod@form) describes how a cluster is formed. The tasks that a node runs beside its sessions are
+//! in `membership`, `maintenance`, `timeline` and `background`.
 
 // The future of a client's session nests the futures of everything that it may run.
 #![recursion_limit = "256"]
@@ -23,26 +24,21 @@ mod config;
 mod directory;
 mod error;
 mod form;
-mod generations;
-mod heartbeat;
 mod home;
 mod job_runner;
 mod listeners;
 mod local_cluster;
-mod maintenance;
 mod memory;
 mod node;
 mod operate;
 mod oracle;
 mod quorum;
-pub mod recovery;
-mod rediscovery;
 mod relay;
 mod residency;
 mod service;
+mod sessions;
 mod status;
 mod system_range;
-mod timeline;
 mod upgrade;
 
 pub use catalog_store::{LikePostgres, Setup};

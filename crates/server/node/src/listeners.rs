@@ -15,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use env::Env;
+use membership::load_peers;
 use pgfront::{Front, Limits};
 use rpc::{TcpNetwork, Transport};
 use security::{Security, SecurityConfig};
@@ -27,7 +28,6 @@ use self::pages::Pages;
 use self::store::open_store;
 use self::unix_socket::UnixSocket;
 use crate::form;
-use crate::heartbeat::load_peers;
 use crate::{Addresses, Disk, Home, Node, NodeConfig, NodeError};
 
 /// The `host:port` addresses to listen on, and those to advertise if they differ.

@@ -18,6 +18,10 @@ use env::sync::Mutex;
 use env::{Env, Mono};
 use futures::future::join_all;
 use keyspace::{Key, NodeId, SpanSet};
+use maintenance::collect_now::Steps;
+use maintenance::history::History;
+use maintenance::moves::Mover;
+use membership::{Contact, Generations};
 use monitor::proto::EventKind;
 use pgfront::Gateway;
 use placement::{Peers, Placement};
@@ -25,19 +29,14 @@ use ranges::Store;
 use rpc::cluster::NodeInfo;
 use rpc::{KvResult, Transport};
 use storage::Engine;
+use timeline::{Collector, Traffic};
 use tokio::sync::watch;
 use txn::TxnClient;
 
 use crate::checks::Checks;
 use crate::directory::StoreClusterAccess;
 use crate::form::Place;
-use crate::generations::Generations;
-use crate::heartbeat::Contact;
-use crate::maintenance::collect_now::Steps;
-use crate::maintenance::history::History;
-use crate::maintenance::moves::Mover;
 use crate::quorum::Quorums;
-use crate::timeline::{Collector, Traffic};
 
 /// How long a stopping node waits for its leader transfers.
 const HAND_OVER: Duration = Duration::from_secs(3);

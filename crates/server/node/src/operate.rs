@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, ReplicaId, SYSTEM_RANGE};
+use maintenance::collect_now::Collection;
 use peers::Operation;
 use rpc::KvError;
 use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove, NodeMode, NodeModeStatus, RangeSummary};
 use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply};
 use sql::{SqlError, SqlResult};
 
-use crate::maintenance::collect_now::Collection;
 use crate::status::view::ClusterSight;
 
 /// How long a leader may take to move.

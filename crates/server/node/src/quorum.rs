@@ -6,13 +6,12 @@ use std::sync::Arc;
 use env::Env;
 use futures::future::{join, join_all};
 use keyspace::{NodeId, RangeId};
+use membership::{Contact, hello};
 use placement::{LeaderClient, SystemRange};
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, NodeInfo, NodeMode, RangeSummary};
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request};
 
-use crate::heartbeat::Contact;
-use crate::rediscovery::hello;
 use crate::system_range::LocalSystemRange;
 
 /// The most ranges that a message names.

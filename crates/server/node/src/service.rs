@@ -5,17 +5,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use keyspace::{Key, NodeId};
+use maintenance::collect_now::Steps;
+use membership::{Generations, Greeters};
 use placement::{Peers, Placement};
 use ranges::Store;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterResponse};
 use rpc::{BoxFuture, KvError, LinkHealth, Network, RaftEnvelope, Request, Response, Service, codec};
+use timeline::{Collector, Traffic};
 
 use crate::form::IN_SETUP;
-use crate::generations::Generations;
-use crate::maintenance::collect_now::Steps;
-use crate::rediscovery::Greeters;
 use crate::relay::{self, Passed};
-use crate::timeline::{self, Collector, Traffic};
 
 /// Serves the process's requests: only a few until it has found its cluster.
 pub struct NodeService {

@@ -17,22 +17,17 @@ use std::time::Duration;
 use env::Env;
 use futures::future::join_all;
 use keyspace::cluster_version::FLOOR;
+use membership::{load_peers, load_version};
 use placement::version::{FLOOR_PROBE, is_too_old};
 use rpc::cluster::{ClusterRequest, JoinRequest};
 use rpc::{AskError, KvError, Transport};
 use storage::Engine;
 
 use crate::form::anonymous_hello;
-use crate::heartbeat::{load_peers, load_version};
 use crate::{Home, NodeConfig, NodeError};
 
 /// The time that peers have to respond before the node starts without them.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The cluster version at which a store that has recorded `stored` works once it is converted.
-pub fn converted_version(stored: u32) -> u32 {
-    stored.max(FLOOR)
-}
 
 /// Keeps a member with old data apart from the nodes of older releases, and fails if one of them is running below the floor. It
 /// must precede [`Transport::serve`].

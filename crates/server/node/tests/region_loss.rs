@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use env::Knobs;
 use futures::join;
-use node::recovery::{self, PlanOptions, Stopped};
 use node::{Cluster, ClusterOptions, Disk};
+use recovery::{PlanOptions, Stopped};
 use rpc::Fate;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;

@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use env::Knobs;
 use keyspace::{NodeId, Span, SpanSet};
-use node::NodeError;
-use node::recovery::{self, PlanOptions, Stopped};
+use recovery::{PlanOptions, RecoveryError, Stopped};
 use rpc::range::{RangeDescriptor, ReplicaRole};
 use storage::{Identity, MemoryEngine};
 
@@ -140,7 +139,7 @@ impl<'r> RegionLoss<'r> {
     }
 
     /// Takes the steps of `cairn recover`.
-    fn recover(&self) -> Result<(), NodeError> {
+    fn recover(&self) -> Result<(), RecoveryError> {
         let host = SimHost::start(self.world, "operator", ClockFaults::default());
         let env = host.env(Knobs::default());
         let open = |node: usize| {
@@ -151,9 +150,9 @@ impl<'r> RegionLoss<'r> {
         };
         let stores = self.survivors.clone().map(open).collect::<Result<Vec<_>, _>>()?;
         let reports = stores.iter().map(Stopped::look).collect::<Result<Vec<_>, _>>()?;
-        let plan = recovery::plan(&reports, env.wall_ms(), PlanOptions::default()).map_err(NodeError::Config)?;
+        let plan = recovery::plan(&reports, env.wall_ms(), PlanOptions::default()).map_err(RecoveryError::Refused)?;
         if plan.rollback.is_none() {
-            return Err(NodeError::Config(format!("the plan has no recovery point: {}", plan.notes.join("\n"))));
+            return Err(RecoveryError::Refused(format!("the plan has no recovery point: {}", plan.notes.join("\n"))));
         }
         stores.iter().try_for_each(|store| store.apply(&plan).map(drop))?;
         self.world.milestone(format!("the survivors have applied a plan of {} steps", plan.steps.len()));

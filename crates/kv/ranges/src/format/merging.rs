@@ -1,7 +1,7 @@
 //! Range merges: the *left* range subsumes the *right* one, whose lowest key is higher.
 //!
 //! ```text
-//!   coordinator (node/maintenance/merges) the left range                 the right range
+//!   coordinator (maintenance/merges) the left range                 the right range
 //!   Begin ──────────────────────────────►  records the attempt
 //!   Freeze ────────────────────────────────────────────────────────────►  stops serving
 //!   Settle, to each of its replicas ───────────────────────────────────►  has durably applied the freeze

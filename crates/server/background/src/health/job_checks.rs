@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use jobs::{BACKUP, Job, JobState, last_backups, open_failures, protection_owner};
 use keyspace::Timestamp;
+use monitor::brief;
 
-use super::problem::{Check, Problem, brief};
+use super::problem::{Check, Problem};
 
 /// The time that a due job may take to find a node, and that a backup may be late.
 const GRACE: Duration = Duration::from_secs(30);

@@ -16,12 +16,13 @@ use gateway::Server;
 use gateway::idle_views::IdleViews;
 use jobs::{INCREMENTAL_VIEW, Job};
 use keyspace::Timestamp;
+use monitor::brief;
 use prost::Message;
 use sqlstate::SqlResult;
 use types::Oid;
 
 use self::job_checks::{JobChecks, Unclaimed};
-pub use self::problem::{Check, Problem, brief};
+pub use self::problem::{Check, Problem};
 
 const USER_RANGE_READ_MAX: Duration = Duration::from_secs(2);
 /// A prepared transaction is reported at this age. A healthy coordinator decides within milliseconds.

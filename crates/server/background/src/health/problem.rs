@@ -1,7 +1,5 @@
 //! What a health check reports.
 
-use std::time::Duration;
-
 /// Something that can fail without an error at any client. Each has a series of `cairn_health_problems`, and an alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
@@ -52,13 +50,4 @@ pub struct Problem {
     pub subject: String,
     /// A sentence. It has no error message or URL, because roles that may not read those see it.
     pub text: String,
-}
-
-/// A duration in its largest fitting unit.
-pub fn brief(duration: Duration) -> String {
-    match duration.as_secs() {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ 120..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
-    }
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use background::health::{Check, Problem, brief};
+use background::health::{Check, Problem};
 use keyspace::NodeId;
+use monitor::brief;
 use monitor::proto::{Gauge, ResourceSample};
 use rpc::disks::SlowNode;
 
-use crate::timeline::Probe;
+use timeline::Probe;
 
 /// The oracle ignores a clock that is further off.
 const CLOCK_OFFSET_MAX_MS: u64 = 1000;

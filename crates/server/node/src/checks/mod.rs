@@ -15,13 +15,13 @@ use background::health::{BackgroundHealth, Check, Problem, background_health};
 use env::sync::Mutex;
 use futures::future::join;
 use keyspace::{NodeId, Timestamp};
+use maintenance::history::{History, name_holders};
 use monitor::proto::EventKind;
 use placement::Peers;
 use rpc::retention::Retention;
+use timeline::Collector;
 
 use self::transitions::Conditions;
-use crate::maintenance::history::{History, name_holders};
-use crate::timeline::Collector;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 /// After so many rounds in a row that could not read the jobs, that is a problem itself.

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use env::Env;
+use membership::{load_peers, write_durably};
 use rpc::{Claim, TcpNetwork};
 use storage::{Batch, Engine, Family, Member};
 
-use crate::heartbeat::{load_peers, write_durably};
 use crate::{Formation, NodeError};
 
 /// The keys of the address at which this node has listened in vain, and of the one that was claimed while the directory was empty.

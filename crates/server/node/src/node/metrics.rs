@@ -9,12 +9,12 @@ use rpc::cluster::{ClusterState, RangeSummary};
 use rpc::disks::Slowness;
 use rpc::range::ReplicaRole;
 use storage::{Engine, Family};
+use timeline::process;
 
 use super::Node;
 use super::exposition::Exposition;
 use crate::checks::Findings;
 use crate::status::{has_no_redundancy, missing};
-use crate::timeline::process;
 
 /// The name, the help text and RocksDB's property of the metrics that are summed over the column families.
 const OF_FAMILIES: [(&str, &str, &str); 5] = [

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use futures::future::{join_all, join5};
 use keyspace::{NodeId, Timestamp};
+use maintenance::history::name_holders;
 use monitor::proto::ResourceSample;
 use rpc::cluster::{ClusterReply, ClusterRequest, ClusterState, RangeSummary, ReplicaStatus};
 use serde_json::Value;
+use timeline::{Collector, Traffic};
 use types::Oid;
 
 use super::Node;
-use crate::maintenance::history::name_holders;
 use crate::status::StatusInput;
 use crate::status::key_labels::KeyLabels;
-use crate::timeline::{Collector, Traffic};
 
 /// After this many heartbeats without a response, pages stop waiting for the system range's leader.
 const MISSED_HEARTBEATS_MAX: u32 = 4;

@@ -6,13 +6,32 @@ use env::sync::Mutex;
 use env::{Budget, Env, PinnedMemory};
 use gateway::{Server, ServerConfig};
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, SYSTEM_RANGE, Span, system_span};
-use monitor::proto::EventKind;
+use maintenance::clearing::Clearing;
+use maintenance::collect_now::StepRunner;
+use maintenance::consistency::Consistency;
+use maintenance::garbage::GarbageCollection;
+use maintenance::history::History;
+use maintenance::idle_merges::IdleMerges;
+use maintenance::layout::Layouts;
+use maintenance::loads::Loads;
+use maintenance::merges::Merges;
+use maintenance::moves::Mover;
+use maintenance::regrouping::Regrouping;
+use maintenance::slices::SliceAllocator;
+use maintenance::splits::Splitter;
+use maintenance::table_rules::TableRules;
+use membership::{
+    Contact, Exchange, Generations, Greeters, Heartbeat, Rediscovery, converted_version, keep_peers, keep_version,
+    load_peers, load_version,
+};
+use monitor::proto::{EventKind, Vitals};
 use placement::{Peers, Placement, version};
 use ranges::{Store, StoreConfig};
 use rpc::cluster::NodeInfo;
 use rpc::range::{RangeDescriptor, ReplicaDescriptor, ReplicaRole};
 use rpc::{Network, Transport};
 use storage::Engine;
+use timeline::{Collector, Meters, Recorder, Traffic};
 use tokio::sync::watch;
 use txn::{PlacementGuard, TxnClient};
 
@@ -22,32 +41,15 @@ use super::{Inner, Node, Stage};
 use crate::checks::Checks;
 use crate::directory::{ClusterDirectory, StoreClusterAccess};
 use crate::form::{self, Place};
-use crate::generations::{Exchange, Generations};
-use crate::heartbeat::{Contact, Heartbeat, keep_peers, keep_version, load_peers, load_version};
 use crate::job_runner::JobRunner;
-use crate::maintenance::clearing::Clearing;
-use crate::maintenance::collect_now::StepRunner;
-use crate::maintenance::consistency::Consistency;
-use crate::maintenance::garbage::GarbageCollection;
-use crate::maintenance::history::History;
-use crate::maintenance::idle_merges::IdleMerges;
-use crate::maintenance::layout::Layouts;
-use crate::maintenance::loads::Loads;
-use crate::maintenance::merges::Merges;
-use crate::maintenance::moves::Mover;
-use crate::maintenance::regrouping::Regrouping;
-use crate::maintenance::slices::SliceAllocator;
-use crate::maintenance::splits::Splitter;
-use crate::maintenance::table_rules::TableRules;
 use crate::oracle::ClusterOracle;
 use crate::quorum::Quorums;
-use crate::rediscovery::{Greeters, Rediscovery};
 use crate::relay::RelayingTransport;
 use crate::residency::Residency;
 use crate::service::{Membership, NodeService};
+use crate::sessions::GatewaySessions;
 use crate::status::view::ClusterSight;
 use crate::system_range::LocalSystemRange;
-use crate::timeline::{Collector, Meters, Recorder, Traffic};
 use crate::{Home, NodeConfig, NodeError, upgrade};
 
 /// The write buffers of all transactions spill when they hold this fraction of the SQL memory.
@@ -83,7 +85,7 @@ impl Node {
         gis::link();
         let version = load_version(&*engine)?;
         if version > 0 {
-            version::check(config.versions, upgrade::converted_version(version)).map_err(NodeError::Config)?;
+            version::check(config.versions, converted_version(version)).map_err(NodeError::Config)?;
         }
         upgrade::refuse_older_nodes(&config, &env, &*engine, &*home, &*transport).await?;
         let relay = RelayingTransport::new(env.clone(), transport.clone());
@@ -227,7 +229,7 @@ impl Node {
             engine,
             contact: contact.clone(),
             txn: txn.clone(),
-            sql: sql.clone(),
+            sessions: Box::new(GatewaySessions(sql.clone())),
         };
         env.spawn("heartbeat", heartbeat.run(stopping.subscribe()));
         let exchange = Exchange {
@@ -312,7 +314,14 @@ impl Parts {
         let (History { env, store, txn, sql, .. }, config) = (history.clone(), &self.config);
         let meters =
             Meters { env, engine: self.engine.clone(), store, txn, sql, measures_process: config.measures_process };
-        let recorder = Arc::new(Recorder::open(meters, traffic, config));
+        let mut vitals = Vitals { build: config.build.clone(), ..Vitals::default() };
+        // The budgets depend on the machine, so a simulation omits them.
+        if config.measures_process {
+            vitals.sql_memory_bytes = config.sql_memory_bytes as u64;
+            vitals.lock_memory_bytes = config.pinned_memory_bytes as u64;
+            vitals.cache_bytes = config.cache_bytes as u64;
+        }
+        let recorder = Arc::new(Recorder::open(meters, traffic, vitals));
         let started = format!("Node {node} has started with build {}.", config.build);
         history.sql.events().record(EventKind::Node, false, &started);
         Arc::new(Collector::new(self.env.clone(), node, peers.clone(), self.transport.clone(), recorder))

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use env::{BoxFuture, Env};
 use futures::future::{join, join_all, join3};
 use keyspace::{Locality, NodeId, RangeId, Timestamp, TxnId};
+use maintenance::merges::Merges;
+use membership::Contact;
 use peers::{ClusterView, Loads, NodeRow, Operation, PlacementRow, ProcessRow, RangeRow, WaitRow};
 use placement::{Peers, Placement};
 use ranges::Store;
@@ -17,14 +19,12 @@ use rpc::cluster::{
 use rpc::range::ReplicaRole;
 use rpc::{Network, Request, Response};
 use sql::{SqlError, SqlResult};
+use timeline::{Collector, Probe};
 use txn::TxnClient;
 use types::datetime::from_unix_ms;
 
-use crate::heartbeat::Contact;
-use crate::maintenance::merges::Merges;
 use crate::quorum::Quorums;
 use crate::status::{disk_problem, missing};
-use crate::timeline::{Collector, Probe};
 
 pub struct ClusterSight {
     pub env: Env,

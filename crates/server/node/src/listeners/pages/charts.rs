@@ -3,12 +3,12 @@
 use keyspace::Span;
 use monitor::proto::Gauge;
 use serde_json::{Map, Value, json};
+use timeline::{Heatmap, Totals, gauges};
 
 use super::login::Viewer;
 use super::tables::RangesBySpan;
 use crate::Node;
 use crate::status::key_labels::KeyLabels;
-use crate::timeline::{Heatmap, Totals, gauges};
 
 /// The time over which the rates of hot keys are averaged.
 const HOT_KEYS_SECONDS: u64 = 20;

@@ -7,7 +7,7 @@
 //! A node whose peers have all moved knows no address to greet. So nodes also greet their dead peers periodically.
 //!
 //! The leader of the system range keeps connecting to every member, even to one without replicas. A process that starts at such an
-//! address with an empty directory thereby learns that it must not create a cluster (`listeners/founder.rs`).
+//! address with an empty directory thereby learns that it must not create a cluster (`node/listeners/founder`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,8 @@ use rpc::{Transport, codec};
 use storage::Engine;
 use tokio::sync::watch;
 
-use crate::heartbeat::{Contact, keep_peers};
+use crate::contact::Contact;
+use crate::stored::keep_peers;
 
 /// The rounds of connections to all members for which one list of them is used.
 const ROUNDS_PER_LIST: u32 = 20;

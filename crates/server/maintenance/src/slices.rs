@@ -210,7 +210,7 @@ mod tests {
     use keyspace::TableId;
 
     use super::*;
-    use crate::maintenance::layout::fixture::{key, user_keys};
+    use crate::layout::fixture::{key, user_keys};
 
     #[test]
     fn both_sides_of_nine_nested_splits_take_new_rows() {

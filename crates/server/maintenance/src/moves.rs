@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use env::BoxFuture;
 use keyspace::{Key, NodeId, RANGE_SPANS_MAX, SYSTEM_RANGE, SpanSet};
+use membership::Contact;
 use placement::can_colocate;
 use ranges::format::merging::are_colocated;
 use rpc::KvResult;
@@ -15,7 +16,6 @@ use rpc::cluster::{ClusterReply, ClusterRequest, ManualMove};
 use rpc::range::{AdminRequest, RangeBody, RangeDescriptor};
 
 use super::merges::{Merges, by_first_key, changed, refused};
-use crate::heartbeat::Contact;
 
 /// How long an alignment may go on without a change of the moving range.
 const ALIGNMENT_TIMEOUT: Duration = Duration::from_secs(60);

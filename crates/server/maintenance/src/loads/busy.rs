@@ -13,7 +13,7 @@ use ranges::replica::load::{Sample, Window};
 use rpc::load::NodeShare;
 
 use super::gateways::GatewayOrder;
-use crate::maintenance::layout::{Layout, Position};
+use crate::layout::{Layout, Position};
 
 /// The seconds of samples that a split needs, and the most that it uses.
 const WINDOWS_MIN: usize = 3;

@@ -6,21 +6,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use background::health::brief;
 use env::{Counter, Env};
 use futures::future::join;
 use keyspace::{NodeId, Span, SpanSet, Timestamp};
+use membership::Contact;
+use monitor::brief;
 use placement::LeaderClient;
 use ranges::Store;
 use rpc::range::{AdminRequest, RangeBody, RangeDescriptor, RangeRequest};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Hold, Retention};
-use sql::SqlResult;
+use sqlstate::SqlResult;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnResult};
 
-use crate::heartbeat::Contact;
-use crate::maintenance::thresholds::Thresholds;
+use crate::thresholds::Thresholds;
 
 /// The most holders that a message names.
 const NAMED_HOLDERS_MAX: usize = 3;

@@ -36,9 +36,9 @@ use rpc::retention::Retention;
 use tokio::sync::watch;
 use txn::{CatalogTimestamp, LockMode, LockSpec, LockWait, ScanSpec, TxnError, TxnOptions, TxnResult};
 
-use crate::maintenance::bases::Bases;
-use crate::maintenance::garbage::SPLIT_BYTES_MIN;
-use crate::maintenance::history::History;
+use crate::bases::Bases;
+use crate::garbage::SPLIT_BYTES_MIN;
+use crate::history::History;
 
 pub struct Clearing {
     history: History,

@@ -167,7 +167,7 @@ pub fn divides(layout: &Layout, samples: &[Span], cut: &Position) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::maintenance::layout::fixture::{key, layout, user_keys};
+    use crate::layout::fixture::{key, layout, user_keys};
 
     /// Ten rows for each table and tenant.
     fn rows(tables: &[u64], tenants: &[i64]) -> Vec<Key> {

@@ -14,7 +14,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use keyspace::{Key, SYSTEM_RANGE, Span, SpanSet, Timestamp};
+use keyspace::{SYSTEM_RANGE, Span, SpanSet, Timestamp};
 
 use super::file::{Action, Bounds, Hex, Plan, Replica, Report, Spans, Step};
 use super::{rollback, tables};
@@ -423,6 +423,8 @@ fn has_sound_copy(reports: &[Report], range: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use keyspace::Key;
+
     use super::super::file::{Known, Place, Point};
     use super::*;
 

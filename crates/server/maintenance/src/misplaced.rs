@@ -193,7 +193,7 @@ mod tests {
     use keyspace::system_span;
 
     use super::*;
-    use crate::maintenance::layout::fixture::{key, layout, user_keys};
+    use crate::layout::fixture::{key, layout, user_keys};
 
     /// The keys of each user range. The ids begin at 2.
     struct Ranges(Vec<SpanSet>);

@@ -15,15 +15,15 @@ use catalog::{Catalog, Mark};
 use catalog_store::unlisted_rules;
 use env::Env;
 use keyspace::{NodeId, PlacementRules, Span, SpanSet, TableId, Timestamp, catalog_version_key, storage_span};
+use membership::Contact;
 use placement::{Placement, Regions};
 use ranges::Store;
 use rpc::range::{AdminRequest, RangeBody};
+use timeline::Collector;
 use tokio::sync::watch;
 use txn::{TxnClient, TxnError, TxnOptions, TxnResult};
 
-use crate::heartbeat::Contact;
-use crate::maintenance::nearest_region::nearest_region;
-use crate::timeline::Collector;
+use crate::nearest_region::nearest_region;
 
 pub struct TableRules {
     pub env: Env,

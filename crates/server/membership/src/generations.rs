@@ -29,7 +29,8 @@ use rpc::{Network, Request, Response, codec};
 use storage::{Batch, Engine, Family};
 use tokio::sync::watch;
 
-use crate::heartbeat::{Contact, write_durably};
+use crate::contact::Contact;
+use crate::stored::write_durably;
 
 /// The keys of this directory's generation, of those that it has seen, and of the node that has shown it to be a copy.
 const OWN: &[u8] = b"n/generation";

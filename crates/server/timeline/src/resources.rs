@@ -42,7 +42,7 @@ pub struct Meters {
     pub store: Store,
     pub txn: TxnClient,
     pub sql: Arc<Server>,
-    /// See [`NodeConfig::measures_process`](crate::NodeConfig::measures_process).
+    /// False in a simulation, whose results must not depend on the machine.
     pub measures_process: bool,
 }
 

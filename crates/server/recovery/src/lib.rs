@@ -42,16 +42,23 @@ use storage::{
     Batch, Durability, Engine, Family, Identity, Member, RocksEngine, RocksOptions, Snapshot, StoreDirectory, StoreKeys,
 };
 
-use crate::NodeError;
-use crate::generations::Generations;
-use crate::heartbeat::{PEERS_KEY, load_peers, load_version};
-use crate::upgrade::converted_version;
 use file::{Action, Bounds, Hex, Known, Place, Replica, Spans, Step};
 pub use file::{Plan, Report};
+use membership::{Generations, PEERS_KEY, converted_version, load_peers, load_version};
 pub use plan::{PlanOptions, plan};
 
 /// The key of the last plan that was applied here.
 const APPLIED: &[u8] = b"n/recovered";
+
+/// Why a step has changed nothing. Each is one sentence for an operator.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    #[error(transparent)]
+    Storage(#[from] storage::Error),
+    /// The directory or the plan does not fit.
+    #[error("{0}")]
+    Refused(String),
+}
 
 /// The data directory of a stopped node, which is locked while this exists.
 pub struct Stopped {
@@ -86,7 +93,7 @@ pub struct Left {
 ///
 /// # Errors
 /// A process uses the directory, or it is not that of a node.
-pub fn accept_loss(data: &Path, keys: Option<&StoreKeys>) -> Result<Option<Left>, NodeError> {
+pub fn accept_loss(data: &Path, keys: Option<&StoreKeys>) -> Result<Option<Left>, RecoveryError> {
     let mut left = Left::default();
     let has_lost = RocksEngine::accept_loss(open_directory(data, keys)?, &RocksOptions::default(), |engine| {
         let (mut batch, shared, alone) = recovery::distrust(&(Arc::new(engine.clone()) as Arc<dyn Engine>))?;
@@ -97,7 +104,7 @@ pub fn accept_loss(data: &Path, keys: Option<&StoreKeys>) -> Result<Option<Left>
     Ok(has_lost.then_some(left))
 }
 
-fn open_directory(data: &Path, keys: Option<&StoreKeys>) -> Result<StoreDirectory, NodeError> {
+fn open_directory(data: &Path, keys: Option<&StoreKeys>) -> Result<StoreDirectory, RecoveryError> {
     // Opening would create a store. If only the STORE file is missing, opening reports that.
     if !data.join("STORE").exists() && !data.join("data").exists() {
         return Err(refused(data, "is not the data directory of a node"));
@@ -109,14 +116,14 @@ fn open_directory(data: &Path, keys: Option<&StoreKeys>) -> Result<StoreDirector
     Ok(directory)
 }
 
-fn refused(data: &Path, why: &str) -> NodeError {
-    NodeError::Config(format!("{} {why}", data.display()))
+fn refused(data: &Path, why: &str) -> RecoveryError {
+    RecoveryError::Refused(format!("{} {why}", data.display()))
 }
 
 impl Stopped {
     /// # Errors
     /// A process uses the directory, or it is not that of a node.
-    pub fn open(data: &Path, keys: Option<&StoreKeys>, env: &Env) -> Result<Stopped, NodeError> {
+    pub fn open(data: &Path, keys: Option<&StoreKeys>, env: &Env) -> Result<Stopped, RecoveryError> {
         let directory = open_directory(data, keys)?;
         let Some(Identity { token, member: Some(member) }) = directory.identity() else {
             return Err(refused(data, "belongs to no cluster yet"));
@@ -125,13 +132,13 @@ impl Stopped {
     }
 
     /// Like [`Stopped::open`], for an engine that no node uses.
-    pub fn new(engine: Arc<dyn Engine>, token: u64, member: Member, env: &Env) -> Result<Stopped, NodeError> {
-        version::check(VERSIONS, converted_version(load_version(&*engine)?)).map_err(NodeError::Config)?;
+    pub fn new(engine: Arc<dyn Engine>, token: u64, member: Member, env: &Env) -> Result<Stopped, RecoveryError> {
+        version::check(VERSIONS, converted_version(load_version(&*engine)?)).map_err(RecoveryError::Refused)?;
         Ok(Stopped { env: env.clone(), engine, token, cluster: member.cluster, node: NodeId(member.node) })
     }
 
     /// Applies the logs, as every start does, and reads all keys. It changes nothing else.
-    pub fn look(&self) -> Result<Report, NodeError> {
+    pub fn look(&self) -> Result<Report, RecoveryError> {
         recovery::replay(&self.env, self.node, &self.engine)?;
         let snapshot = self.engine.snapshot();
         let (bound, directory) = known(&state::metadata_entries(&*snapshot, SYSTEM_RANGE)?).map_err(unreadable)?;
@@ -163,11 +170,11 @@ impl Stopped {
     ///
     /// # Errors
     /// The plan is for another cluster, or this node has run since its report.
-    pub fn apply(&self, plan: &Plan) -> Result<Option<Changed>, NodeError> {
+    pub fn apply(&self, plan: &Plan) -> Result<Option<Changed>, RecoveryError> {
         if plan.cluster.0 != self.cluster || !plan.nodes.contains(&self.node.0) {
             let why =
                 format!("the plan is not for {} of cluster {:x}, whose directory this is", self.node, self.cluster);
-            return Err(NodeError::Config(why));
+            return Err(RecoveryError::Refused(why));
         }
         let number = number_of(plan);
         if self.engine.get(Family::Local, APPLIED)?.as_ref() == Some(&number) {
@@ -212,7 +219,7 @@ impl Stopped {
     }
 
     /// It can be repeated. A sequence keeps its latest state, because a transaction may take values after its commit timestamp.
-    fn roll_back(&self, rollback: &Rollback, replicas: &[Remains]) -> Result<(), NodeError> {
+    fn roll_back(&self, rollback: &Rollback, replicas: &[Remains]) -> Result<(), RecoveryError> {
         let point = RecoveryPoint {
             at: Timestamp(rollback.at),
             spans: replicas.iter().flat_map(|it| it.identity.descriptor.spans.iter().cloned()).collect(),
@@ -228,7 +235,7 @@ impl Stopped {
     }
 
     /// The node must not have run since its report was made.
-    fn check_unchanged(&self, steps: &[Step]) -> Result<(), NodeError> {
+    fn check_unchanged(&self, steps: &[Step]) -> Result<(), RecoveryError> {
         let here: BTreeMap<u64, Remains> =
             recovery::remains(&self.engine)?.into_iter().map(|it| (it.identity.descriptor.id.0, it)).collect();
         // A sole voter elects itself in every replay, which appends an entry.
@@ -254,14 +261,14 @@ impl Stopped {
         Ok(())
     }
 
-    fn outdated(&self, range: RangeId) -> NodeError {
-        NodeError::Config(format!(
+    fn outdated(&self, range: RangeId) -> RecoveryError {
+        RecoveryError::Refused(format!(
             "{range} on {} is not as it was when the plan was made: look at all nodes again, and make another plan",
             self.node
         ))
     }
 
-    fn take_step(&self, step: &Step, batch: &mut Batch, changed: &mut Changed) -> Result<(), NodeError> {
+    fn take_step(&self, step: &Step, batch: &mut Batch, changed: &mut Changed) -> Result<(), RecoveryError> {
         let range = RangeId(step.range);
         match &step.action {
             Action::Alone { config, span, without, .. } => {
@@ -283,7 +290,7 @@ impl Stopped {
     }
 
     /// Repairs the metadata of the local replica of the system range, which may have missed entries.
-    fn catch_up(&self, bounds: &Bounds, batch: &mut Batch) -> Result<(), NodeError> {
+    fn catch_up(&self, bounds: &Bounds, batch: &mut Batch) -> Result<(), RecoveryError> {
         let survived = Survived {
             timestamps: Timestamp(bounds.numbers),
             version: bounds.version,
@@ -319,7 +326,7 @@ fn number_of(plan: &Plan) -> Bytes {
     Bytes::copy_from_slice(&crc32fast::hash(&text).to_be_bytes())
 }
 
-fn unreadable(error: codec::DecodeError) -> NodeError {
+fn unreadable(error: codec::DecodeError) -> RecoveryError {
     storage::Error::Corrupt(format!("the system range's registers: {error}")).into()
 }
 

@@ -3,26 +3,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 
 use env::sync::Mutex;
-use env::{BoxFuture, Env, Mono};
+use env::{BoxFuture, Env};
 use keyspace::{Locality, NodeId, RangeId, ReplicaId, Timestamp};
 use placement::version::{offer, raised_offer};
 use placement::{Peers, Placement};
 use ranges::{StatusMark, Store};
 use rpc::cluster::{ClusterReply, ClusterRequest, NodeInfo, NodeStatus, ReplicaStatus, Versions};
-use rpc::disks::{DiskReport, SlowNode};
-use rpc::{KvError, Transport, codec};
-use storage::{Batch, Durability, Engine, Family};
-use tokio::sync::{Notify, watch};
+use rpc::disks::DiskReport;
+use rpc::{KvError, Transport};
+use storage::Engine;
+use tokio::sync::watch;
 use txn::Renewal;
 
-/// The key of the other nodes' addresses, by which a restarted node finds them.
-pub const PEERS_KEY: &[u8] = b"n/neighbours";
+use crate::contact::Contact;
+use crate::stored::{keep_peers, keep_version};
 
-/// The key of the cluster version. A build that does not support that version must not touch the store.
-const VERSION: &[u8] = b"n/version";
+/// What the heartbeat needs from the node's SQL layer.
+pub trait LocalSessions: Send + Sync {
+    /// The lowest timestamp at which exported snapshots and listeners, which read outside transactions, may still read.
+    fn oldest_read(&self) -> Option<Timestamp>;
+
+    /// The operator's limit on the cluster version. `None` until the stored settings have been read.
+    fn cluster_version_max(&self) -> Option<u32>;
+
+    /// Ends the sessions whose locks the cluster has released, because it has counted this node as dead until `before`.
+    fn end_lost_sessions(&self, before: Timestamp);
+}
 
 pub struct Heartbeat {
     pub env: Env,
@@ -37,121 +46,7 @@ pub struct Heartbeat {
     pub engine: Arc<dyn Engine>,
     pub contact: Arc<Contact>,
     pub txn: txn::TxnClient,
-    /// The SQL server, whose exported snapshots and listeners read outside transactions.
-    pub sql: Arc<gateway::Server>,
-}
-
-/// The state that this node shares with the system range's leader.
-#[derive(Debug, Default)]
-pub struct Contact {
-    last: Mutex<Option<Mono>>,
-    restored: Notify,
-    life: Mutex<Timestamp>,
-    /// The cluster version that the store has recorded, or 0.
-    stored_version: AtomicU32,
-    /// The lowest cluster version that this build supports.
-    version_min: u32,
-    /// The reason why the leader rejects this node.
-    refusal: Mutex<Option<String>>,
-    /// For each node, the timestamp before which its sessions have ended.
-    sessions_over: Mutex<BTreeMap<NodeId, Timestamp>>,
-    /// The localities that nodes have declared.
-    localities: Mutex<Vec<(NodeId, Locality)>>,
-    /// Nodes whose disks are nearly full, with their free bytes.
-    low_disks: Mutex<Vec<(NodeId, u64)>>,
-    /// The slow nodes, and when the leader reported them.
-    slow_nodes: Mutex<(Vec<SlowNode>, Mono)>,
-}
-
-impl Contact {
-    /// `stored_version` is the result of [`load_version`].
-    pub fn new(stored_version: u32, build: Versions) -> Contact {
-        Contact { stored_version: AtomicU32::new(stored_version), version_min: build.min, ..Contact::default() }
-    }
-
-    /// When the leader last responded.
-    pub fn last(&self) -> Option<Mono> {
-        *self.last.lock()
-    }
-
-    /// True if the leader has not responded to the last heartbeats.
-    pub fn is_overdue(&self, env: &Env) -> bool {
-        self.last().is_none_or(|last| env.now().since(last) >= 2 * env.knobs().node_heartbeat)
-    }
-
-    /// Records a response of the leader.
-    pub fn note_response(&self, now: Mono) {
-        *self.last.lock() = Some(now);
-    }
-
-    /// Waits for the first heartbeat after a silence so long that the node may have counted as dead. Only one task may
-    /// call it.
-    pub async fn until_restored(&self) {
-        self.restored.notified().await;
-    }
-
-    /// The cluster version as far as this node knows it. Newer formats and messages are not used yet.
-    pub fn version(&self) -> u32 {
-        self.stored_version.load(Ordering::Relaxed).max(self.version_min)
-    }
-
-    pub fn refusal(&self) -> Option<String> {
-        self.refusal.lock().clone()
-    }
-
-    pub fn is_session_over(&self, node: NodeId, began: Timestamp) -> bool {
-        self.sessions_over.lock().get(&node).is_some_and(|before| began < *before)
-    }
-
-    /// The localities of the nodes, as last reported by the leader.
-    pub fn localities(&self) -> Vec<(NodeId, Locality)> {
-        self.localities.lock().clone()
-    }
-
-    pub fn set_localities(&self, localities: Vec<(NodeId, Locality)>) {
-        *self.localities.lock() = localities;
-    }
-
-    /// The nodes with nearly full disks and their free bytes, as last reported by the leader.
-    pub fn low_disks(&self) -> Vec<(NodeId, u64)> {
-        self.low_disks.lock().clone()
-    }
-
-    /// The nodes that the leader has last reported as slow, unless their time has run out since.
-    pub fn slow_nodes(&self, now: Mono) -> Vec<SlowNode> {
-        let (nodes, reported_at) = &*self.slow_nodes.lock();
-        let age = now.since(*reported_at);
-        nodes
-            .iter()
-            .filter_map(|slow| Some(SlowNode { remaining: slow.remaining.checked_sub(age)?, ..*slow }))
-            .collect()
-    }
-
-    /// Sets the incarnation: a timestamp that was issued before this process's first session.
-    pub fn set_life(&self, life: Timestamp) {
-        *self.life.lock() = life;
-    }
-}
-
-/// The stored addresses of the other nodes.
-pub fn load_peers(engine: &dyn Engine) -> storage::Result<Vec<NodeInfo>> {
-    match engine.get(Family::Local, PEERS_KEY)? {
-        Some(record) => {
-            codec::decode_record(record).map_err(|error| storage::Error::Corrupt(format!("the list of nodes: {error}")))
-        }
-        None => Ok(Vec::new()),
-    }
-}
-
-/// The stored cluster version, or 0.
-pub fn load_version(engine: &dyn Engine) -> storage::Result<u32> {
-    match engine.get(Family::Local, VERSION)? {
-        Some(stored) => match stored[..].try_into() {
-            Ok(bytes) => Ok(u32::from_be_bytes(bytes)),
-            Err(_) => Err(storage::Error::Corrupt("the version of the cluster".to_owned())),
-        },
-        None => Ok(0),
-    }
+    pub sessions: Box<dyn LocalSessions>,
 }
 
 impl Heartbeat {
@@ -198,7 +93,7 @@ impl Heartbeat {
     async fn renew_lease(&self, reported: &mut Reported, marks: Option<Vec<(RangeId, StatusMark)>>) {
         let (env, leader) = (&self.env, self.placement.leader());
         let life = *self.contact.life.lock();
-        let oldest_read = self.sql.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
+        let oldest_read = self.sessions.oldest_read().into_iter().chain([self.txn.report_oldest_read()]).min();
         let report = |versions: Versions, replicas: Vec<ReplicaStatus>| {
             let (node, info) = (self.node, self.info.clone());
             ClusterRequest::Heartbeat(NodeStatus { node, info, replicas, life, oldest_read, versions })
@@ -218,7 +113,7 @@ impl Heartbeat {
             *backlog.lock() = left_out;
             report(versions, replicas)
         };
-        let limit = self.sql.cluster_version_max();
+        let limit = self.sessions.cluster_version_max();
         if let Some(limit) = limit.filter(|limit| *limit < self.versions.min)
             && !std::mem::replace(&mut reported.has_logged_void_hold, true)
         {
@@ -252,7 +147,7 @@ impl Heartbeat {
                 for (node, before) in sessions_over {
                     if reported.sessions_over.get(&node).is_none_or(|known| *known < before) {
                         if node == self.node {
-                            self.sql.locks.end_lost_sessions(before);
+                            self.sessions.end_lost_sessions(before);
                             was_dead = before > life;
                         }
                         self.store.end_sessions(node, before);
@@ -470,24 +365,6 @@ struct Reported {
     waits: bool,
     has_logged_void_hold: bool,
     sessions_over: BTreeMap<NodeId, Timestamp>,
-}
-
-/// Stores the cluster version durably.
-pub async fn keep_version(env: &Env, engine: Arc<dyn Engine>, version: u32) -> storage::Result<()> {
-    let mut batch = Batch::new();
-    batch.put(Family::Local, VERSION, version.to_be_bytes().to_vec());
-    write_durably(env, engine, batch).await
-}
-
-/// Stores the addresses of the peers durably.
-pub async fn keep_peers(env: &Env, engine: Arc<dyn Engine>, peers: &Peers) -> storage::Result<()> {
-    let mut batch = Batch::new();
-    batch.put(Family::Local, PEERS_KEY, codec::encode_record(&peers.list(), load_version(&*engine)?));
-    write_durably(env, engine, batch).await
-}
-
-pub async fn write_durably(env: &Env, engine: Arc<dyn Engine>, batch: Batch) -> storage::Result<()> {
-    env.blocking(move || engine.write(&batch, Durability::Logged).and_then(|()| engine.sync())).await
 }
 
 #[cfg(test)]

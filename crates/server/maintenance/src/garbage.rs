@@ -23,9 +23,9 @@ use rpc::retention::{Retention, StoredPass};
 use tokio::sync::watch;
 use txn::TxnResult;
 
-use crate::maintenance::bases::Bases;
-use crate::maintenance::history::History;
-use crate::maintenance::thresholds::Thresholds;
+use crate::bases::Bases;
+use crate::history::History;
+use crate::thresholds::Thresholds;
 
 /// The most versions that a pass reads for each one that may be garbage.
 const VISITS_PER_GARBAGE: u64 = 4;

@@ -22,14 +22,14 @@ use rpc::cluster::{ClusterReply, ClusterRequest};
 use rpc::retention::retention_request::Change;
 use rpc::retention::{Retention, Step, StepRequest, StepStatus};
 use rpc::{Network, Request, Response};
-use sql::{SqlError, SqlResult};
+use sqlstate::{SqlError, SqlResult};
 use storage::{Engine, Family};
 use tokio::sync::{Notify, watch};
 use txn::{TxnError, TxnResult};
 
-use crate::maintenance::clearing::Clearing;
-use crate::maintenance::garbage::GarbageCollection;
-use crate::maintenance::history::{History, name_holders};
+use crate::clearing::Clearing;
+use crate::garbage::GarbageCollection;
+use crate::history::{History, name_holders};
 
 const POLL: Duration = Duration::from_millis(50);
 

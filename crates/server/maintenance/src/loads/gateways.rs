@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use keyspace::NodeId;
 use ranges::replica::load::Window;
 
-use crate::maintenance::halving;
-use crate::maintenance::layout::{Layout, Position};
+use crate::halving;
+use crate::layout::{Layout, Position};
 
 /// The fewest pairs of samples that show a pattern.
 const PAIRS_MIN: usize = 32;
@@ -67,7 +67,7 @@ mod tests {
     use ranges::replica::load::{Cost, Sample};
 
     use super::*;
-    use crate::maintenance::layout::fixture::{key, layout};
+    use crate::layout::fixture::{key, layout};
 
     /// Three windows with a request for each of 12 tenants in both tables of the group.
     fn order(gateway: impl Fn(i64, i64) -> i64) -> GatewayOrder {

@@ -19,11 +19,11 @@ use rpc::KvResult;
 use rpc::cluster::ReplicaStatus;
 use rpc::load::{NodeShare, WorkReport};
 use rpc::range::ReplicaRole;
+use timeline::Traffic;
 use tokio::sync::watch;
 
 use self::busy::{Busy, Circumstances, draw};
 use super::splits::{LoadSplit, Splitter};
-use crate::timeline::Traffic;
 
 /// The time over which requests are counted.
 const WINDOW: Duration = Duration::from_secs(1);

@@ -19,7 +19,6 @@ use super::periods::Periods;
 use super::process;
 use super::resources::{Meters, Observed};
 use super::traffic::Traffic;
-use crate::config::NodeConfig;
 
 pub struct Recorder {
     meters: Meters,
@@ -36,21 +35,17 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Continues the timeline that the store has.
-    pub fn open(meters: Meters, traffic: Arc<Traffic>, config: &NodeConfig) -> Recorder {
+    /// Continues the timeline that the store has. `configured` has the build and the budgets of the node.
+    pub fn open(meters: Meters, traffic: Arc<Traffic>, configured: Vitals) -> Recorder {
         let (mut archive, now_ms) = (Archive::new(meters.engine.clone()), meters.env.wall_ms());
         traffic.add_own(archive.load(Track::Traffic, |record| codec::decode_record(record).ok()));
         meters.sql.events().restore(archive.load(Track::Events, |record| Event::decode(record).ok()));
         let periods = Periods::new(archive.load(Track::Periods, |record| Period::decode(record).ok()), now_ms);
         let mut resources = History::<ResourceSample>::default();
         resources.extend(archive.load(Track::Resources, |record| ResourceSample::decode(record).ok()));
-        let mut vitals = Vitals { build: config.build.clone(), started_ms: now_ms, ..Vitals::default() };
-        // The budgets depend on the machine too, so a simulation omits them.
+        let mut vitals = Vitals { started_ms: now_ms, ..configured };
         if meters.measures_process {
             (vitals.cores, vitals.memory_bytes) = (process::cores(), storage::memory_bytes() as u64);
-            vitals.sql_memory_bytes = config.sql_memory_bytes as u64;
-            vitals.lock_memory_bytes = config.pinned_memory_bytes as u64;
-            vitals.cache_bytes = config.cache_bytes as u64;
         }
         Recorder {
             meters,
