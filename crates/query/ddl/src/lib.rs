@@ -38,6 +38,7 @@ mod names;
 mod object;
 mod online_rewrite;
 mod options;
+pub mod packages;
 mod policy;
 mod publication;
 mod relation;

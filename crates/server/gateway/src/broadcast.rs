@@ -28,7 +28,7 @@ impl Server {
                 self.notifications.note_commit(Timestamp(timestamp));
             }
             Some(Event::SettingsChanged(_)) => {
-                if let Err(error) = self.load_settings().await {
+                if let Err(error) = self.settings.load().await {
                     tracing::info!(%error, "could not read the changed cluster settings yet");
                 }
             }

@@ -44,7 +44,7 @@ impl JobService {
             retention: Box::new(move || {
                 let stopped = || SqlError::new(sqlstate::ADMIN_SHUTDOWN, "the node is shutting down");
                 let server = weak.upgrade().ok_or_else(stopped);
-                Box::pin(async move { server?.change_stream_retention().await })
+                Box::pin(async move { server?.settings.change_stream_retention().await })
             }),
         };
         let backup = backup::Service {
@@ -136,7 +136,7 @@ impl Peers for OtherNodes {
     fn reload_settings(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Some(server) = self.server.upgrade()
-                && let Err(error) = server.reload_settings_everywhere().await
+                && let Err(error) = server.settings.reload_everywhere().await
             {
                 tracing::debug!(%error, "could not load the restored settings");
             }

@@ -2,16 +2,14 @@
 //!
 //! Nothing here needs a quorum. A node that does not respond promptly is left out.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use env::BoxFuture;
+use monitor::Totals;
 use monitor::proto::request::Kind;
-use monitor::proto::{ErrorCount, GroupUsage, IndexAdvice, Nothing, Period, Report, Request, Session};
-use monitor::{EventLog, Totals};
+use monitor::proto::{IndexAdvice, Nothing, Report, Request, Session};
 use prost::Message;
-use sqlstate::SqlError;
 
 use crate::Server;
 use crate::activity::Phase;
@@ -89,44 +87,12 @@ impl Server {
         sum
     }
 
-    /// The errors that clients have received, by the class of their SQLSTATE.
-    pub fn errors_by_class(&self) -> BTreeMap<String, u64> {
-        self.errors.lock().clone()
-    }
-
-    /// Counts an error of the statement `query_id`. If it is due for a line in the log, returns it with the number of its kind
-    /// that have had none.
-    pub fn count_error(&self, error: &SqlError, query_id: Option<i64>) -> Option<(ErrorCount, u64)> {
-        // An XX000 with which an extension refuses a value must not raise the alert for internal errors.
-        let class = if error.0.is_data_error { sqlstate::DATA_EXCEPTION } else { error.state() };
-        *self.errors.lock().entry(class.chars().take(2).collect()).or_default() += 1;
-        let counted = ErrorCount::of(error, query_id, self.config.env.wall_ms());
-        self.period.lock().count_error(counted.clone());
-        let omitted = self.error_log.lock().admit(&counted)?;
-        Some((counted, omitted))
-    }
-
-    pub fn events(&self) -> &EventLog {
-        &self.events
-    }
-
-    /// What this node's statements have done since the last call. The caller sets the interval.
-    pub fn take_period(&self) -> Period {
-        let mut period = std::mem::take(&mut *self.period.lock());
-        period.add(Period { statements: self.statement_statistics.take_recent(), ..Period::default() });
-        period
-    }
-
     /// The indexes on `table` that this node's statements lack. `None` if the node has no statistics of the table.
     pub fn index_advice(&self, table: types::Oid) -> Option<Vec<IndexAdvice>> {
         let catalog = self.catalogs.newest()?;
         let table = catalog.table(table)?;
-        let (statistics, _) = self.statistics.get(table)?;
-        Some(self.statement_statistics.index_advice(table, &statistics))
-    }
-
-    pub fn resource_group_usage(&self) -> Vec<GroupUsage> {
-        self.resource_groups.usage()
+        let (statistics, _) = self.statistics.cache.get(table)?;
+        Some(self.monitor.statements.index_advice(table, &statistics))
     }
 
     pub fn load_now(&self) -> Load {
@@ -138,7 +104,7 @@ impl Server {
             oldest_transaction: Duration::from_micros(u64::try_from(now - oldest).unwrap_or(0)),
             memory_bytes: self.config.memory.used_bytes(),
             memory_bytes_max: self.config.memory.limit_bytes(),
-            spilled_bytes: self.spill_quota.used_bytes(),
+            spilled_bytes: self.workers.spill_quota.used_bytes(),
         }
     }
 }

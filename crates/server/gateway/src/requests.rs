@@ -40,10 +40,10 @@ impl Server {
                 return self.running.answer(&*self.sessions, message);
             }
             if let [distribution::SHUFFLE_FORMAT, message @ ..] = &request[..] {
-                return self.shuffle_workers.serve(message).await;
+                return self.workers.shuffles.serve(message).await;
             }
             if let [distribution::PIECES_FORMAT, message @ ..] = &request[..] {
-                return self.piece_worker.serve(message).await;
+                return self.workers.pieces.serve(message).await;
             }
             let response = match PeerRequest::decode(&request) {
                 None => PeerResponse::Failed,

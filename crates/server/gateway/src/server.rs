@@ -1,6 +1,5 @@
 //! The state that all sessions of one node share.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -8,26 +7,24 @@ use std::time::Duration;
 use catalog::{Catalog, Table};
 use catalog_store::CatalogCache;
 use ddl::IdPool;
-use env::sync::Mutex;
-use env::{BoxFuture, Budget, Env, Mono};
-use executor::PieceWorker;
-use executor::SpillSpace;
+use ddl::packages::Packages;
+use env::{BoxFuture, Budget, Env};
 use executor::peers::Resources;
-use executor::shuffle::Workers;
-use executor::statistics::StatisticsCache;
 use keyspace::{NodeId, Timestamp};
-use monitor::proto::Period;
-use monitor::{EventLog, StatementStatistics, TableUsage};
+use monitor::NodeMonitor;
 use notifications::NotificationBus;
 use peers::{ClusterView, LocalNode, Running};
 use session_locks::{CatalogChanges, Locks};
 use settings::Active;
-use sqlstate::{Severity, SqlError, SqlResult};
+use sqlstate::SqlResult;
 use statement_cache::StatementCache;
+use table_statistics::StatisticsStore;
 use txn::TxnClient;
 use types::datetime::from_unix_micros;
 
-use crate::cluster_settings::copy::ClusterSettings;
+use crate::cluster_settings::ClusterSettings;
+use crate::distribution::QueryWorkers;
+use crate::gate::SessionGate;
 use crate::global_tables::GlobalTables;
 use crate::providers::{SessionView, Views};
 use crate::registry::Registry;
@@ -58,7 +55,7 @@ pub struct Directories {
 pub type CatchUpView =
     for<'a> fn(&'a Arc<Server>, &'a Catalog, &'a Table, Option<Duration>) -> BoxFuture<'a, SqlResult<()>>;
 
-/// One per node.
+/// The parts that the sessions of a node share, each with a job of its own. There is one server for each node.
 pub struct Server {
     pub config: ServerConfig,
     pub catalogs: Arc<CatalogCache>,
@@ -71,22 +68,12 @@ pub struct Server {
     pub locks: Arc<Locks>,
     pub catalog_changes: Arc<CatalogChanges>,
     pub global_tables: GlobalTables,
-    pub statistics: Arc<StatisticsCache>,
-    pub statement_statistics: Arc<StatementStatistics>,
-    pub usage: Arc<TableUsage>,
-    /// By the class of their SQLSTATE.
-    pub(crate) errors: Mutex<BTreeMap<String, u64>>,
-    pub(crate) error_log: Mutex<monitor::ErrorLogLimit>,
-    /// The slow executions and errors since [`Server::take_period`].
-    pub period: Mutex<Period>,
-    pub(crate) events: EventLog,
+    pub statistics: Arc<StatisticsStore>,
+    pub monitor: NodeMonitor,
     pub settings: ClusterSettings,
     pub resource_groups: Arc<ResourceGroups>,
-    /// The disk space for the temporary files of all queries.
-    pub spill_quota: Budget,
-    pub(crate) shuffle_workers: Arc<Workers>,
-    pub(crate) piece_worker: Arc<PieceWorker>,
-    pub(crate) unresponsive: crate::distribution::Unresponsive,
+    pub workers: Arc<QueryWorkers>,
+    pub gate: SessionGate,
     pub vector_backlogs: VectorBacklogs,
     /// Microseconds since 2000.
     pub started_at: i64,
@@ -95,8 +82,6 @@ pub struct Server {
     /// The providers of cluster views, which `node` registers.
     views: OnceLock<Views>,
     directories: OnceLock<Directories>,
-    /// While the node is draining, it refuses new sessions until this time.
-    refusing_until: Mutex<Option<Mono>>,
 }
 
 impl Server {
@@ -108,28 +93,28 @@ impl Server {
         let locks = Locks::new(node.clone(), sessions.clone());
         let running = Arc::new(Running::default());
         let started_at = micros_since_2000(&config.env);
-        let spill_quota = Budget::new(config.env.knobs().spill_bytes_max);
-        let spill_space = config.txn.scratch().map(|scratch| SpillSpace { scratch, quota: spill_quota.clone() });
         let resource_groups = Arc::new(ResourceGroups::default());
         let (groups, memory) = (resource_groups.clone(), config.memory.clone());
         let resources: Resources = Arc::new(move |group, bytes| groups.resources(Some(group), &memory, bytes));
+        let statistics =
+            StatisticsStore::new(config.env.clone(), config.txn.clone(), catalogs.clone(), config.memory.clone());
+        let monitor = NodeMonitor::new(config.env.clone(), catalogs.clone(), started_at);
+        let settings = ClusterSettings::new(
+            node.clone(),
+            monitor.statements.clone(),
+            resource_groups.clone(),
+            config.memory.clone(),
+        );
         Arc::new(Server {
-            resource_groups,
             statements: StatementCache::new(config.memory.limit_bytes()),
-            statistics: Arc::default(),
-            statement_statistics: Arc::new(StatementStatistics::new(started_at)),
-            usage: Arc::new(TableUsage::new(catalogs.clone())),
-            errors: Mutex::default(),
-            error_log: Mutex::default(),
-            period: Mutex::default(),
-            events: EventLog::new(config.env.clone()),
-            settings: ClusterSettings::default(),
-            spill_quota,
+            statistics: Arc::new(statistics),
+            monitor,
+            settings,
+            resource_groups,
+            workers: Arc::new(QueryWorkers::new(node.clone(), resources)),
+            gate: SessionGate::new(node.clone(), catalogs.clone()),
             vector_backlogs: VectorBacklogs::default(),
             global_tables: GlobalTables::default(),
-            piece_worker: PieceWorker::new(config.env.clone(), config.txn.clone(), resources.clone()),
-            unresponsive: Default::default(),
-            shuffle_workers: Workers::new(config.env.clone(), config.txn.clone(), resources, spill_space),
             started_at,
             catalog_changes: CatalogChanges::register(locks.clone()),
             locks,
@@ -143,7 +128,6 @@ impl Server {
             views: OnceLock::new(),
             catch_up_view: OnceLock::new(),
             directories: OnceLock::new(),
-            refusing_until: Mutex::default(),
         })
     }
 
@@ -153,48 +137,9 @@ impl Server {
         self.resource_groups.resources(group, &self.config.memory, settings.statement_memory).1
     }
 
-    /// Refuses new sessions for `time`, and returns the number of open ones.
-    pub fn refuse_sessions(&self, time: Duration) -> usize {
-        *self.refusing_until.lock() = Some(self.config.env.now() + time);
-        self.session_count()
-    }
-
-    /// Ends the effect of [`Server::refuse_sessions`].
-    pub fn accept_sessions(&self) {
-        *self.refusing_until.lock() = None;
-    }
-
     /// Ends every session with 57P01, because the node is stopping.
     pub fn terminate_sessions(&self) {
         self.sessions.terminate_all();
-    }
-
-    pub fn is_refusing(&self) -> bool {
-        self.refusing_until.lock().is_some_and(|until| self.config.env.now() < until)
-    }
-
-    /// Fails with 53300 unless a listener that has `open` sessions may admit `user`, who has been authenticated.
-    pub fn check_session_limit(&self, user: &str, open: usize, max_connections: usize) -> SqlResult<()> {
-        let is_superuser =
-            || self.catalogs.newest().is_some_and(|catalog| catalog.role(user).is_some_and(|role| role.superuser));
-        let message = if open >= max_connections {
-            "sorry, too many clients already"
-        } else if open >= max_connections - reserved_sessions(max_connections) && !is_superuser() {
-            "remaining connection slots are reserved for non-replication superuser connections"
-        } else {
-            return Ok(());
-        };
-        Err(SqlError::new(sqlstate::TOO_MANY_CONNECTIONS, message))
-    }
-
-    /// Completes with the error for a login in progress when this node has no quorum. The client can then try another node,
-    /// instead of waiting for a timeout.
-    pub async fn until_quorum_is_lost(&self) -> SqlError {
-        let Some(cluster) = &self.views().cluster else { return std::future::pending().await };
-        let why = cluster.until_quorum_is_lost().await;
-        let mut error = SqlError::new(sqlstate::CANNOT_CONNECT_NOW, why).with_hint(sqlstate::NO_QUORUM);
-        error.0.severity = Severity::Fatal;
-        error
     }
 
     /// Registers the provider of `cairn.nodes` and `cairn.ranges`. Call it once, before the first session.
@@ -216,6 +161,11 @@ impl Server {
         self.directories.get_or_init(Directories::default)
     }
 
+    /// The extensions that this node can install.
+    pub fn packages(&self) -> Packages<'_> {
+        Packages { env: &self.config.env, folder: self.directories().extensions.as_deref() }
+    }
+
     #[inline]
     pub fn views(&self) -> &Views {
         self.views.get_or_init(|| self.local_views())
@@ -225,9 +175,9 @@ impl Server {
         let sessions: Arc<dyn SessionView> = self.sessions.clone();
         Views {
             sessions: Some(sessions),
-            statistics: self.statistics.clone(),
-            statements: self.statement_statistics.clone(),
-            usage: self.usage.clone(),
+            statistics: self.statistics.cache.clone(),
+            statements: self.monitor.statements.clone(),
+            usage: self.monitor.usage.clone(),
             resource_groups: self.resource_groups.clone(),
             ..Views::default()
         }
@@ -257,9 +207,4 @@ impl Server {
 
 fn micros_since_2000(env: &Env) -> i64 {
     from_unix_micros(env.wall_micros())
-}
-
-/// The number of sessions that only superusers may take. At least one session remains for other roles.
-pub fn reserved_sessions(max_connections: usize) -> usize {
-    max_connections.saturating_sub(1).min(3)
 }

@@ -57,7 +57,7 @@ impl History {
         let began = self.env.now();
         loop {
             let interval =
-                (self.sql.history_retention() / 10).clamp(Duration::from_millis(100), Duration::from_secs(60));
+                (self.sql.settings.history_retention() / 10).clamp(Duration::from_millis(100), Duration::from_secs(60));
             let left = interval.saturating_sub(self.env.now().since(began));
             self.env.sleep(left.min(SETTING_POLL)).await;
             if left <= SETTING_POLL {
@@ -132,8 +132,8 @@ impl History {
         let now = self.txn.advance_read_horizon().await?;
         if self.leads_system_range() {
             // A stale setting would destroy history that an operator has just asked for.
-            self.sql.load_settings().await?;
-            let up_to = self.txn.oracle().jumps().await?.before(now, self.sql.history_retention());
+            self.sql.settings.load().await?;
+            let up_to = self.txn.oracle().jumps().await?.before(now, self.sql.settings.history_retention());
             self.leader.retention(Some(Change::Expire(up_to.0))).await.map_err(TxnError::from)?;
         }
         Ok(())
@@ -152,8 +152,10 @@ impl History {
 
     /// Names everything that would keep the space of a row that is deleted now.
     pub fn explain(&self, retention: &Retention) -> String {
-        let kept =
-            format!("Deleted rows are kept for {} (cairn.history_retention).", brief(self.sql.history_retention()));
+        let kept = format!(
+            "Deleted rows are kept for {} (cairn.history_retention).",
+            brief(self.sql.settings.history_retention())
+        );
         [kept].into_iter().chain(name_holders(retention, Timestamp::MAX)).collect::<Vec<_>>().join(" ")
     }
 }

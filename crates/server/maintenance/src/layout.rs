@@ -289,7 +289,7 @@ impl Layouts {
 
     /// False while `cairn.colocation` is off.
     pub fn have_groups(&self) -> bool {
-        self.sql.colocates()
+        self.sql.settings.colocates()
     }
 
     pub async fn current(&self) -> KvResult<Arc<Layout>> {

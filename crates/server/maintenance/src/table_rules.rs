@@ -61,7 +61,7 @@ impl TableRules {
         let newest = [newest(catalog_version_key())?, newest(unlisted_rules::version_key())?];
         if *told != Some((term, newest, self.regions()?)) {
             // This node's copy of the settings may be older than what the previous leader has stored.
-            let loaded = self.sql.load_settings().await;
+            let loaded = self.sql.settings.load().await;
             loaded.map_err(|error| TxnError::Unavailable { why: error.to_string(), range: None })?;
             let regions = self.regions()?;
             self.placement.set_regions(regions.clone()).await.map_err(TxnError::unavailable)?;
@@ -78,7 +78,7 @@ impl TableRules {
     }
 
     fn regions(&self) -> TxnResult<Regions> {
-        let (primary, survives_region) = (self.sql.primary_region(), self.sql.survives_region());
+        let (primary, survives_region) = (self.sql.settings.primary_region(), self.sql.settings.survives_region());
         let current = self.placement.regions().map_err(TxnError::unavailable)?.nearest;
         let nearest = primary.as_deref().filter(|_| survives_region).and_then(|primary| {
             let round_trips = self.timeline.probes().into_iter().flat_map(|(from, probe)| {

@@ -13,6 +13,7 @@ mod errors;
 mod events;
 mod keys;
 mod latency;
+mod node_monitor;
 mod period;
 pub mod plans;
 pub mod proto;
@@ -26,12 +27,12 @@ use std::time::Duration;
 pub use self::events::EventLog;
 pub use self::keys::{KeyName, KeyNames};
 pub use self::latency::Latency;
+pub use self::node_monitor::NodeMonitor;
 pub use self::period::SLOW_MICROS;
 pub use self::sharding::sharding_statements;
 pub use self::statements::StatementStatistics;
 pub use self::totals::{StatementKind, Totals};
 pub use self::usage::TableUsage;
-pub use errors::ErrorLogLimit;
 
 /// The longest prefix of `text` within `bytes_max`.
 pub fn truncated(text: &str, bytes_max: usize) -> &str {

@@ -137,7 +137,7 @@ impl Node {
             return Err(why);
         }
         match &*self.0.stage.lock() {
-            Stage::Ready if self.0.sql.is_refusing() => Err("the node is being drained".into()),
+            Stage::Ready if self.0.sql.gate.is_refusing() => Err("the node is being drained".into()),
             Stage::Ready => Ok(()),
             Stage::Starting(why) => Err(why.clone()),
             Stage::Stopping => Err("the node is stopping".into()),
@@ -206,7 +206,7 @@ impl Node {
         if left > 0 {
             tracing::info!(ranges = left, "some leaders could not be transferred");
         }
-        self.0.sql.events().record(EventKind::Node, false, &format!("Node {} has stopped.", self.id()));
+        self.0.sql.monitor.events.record(EventKind::Node, false, &format!("Node {} has stopped.", self.id()));
         self.0.placement.stop().await;
         self.0.timeline.own.save().await;
         self.0.store.stop().await;

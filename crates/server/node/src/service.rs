@@ -180,11 +180,11 @@ impl Membership {
                 Ok(ClusterReply::Forwarded(self.txn.serve_forwarded(&request, run).await))
             }
             ClusterRequest::RefuseSessions => {
-                let open = self.sql.refuse_sessions(self.refusal) as u64;
-                Ok(ClusterReply::SessionsRefused { open })
+                self.sql.gate.refuse_sessions(self.refusal);
+                Ok(ClusterReply::SessionsRefused { open: self.sql.session_count() as u64 })
             }
             ClusterRequest::AcceptSessions => {
-                self.sql.accept_sessions();
+                self.sql.gate.accept_sessions();
                 Ok(ClusterReply::Done)
             }
             ClusterRequest::CollectionStep(step) => Ok(ClusterReply::CollectionStep(self.collection_steps.poll(step))),

@@ -14,7 +14,7 @@ impl LocalSessions for GatewaySessions {
     }
 
     fn cluster_version_max(&self) -> Option<u32> {
-        self.0.cluster_version_max()
+        self.0.settings.cluster_version_max()
     }
 
     fn end_lost_sessions(&self, before: Timestamp) {

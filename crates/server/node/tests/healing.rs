@@ -201,7 +201,7 @@ async fn the_status_names_drained_nodes_and_a_node_that_may_be_cut_off() {
     assert_eq!(status["nodes"][1]["state"], "draining");
     eventually("draining", async || cluster.node(0).status().await["nodes"][1]["state"] == "drained").await;
     cluster.network().isolate(&[cluster.address(2)]);
-    limited("noticing", cluster.node(2).sql().until_quorum_is_lost()).await;
+    limited("noticing", cluster.node(2).sql().gate.until_quorum_is_lost()).await;
     assert!(cluster.node(2).status().await["summary"].to_string().contains("n3 is cut off"));
 }
 

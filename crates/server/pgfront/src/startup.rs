@@ -141,7 +141,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     let admit = async {
         let method = authenticate(front, &gateway, wire, out, &client).await?;
         let (slot, others) = Counted::with_others(&front.sessions);
-        gateway.server.check_session_limit(&user, others, front.limits.sessions)?;
+        gateway.server.gate.check_session_limit(&user, others, front.limits.sessions)?;
         let startup = Startup {
             user: user.clone(),
             database: database.clone(),
@@ -164,7 +164,7 @@ async fn open<'f, S: AsyncRead + AsyncWrite + Unpin + Send>(
     let admitted = tokio::select! {
         biased;
         admitted = admit => admitted,
-        error = gateway.server.until_quorum_is_lost() => Err(error),
+        error = gateway.server.gate.until_quorum_is_lost() => Err(error),
     };
     let admitted = admitted.inspect_err(|error| client.audit_failure(error))?;
     backend::put(out, &Authentication::Ok);

@@ -4,8 +4,8 @@ use std::ops::Deref;
 
 use catalog::Principal;
 use gateway::providers::Views;
-use gateway::uncommitted_statistics::UncommittedStatistics;
 use system_views::VirtualContext;
+use table_statistics::UncommittedStatistics;
 
 /// The inputs of the catalog's views, with the node's providers and the session that reads.
 pub struct ViewContext<'a> {

@@ -5,7 +5,7 @@ mod branches;
 mod cairn;
 mod colocation;
 mod context;
-mod extensions;
+pub mod extensions;
 mod incremental;
 mod locks;
 mod monitoring;
@@ -27,11 +27,11 @@ use catalog::{Catalog, Privileges, SearchPath, Securable, SequenceDescriptor, Ta
 use env::BoxFuture;
 use gateway::Server;
 use gateway::providers::Views;
-use gateway::uncommitted_statistics::UncommittedStatistics;
 use planner::plan::view_request::ViewRequest;
 use planner::statistics::TableStatistics;
 use sqlstate::SqlResult;
 use system_views::{Selection, ViewHost, VirtualContext};
+use table_statistics::UncommittedStatistics;
 use txn::SequenceState;
 use types::{Oid, Row};
 

@@ -7,6 +7,7 @@ use catalog::StoredExpr;
 use env::BoxFuture;
 use executor::Context;
 use peers::{SharedSnapshot, SnapshotId};
+use server_views::extensions;
 use sqlstate::{SqlError, SqlResult};
 use types::convert::TimestampTz;
 use types::{Datum, FunctionId, Interval, Oid};
@@ -46,12 +47,12 @@ const WAITING: &[Entry<Waiting<Functions>>] = &[
         view_timestamp(call.session, call.ctx, call.session.object_in(view)).await
     }),
     waiting!("pg_export_snapshot", |call| export_snapshot(call.session, call.ctx)),
-    waiting!("pg_available_extensions", |call| records(call.session.server.available_extensions().await?)),
+    waiting!("pg_available_extensions", |call| records(extensions::available_extensions(&call.session.server).await?)),
     waiting!("pg_available_extension_versions", |call| {
-        records(call.session.server.available_extension_versions().await?)
+        records(extensions::available_extension_versions(&call.session.server).await?)
     }),
     waiting!("pg_extension_update_paths", |call; name: &str| {
-        records(call.session.server.extension_update_paths(name).await?)
+        records(extensions::extension_update_paths(&call.session.server, name).await?)
     }),
 ];
 

@@ -25,10 +25,10 @@ use std::sync::{Arc, OnceLock};
 use catalog::{Catalog, Principal, SearchPath};
 use env::sync::{Mutex, MutexGuard};
 use executor::Ctids;
-use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use sqlstate::SqlError;
 use statement_cache::Planned;
+use table_statistics::UncommittedStatistics;
 use types::{EvalContext, Oid};
 
 pub use self::environment::need_of_builtin;

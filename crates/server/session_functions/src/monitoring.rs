@@ -17,7 +17,7 @@ pub(crate) const WAITING: &[Entry<Waiting<Functions>>] = &[
     }),
     waiting!("pg_reload_conf", |call| {
         require_execute(call.session, call.function.id)?;
-        call.session.server.reload_settings_everywhere().await.map(|()| true)
+        call.session.server.settings.reload_everywhere().await.map(|()| true)
     }),
     waiting!("pg_stat_statements_reset", |call; user: Oid, database: Oid, query_id: i64| {
         let (user, database, at) = (user.0, database.0, call.session.server.now_micros());

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use catalog::{ColumnDescriptor, Named, Securable, Table};
 use executor::Context;
 use executor::statistics::Baseline;
-use gateway::uncommitted_statistics::NewStatistics;
 use planner::statistics::{ColumnStatistics, RowChanges, TableStatistics};
 use sqlstate::{Notice, SqlError, SqlResult};
+use table_statistics::NewStatistics;
 use types::{Datum, SqlType};
 
 use crate::table::{Argument, Call, Entry, Waiting, void};
@@ -123,7 +123,7 @@ impl<'a> Import<'a> {
         let (server, txn) = (&self.session.server, self.ctx.txn());
         let own = self.session.own_statistics.clone();
         let own = own.ok_or_else(|| SqlError::not_supported("importing statistics outside a query"))?;
-        let earlier = server.visible_statistics(&own, table).await?;
+        let earlier = server.statistics.visible(&own, table).await?;
         let (rows, bytes, analyzed_at, auto_analyzed_at, columns, groups) = Default::default();
         let read_at = txn.timestamp().at;
         let empty =
@@ -155,11 +155,11 @@ impl<'a> Import<'a> {
                 }
             }
         }
-        if let Some(entry) = server.statistics.entry_of(table) {
+        if let Some(entry) = server.statistics.cache.entry_of(table) {
             // The rows that a restore has loaded still call for an automatic ANALYZE, which adds what a dump lacks.
             let changed = entry.changes_since(own.find(table).as_deref()).cast_signed();
             let baseline = Baseline::new(Arc::new(statistics), entry.total() - RowChanges { changed, added: 0 });
-            own.insert(&server.statistics, NewStatistics { table: table.clone(), baseline });
+            own.insert(&server.statistics.cache, NewStatistics { table: table.clone(), baseline });
         }
         Ok(())
     }

@@ -44,14 +44,14 @@ impl Periods {
             return;
         }
         let mut period = std::mem::replace(&mut self.open, Period { start_ms: now_ms, ..Period::default() });
-        period.add(sql.take_period());
+        period.add(sql.monitor.take_period());
         (period.start_ms, period.end_ms) = (start_ms.min(now_ms.saturating_sub(1)), now_ms);
         self.closed.extend(vec![period]);
     }
 
     /// The sum of the periods that overlap `window`, with the slow executions that ended within it.
     pub fn sum(&mut self, sql: &Server, window: Window) -> Period {
-        self.open.add(sql.take_period());
+        self.open.add(sql.monitor.take_period());
         let mut sum = Period { start_ms: window.from_ms, end_ms: window.to_ms, ..Period::default() };
         let periods = self.closed.after(window.from_ms).iter().chain([&self.open]);
         for mut period in periods.filter(|period| period.start_ms < window.to_ms).cloned() {

@@ -39,7 +39,7 @@ impl Recorder {
     pub fn open(meters: Meters, traffic: Arc<Traffic>, configured: Vitals) -> Recorder {
         let (mut archive, now_ms) = (Archive::new(meters.engine.clone()), meters.env.wall_ms());
         traffic.add_own(archive.load(Track::Traffic, |record| codec::decode_record(record).ok()));
-        meters.sql.events().restore(archive.load(Track::Events, |record| Event::decode(record).ok()));
+        meters.sql.monitor.events.restore(archive.load(Track::Events, |record| Event::decode(record).ok()));
         let periods = Periods::new(archive.load(Track::Periods, |record| Period::decode(record).ok()), now_ms);
         let mut resources = History::<ResourceSample>::default();
         resources.extend(archive.load(Track::Resources, |record| ResourceSample::decode(record).ok()));
@@ -132,7 +132,7 @@ impl Recorder {
         for period in self.periods.lock().closed.after(0) {
             save.keep(Track::Periods, (period.start_ms, period.end_ms), &|| period.encode_to_vec());
         }
-        for event in sql.events().list() {
+        for event in sql.monitor.events.list() {
             save.keep(Track::Events, (event.sequence, event.at_ms), &|| event.encode_to_vec());
         }
         save.commit()
@@ -169,7 +169,7 @@ impl Recorder {
                 let (recorder, sql) = (self.clone(), sql.clone());
                 response.period = Some(env.blocking(move || recorder.periods.lock().sum(&sql, window)).await);
             }
-            Subject::Events(_) => response.events = sql.events().list(),
+            Subject::Events(_) => response.events = sql.monitor.events.list(),
             Subject::IndexAdvice(table) => response.index_advice = sql.index_advice(Oid(table)).unwrap_or_default(),
         }
         response

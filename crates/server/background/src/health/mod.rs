@@ -49,7 +49,8 @@ pub fn background_health<'a>(
     Box::pin(async move {
         let Some(service) = server.views().jobs.get() else { return Ok(BackgroundHealth::default()) };
         let (slots, now) = changes::publish::list(&service.changes).await?;
-        let retention = if slots.is_empty() { Duration::ZERO } else { server.change_stream_retention().await? };
+        let retention =
+            if slots.is_empty() { Duration::ZERO } else { server.settings.change_stream_retention().await? };
         let jobs = service.jobs.list().await?;
         let (mut intervals_ms, mut positions) = (BTreeMap::<u64, u64>::new(), BTreeMap::<u64, Timestamp>::new());
         let mut views = Vec::new();

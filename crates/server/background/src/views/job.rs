@@ -93,7 +93,7 @@ impl ViewJobs {
     /// The age at which the timestamp of a view is stored although no source has changed. The view protects the history since the
     /// stored timestamp, so a lag beyond the retention would delay garbage collection.
     fn idle_lag(&self) -> Duration {
-        self.server.history_retention().clamp(IDLE_LAG_MIN, IDLE_LAG_MAX)
+        self.server.settings.history_retention().clamp(IDLE_LAG_MIN, IDLE_LAG_MAX)
     }
 
     /// Runs one round, and returns the pause before the next. `None` means that the job is done.

@@ -219,7 +219,7 @@ impl Maintainer {
     /// Makes the statistics of the sources known to this node, which may run no other query on them.
     pub async fn load_statistics(&self) -> SqlResult<()> {
         for source in self.sources() {
-            self.server.stored_statistics(source).await?;
+            self.server.statistics.stored(source).await?;
         }
         Ok(())
     }

@@ -65,9 +65,13 @@ impl Checks {
             }
             let (now, new_version) = (self.conditions(), contact.version());
             if self.history.leads_system_range() {
-                transitions::record(sql.events(), &before, &now);
+                transitions::record(&sql.monitor.events, &before, &now);
                 if new_version > version {
-                    sql.events().record(EventKind::Node, false, &format!("The cluster version is now {new_version}."));
+                    sql.monitor.events.record(
+                        EventKind::Node,
+                        false,
+                        &format!("The cluster version is now {new_version}."),
+                    );
                 }
             }
             (before, version) = (now, new_version);
@@ -99,7 +103,7 @@ impl Checks {
             threshold_ms => oracle_ms.saturating_sub(threshold_ms),
         };
         Some(Findings {
-            held_history: held_history(retention, sql.history_retention(), &background),
+            held_history: held_history(retention, sql.settings.history_retention(), &background),
             history_age: Duration::from_millis(age_ms),
             oracle_offset_ms,
             background,

@@ -177,7 +177,7 @@ impl Pages {
         }
         if let Some(node) = self.node.get()
             && node.cluster_version() < placement::version::VERSIONS.max
-            && node.sql().cluster_version_max().is_some_and(|limit| limit <= node.cluster_version())
+            && node.sql().settings.cluster_version_max().is_some_and(|limit| limit <= node.cluster_version())
         {
             let advice = "to finish the upgrade, see \"Upgrading\" in the manual";
             warnings.push(format!("The cluster version is held at {}; {advice}.", node.cluster_version()));

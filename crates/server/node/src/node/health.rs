@@ -125,11 +125,11 @@ impl Node {
                 match &lost {
                     Some(why) if !was_lost => {
                         tracing::error!(why, "a quorum is lost");
-                        self.0.sql.events().record(EventKind::Health, true, &format!("A quorum is lost: {why}."));
+                        self.0.sql.monitor.events.record(EventKind::Health, true, &format!("A quorum is lost: {why}."));
                     }
                     None if was_lost => {
                         tracing::info!("this node no longer sees a lost quorum");
-                        self.0.sql.events().record(EventKind::Health, false, "The quorum is back.");
+                        self.0.sql.monitor.events.record(EventKind::Health, false, "The quorum is back.");
                     }
                     Some(_) | None => {}
                 }

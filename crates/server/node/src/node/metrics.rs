@@ -157,7 +157,7 @@ fn expose_statements(sql: &Server, out: &mut Exposition) {
     out.family(Counter, "sql_statements", "Statements of clients that have ended, by `kind`", "kind", by_kind);
     out.histogram("sql_statement_seconds", "Time from the start of a statement to its result", &totals.latency);
     let help = "Errors that were sent to clients, by the `class` of their SQLSTATE, its first two characters";
-    let mut errors = sql.errors_by_class();
+    let mut errors = sql.monitor.errors_by_class();
     // A rate needs a sample from before the first error.
     for class in ["40", "53", "57", "XX"] {
         errors.entry(class.to_owned()).or_default();
@@ -191,7 +191,7 @@ fn expose_sessions(sql: &Server, out: &mut Exposition) {
 }
 
 fn expose_resource_groups(sql: &Server, out: &mut Exposition) {
-    let groups = sql.resource_group_usage();
+    let groups = sql.resource_groups.usage();
     let admitted = groups.iter().map(|group| (&group.name, group.admitted));
     out.family(
         Counter,

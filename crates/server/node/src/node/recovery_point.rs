@@ -75,7 +75,7 @@ impl Node {
     fn is_outside_primary_region(&self) -> bool {
         let localities = self.0.contact.localities();
         let own = localities.iter().find(|(node, _)| *node == self.id()).and_then(|(_, locality)| locality.region());
-        self.0.sql.primary_region().is_some_and(|primary| own != Some(&primary))
+        self.0.sql.settings.primary_region().is_some_and(|primary| own != Some(&primary))
     }
 
     /// Closes one of the candidates, and adds another. Returns the time of the new point.

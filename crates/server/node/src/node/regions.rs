@@ -41,7 +41,7 @@ impl Node {
 
     async fn prepare_speculation(&self, stock: &mut Option<Stock>) -> TxnResult<()> {
         let (sql, txn) = (&self.0.sql, &self.0.txn);
-        let has_primary_region = sql.primary_region().is_some();
+        let has_primary_region = sql.settings.primary_region().is_some();
         self.0.store.set_has_far_readers(has_primary_region);
         txn.set_far(has_primary_region && self.is_far_from_oracle());
         let has_global_tables =

@@ -152,7 +152,7 @@ impl Node {
             cluster_state: &cluster_state,
             modes: &modes,
             localities: &self.0.contact.localities(),
-            must_survive_region: self.0.sql.survives_region(),
+            must_survive_region: self.0.sql.settings.survives_region(),
             low_disks: &self.0.contact.low_disks(),
             slow_nodes: &self.0.contact.slow_nodes(self.0.env.now()),
             saturated: &self.0.checks.saturated_nodes(),

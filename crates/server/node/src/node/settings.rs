@@ -8,7 +8,7 @@ impl Node {
         let (knobs, mut stopping) = (self.0.env.knobs(), self.0.stopping.subscribe());
         let follow = async {
             loop {
-                let loaded = self.0.sql.load_settings().await;
+                let loaded = self.0.sql.settings.load().await;
                 let failed = loaded.inspect_err(|error| tracing::debug!(%error, "could not read the cluster settings"));
                 self.0.env.sleep(if failed.is_err() { knobs.node_heartbeat } else { knobs.node_expiry }).await;
             }

@@ -55,7 +55,7 @@ impl Node {
         self.0.founding.enter(stage.map_err(|error| error.to_string())?);
         if self.setup() == Setup::Due {
             // A background task may have read the settings before the defaults were stored.
-            self.0.sql.load_settings().await.map_err(|error| error.to_string())?;
+            self.0.sql.settings.load().await.map_err(|error| error.to_string())?;
         }
         Ok(())
     }

@@ -323,7 +323,7 @@ impl Parts {
         }
         let recorder = Arc::new(Recorder::open(meters, traffic, vitals));
         let started = format!("Node {node} has started with build {}.", config.build);
-        history.sql.events().record(EventKind::Node, false, &started);
+        history.sql.monitor.events.record(EventKind::Node, false, &started);
         Arc::new(Collector::new(self.env.clone(), node, peers.clone(), self.transport.clone(), recorder))
     }
 

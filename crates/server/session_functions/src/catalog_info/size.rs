@@ -336,8 +336,8 @@ async fn current_statistics(
     table: Option<Oid>,
 ) -> SqlResult<Option<Arc<TableStatistics>>> {
     let Some(table) = table.and_then(|oid| ctx.shared.catalog.table(oid)) else { return Ok(None) };
-    server.cache_statistics(table).await?;
-    let Some((statistics, changes)) = server.statistics.get(table) else { return Ok(None) };
+    server.statistics.ensure_cached(table).await?;
+    let Some((statistics, changes)) = server.statistics.cache.get(table) else { return Ok(None) };
     let changes_max = if statistics.bytes > EXACT_BYTES as f64 { statistics.rows * CHANGED_FRACTION_MAX } else { 0.0 };
     Ok((statistics.rows >= ESTIMATED_ROWS_MIN && changes as f64 <= changes_max).then_some(statistics))
 }

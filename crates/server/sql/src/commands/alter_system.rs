@@ -17,9 +17,9 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
     let definition = name.map(settings::cluster_setting).transpose()?;
     let assignment = definition.zip(variable.value.as_deref());
     let text = assignment.map(|(definition, values)| settings::cluster_text(definition, values)).transpose()?;
-    let survived_region = cx.server().survives_region();
+    let survived_region = cx.server().settings.survives_region();
     store(cx, definition.map(|definition| definition.name), text.as_deref()).await?;
-    if name == Some("cairn.primary_region") && !survived_region && cx.server().survives_region() {
+    if name == Some("cairn.primary_region") && !survived_region && cx.server().settings.survives_region() {
         let message = "cairn.survive is now \"region\", so each commit also waits for the nearest region";
         let hint =
             "With cairn.survive = 'zone' commits are faster, and the last ones are lost with the primary region.";
@@ -35,9 +35,9 @@ pub async fn run(cx: &StatementContext, variable: &SetVariable) -> SqlResult<Exe
 
 /// Stores a setting, and applies it on all nodes. Nothing fails after the commit, because each node also polls the settings.
 pub(super) async fn store(cx: &StatementContext, name: Option<&str>, text: Option<&str>) -> SqlResult<()> {
-    let txn = cx.guard(cx.server().write_setting(name, text)).await?;
+    let txn = cx.guard(gateway::write_setting(&cx.server().node, name, text)).await?;
     cx.settle(Box::pin(async move { txn.commit().await.map_err(SqlError::from) })).await?;
-    if let Err(error) = cx.with_grace(Box::pin(cx.server().reload_settings_everywhere())).await {
+    if let Err(error) = cx.with_grace(Box::pin(cx.server().settings.reload_everywhere())).await {
         let message = format!("the change is stored, but may not be in effect on all nodes yet: {}", error.0.message);
         cx.notice(Notice::warning(sqlstate::WARNING, message));
     }

@@ -184,7 +184,7 @@ async fn copy_rows(cx: &StatementContext, job: &Job) -> SqlResult<()> {
 async fn fraction(cx: &StatementContext, tables: &[Table], copied: u64) -> SqlResult<f64> {
     let mut rows = 0.0;
     for table in tables {
-        rows += cx.server().stored_statistics(table).await?.map_or(0.0, |statistics| statistics.rows);
+        rows += cx.server().statistics.stored(table).await?.map_or(0.0, |statistics| statistics.rows);
     }
     Ok(if rows > 0.0 { copied as f64 / rows } else { 0.0 })
 }

@@ -27,9 +27,9 @@ pub async fn call(cx: &StatementContext, procedure: &str, call: &Call, command: 
     let values = prepare::evaluate(cx, &snapshot, &call.args, &types, command).await?;
     let (name, limits) = definition(&parameters, &values)?;
     if procedure == DROP {
-        cx.guard(server.load_settings()).await?;
+        cx.guard(server.settings.load()).await?;
         server.resource_groups.get(&name).ok_or_else(|| no_such_group(&name))?;
-        let of_cluster = server.cluster_values().await?.text(MEMBERSHIP);
+        let of_cluster = server.settings.loaded().await?.text(MEMBERSHIP);
         check_is_unused(&snapshot.catalog, of_cluster.as_deref(), &name)?;
     }
     let (stored_name, text) = (format!("{STORED_PREFIX}{name}"), (procedure == SET).then(|| limits.to_stored()));

@@ -398,8 +398,8 @@ impl services::Statistics for Host<'_> {
     fn of_table<'a>(&'a self, table: &'a Table) -> BoxFuture<'a, SqlResult<Option<Arc<TableStatistics>>>> {
         let (server, own) = (self.cx.server(), self.cx.session().own_statistics());
         Box::pin(async move {
-            let visible = server.visible_statistics(&own, table).await?;
-            Ok(visible.and_then(|_| server.statistics.extrapolated(table, own.find(table))))
+            let visible = server.statistics.visible(&own, table).await?;
+            Ok(visible.and_then(|_| server.statistics.cache.extrapolated(table, own.find(table))))
         })
     }
 
@@ -412,7 +412,7 @@ impl services::Statistics for Host<'_> {
     ) -> BoxFuture<'a, SqlResult<()>> {
         let own = self.cx.session().own_statistics();
         Box::pin(async move {
-            self.cx.server().inherit_statistics(&own, old, new, rows, &changed, self.ctx.txn().id()).await
+            self.cx.server().statistics.inherit(&own, old, new, rows, &changed, self.ctx.txn().id()).await
         })
     }
 }
@@ -427,7 +427,7 @@ impl services::Settings for Host<'_> {
     }
 
     fn is_cluster_at_18(&self) -> bool {
-        self.cx.server().defaults_to_version_18()
+        self.cx.server().settings.defaults_to_version_18()
     }
 
     fn is_setting(&self, name: &str) -> bool {

@@ -41,14 +41,14 @@ impl Session {
     /// Opens a session. Fails for an unknown role or database, an invalid setting, or an exceeded connection limit.
     pub fn connect(server: &Arc<Server>, startup: Startup) -> BoxFuture<'_, SqlResult<Session>> {
         Box::pin(async move {
-            if server.is_refusing() {
+            if server.gate.is_refusing() {
                 return Err(fatal(SqlError::new(sqlstate::CANNOT_CONNECT_NOW, "the node is being drained"))
                     .with_hint("Connect to another node of the cluster."));
             }
             let timestamp = server.config.txn.timestamp().await?;
             let catalog = server.catalogs.at(timestamp, None).await?;
             let (role, found) = identify(&catalog, &startup).map_err(fatal)?;
-            let cluster = server.cluster_values().await?;
+            let cluster = server.settings.loaded().await?;
             let (settings, warnings) = settings_of(server, &startup, &catalog, role, found, cluster).map_err(fatal)?;
             let user = Identity { oid: role.oid, name: role.name.as_str().into() };
             let database = Identity { oid: found.oid, name: found.name.as_str().into() };

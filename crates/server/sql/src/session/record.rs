@@ -77,7 +77,7 @@ pub fn statement_end(
         Run { key, text, plan, outcome, micros, rows, retries: after.retries, commits: after.commits, ended_at: now };
     let sqlstate = result.as_ref().err().map(|error| error.state());
     if is_tracked {
-        cx.server().statement_statistics.record(&run);
+        cx.server().monitor.statements.record(&run);
         if sqlstate.is_some() {
             // The error is counted when it is sent.
             *cx.state().failed_query.lock() = Some(query_id);
@@ -167,11 +167,11 @@ fn identify<'a>(
 #[cold]
 fn keep_slow(cx: &StatementContext, run: &Run<'_>, plan: Option<&RunPlan<'_>>, sqlstate: Option<&str>) {
     let server = cx.server();
-    if !server.period.lock().keeps_slow(run.key.query_id, run.micros) {
+    if !server.monitor.period.lock().keeps_slow(run.key.query_id, run.micros) {
         return;
     }
     if let Some(used) = plan {
-        server.statement_statistics.examine_slow(run.key, used.plan);
+        server.monitor.statements.examine_slow(run.key, used.plan);
     }
     let text = syntax::normalize(run.text);
     let application = cx.state().settings(|settings| settings.show("application_name")).unwrap_or_default();
@@ -189,7 +189,7 @@ fn keep_slow(cx: &StatementContext, run: &Run<'_>, plan: Option<&RunPlan<'_>>, s
         sqlstate: sqlstate.map(str::to_owned),
         application: truncated(&application, LOGGED_BYTES_MAX).to_owned(),
     };
-    server.period.lock().add_slow(execution);
+    server.monitor.period.lock().add_slow(execution);
 }
 
 #[cold]
@@ -215,7 +215,7 @@ fn log_slow(cx: &StatementContext, run: &Run<'_>, sqlstate: Option<&str>) {
 #[cold]
 pub fn error_sent(server: &Server, state: &SessionState, error: &SqlError, text: &str) {
     let query_id = state.failed_query.lock().take();
-    let Some((counted, omitted)) = server.count_error(error, query_id) else { return };
+    let Some((counted, omitted)) = server.monitor.count_error(error, query_id) else { return };
     let show = |name: &str| state.settings(|settings| settings.show(name)).unwrap_or_default();
     if !matches!(&*show("log_min_error_statement"), "log" | "fatal" | "panic") {
         let is_malformed = error.state() == sqlstate::SYNTAX_ERROR && query_id.is_none();

@@ -20,7 +20,7 @@ pub fn at_commit(cx: &StatementContext, event: Event, tag: &str, text: &str) {
 
 /// Logs a statement whose effect does not depend on its transaction.
 pub fn now(cx: &StatementContext, event: Event, tag: &str, text: &str) {
-    Entry::new(cx.state(), event, tag, text).write(cx.server().events(), cx.state());
+    Entry::new(cx.state(), event, tag, text).write(&cx.server().monitor.events, cx.state());
 }
 
 /// Logs the error of a client's statement, if it is a denial.

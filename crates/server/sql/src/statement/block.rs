@@ -11,8 +11,6 @@ use ddl::AfterCommit;
 use env::Reservation;
 use executor::Ctids;
 use executor::write::{DeferredAtSavepoint, DeferredChecks};
-use gateway::open_objects::OpenObjects;
-use gateway::uncommitted_statistics::{StatisticsMark, UncommittedStatistics};
 use keyspace::Timestamp;
 use notifications::{Pending, PendingMark};
 use session_functions::BlockStatus;
@@ -21,9 +19,11 @@ use session_locks::tables::Announcer;
 use settings::{Layers, Modes, SessionMemory};
 use sqlstate::{SqlError, SqlResult};
 use syntax::ast::{IsolationLevel, TransactionMode};
+use table_statistics::{StatisticsMark, UncommittedStatistics};
 use txn::{Isolation, Savepoint, Transaction};
 
 use super::audit;
+use super::open_objects::OpenObjects;
 use super::spare::HeldTables;
 
 pub struct Block {

@@ -38,7 +38,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
     };
     // A change that may have been committed is logged too.
     if committed.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
-        block.audit.iter().for_each(|entry| entry.write(session.server.events(), &session.state));
+        block.audit.iter().for_each(|entry| entry.write(&session.server.monitor.events, &session.state));
     }
     release_advisory_locks(session).await;
     if committed.is_ok() {
@@ -47,7 +47,7 @@ pub async fn commit(cx: &StatementContext) -> SqlResult<()> {
         session.state.settings(|settings| settings.end_transaction());
         let statistics = block.statistics.take();
         if !statistics.is_empty() {
-            Box::pin(session.server.commit_statistics(statistics)).await;
+            Box::pin(session.server.statistics.commit(statistics)).await;
         }
         if !block.after_commit.is_empty() {
             Box::pin(after_commit::run(cx, std::mem::take(&mut block.after_commit))).await;

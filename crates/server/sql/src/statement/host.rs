@@ -257,7 +257,7 @@ impl Host for SessionHost {
     fn spill_space(&self) -> Option<SpillSpace> {
         let server = &self.functions.server;
         let of_session = self.cx().session_cache::<SpillQuota>();
-        let quota = of_session.0.get_or_init(|| server.spill_quota.child(usize::MAX)).clone();
+        let quota = of_session.0.get_or_init(|| server.workers.spill_quota.child(usize::MAX)).clone();
         quota.set_limit(self.functions.settings.at_start().temp_file_limit);
         Some(SpillSpace { scratch: server.config.txn.scratch()?, quota })
     }
@@ -275,7 +275,7 @@ impl Host for SessionHost {
 impl Session for SessionHost {
     fn distribution(&self) -> Option<Distribution> {
         let active = self.functions.settings.at_start();
-        Some(self.functions.server.distribution(active.shuffle_rows?, active.resource_group.clone()))
+        Some(self.functions.server.workers.distribution(active.shuffle_rows?, active.resource_group.clone()))
     }
 }
 
@@ -534,16 +534,17 @@ impl SystemViews for SessionHost {
 impl Statistics for SessionHost {
     fn statistics(&self, table: &TableDescriptor) -> Option<Arc<planner::statistics::TableStatistics>> {
         let own = self.functions.own_statistics.as_ref().and_then(|own| own.find(table));
-        self.functions.server.statistics.extrapolated(table, own)
+        self.functions.server.statistics.cache.extrapolated(table, own)
     }
 
     fn count_reads(&self, scan: &planner::plan::Scan, scans: u64, rows: u64) {
-        self.functions.server.usage.count_reads(self.functions.state.id, scan, scans, rows);
+        self.functions.server.monitor.usage.count_reads(self.functions.state.id, scan, scans, rows);
     }
 
     fn count_writes(&self, ctx: &Context, table: &TableDescriptor, inserted: u64, updated: u64, deleted: u64) {
         let Functions { server, state, .. } = &self.functions;
-        server.count_writes(state.id, table, [inserted, updated, deleted], ctx.txn().id());
+        server.monitor.usage.count_writes(state.id, table, [inserted, updated, deleted]);
+        server.statistics.count_writes(table, [inserted, updated, deleted], ctx.txn().id());
     }
 
     fn count_indexed(&self, table: &TableDescriptor, index: &IndexDescriptor, rows: u64) {

@@ -40,6 +40,7 @@ mod loops;
 pub mod named;
 mod nested;
 pub mod newer_relations;
+mod open_objects;
 mod output;
 pub mod owner_settings;
 mod parameters;

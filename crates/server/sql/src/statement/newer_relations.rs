@@ -37,7 +37,7 @@ async fn plan_again(
         Err(error) if snapshot.open.txn.is_historic() => Err(error),
         Err(error) => plan_with_newer(cx, request, snapshot, error).await,
         Ok(invocation) => {
-            cx.server().load_statistics(&invocation.planned.statistics).await;
+            cx.server().statistics.load_for(&invocation.planned.statistics).await;
             request.plan(cx, &snapshot.catalog)
         }
     }

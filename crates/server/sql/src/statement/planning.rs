@@ -285,7 +285,7 @@ fn kept_plan(
 
 fn note_use(cx: &StatementContext, planned: &Planned) {
     if planned.statistics.note_use() {
-        cx.server().schedule_statistics_refresh();
+        cx.server().statistics.schedule_refresh();
     }
 }
 
@@ -351,7 +351,7 @@ fn bind_and_optimise(
     let own_statistics = cx.session.own_statistics();
     let optimiser = Optimiser {
         catalog,
-        statistics: &cx.server().statistics,
+        statistics: &cx.server().statistics.cache,
         own_statistics: &|table: &Table| own_statistics.find(table),
         hints,
         has_values: params.is_some(),

@@ -8,13 +8,13 @@ use catalog_store::{CatalogMark, TransactionCatalog};
 use env::sync::{Mutex, MutexGuard};
 use executor::Ctids;
 use gateway::global_tables::Fenced;
-use gateway::uncommitted_statistics::UncommittedStatistics;
 use gateway::{Server, SessionState};
 use keyspace::TxnId;
 use monitor::proto::Commits;
 use notifications::Listener;
 use session_functions::{EvalScope, Functions};
 use statement_cache::PlanSettings;
+use table_statistics::UncommittedStatistics;
 use tokio::sync::Semaphore;
 use txn::{Footprint, UnusedTimestamp, Waits};
 

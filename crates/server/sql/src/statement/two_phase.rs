@@ -48,7 +48,7 @@ pub async fn prepare(cx: &StatementContext, name: &str) -> SqlResult<&'static st
 
 async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     let (session, server) = (&cx.session, cx.server());
-    let count_max = server.cluster_values().await?.integer_or_default("max_prepared_transactions") as usize;
+    let count_max = server.settings.loaded().await?.integer_or_default("max_prepared_transactions") as usize;
     commit::check_deferred(cx, true).await?;
     latest_schema::check_commit(cx)?;
     commit::complete_change_notes(cx).await?;
@@ -85,7 +85,7 @@ async fn prepare_block(cx: &StatementContext, name: &str) -> SqlResult<()> {
     // A change that may be committed later is logged now.
     if prepared.as_ref().err().is_none_or(|error| error.state() == sqlstate::STATEMENT_COMPLETION_UNKNOWN) {
         let audit = session.block(|block| std::mem::take(&mut block.audit)).unwrap_or_default();
-        audit.iter().for_each(|entry| entry.write(session.server.events(), &session.state));
+        audit.iter().for_each(|entry| entry.write(&session.server.monitor.events, &session.state));
     }
     prepared
 }

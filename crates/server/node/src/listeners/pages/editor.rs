@@ -70,7 +70,7 @@ async fn execute(
         return Err(SqlError::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message));
     }
     if let Some(limit) = startup.max_connections {
-        server.check_session_limit(&startup.user, server.session_count(), limit)?;
+        server.gate.check_session_limit(&startup.user, server.session_count(), limit)?;
     }
     let mut session = Session::connect(server, startup).await?;
     let (id, key) = (session.id(), session.cancel_key());

@@ -30,7 +30,7 @@ pub async fn list(node: &Node, viewer: &Viewer) -> Value {
         let own_bytes: u64 = own.map(|range| range.size_bytes).sum();
         let all_bytes: u64 = ranges.iter().map(|range| range.size_bytes).sum();
         // A range does not know how its bytes divide among its tables.
-        let estimate = node.sql().estimated_size(table);
+        let estimate = node.sql().statistics.estimated_size(table);
         let size_bytes = estimate.as_ref().map_or(all_bytes, |it| own_bytes.max(it.bytes as u64).min(all_bytes));
         let mut leaders: Vec<u64> = ranges.iter().filter_map(|range| Some(range.leader?.0)).collect();
         leaders.sort_unstable();

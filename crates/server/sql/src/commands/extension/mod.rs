@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use catalog::quote::quote_ident;
 use catalog::{ExtensionDescriptor, ObjectId, Privileges, Securable};
+use ddl::packages::{self, Control, Package, Step};
 use ddl::{ExtensionStep, Report, ReportedCommand, Subject};
 use env::BoxFuture;
-use gateway::extensions::{self, Control, Package, Step};
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{Ddl, Name};
 use types::Oid;
@@ -63,7 +63,7 @@ struct Installer<'a> {
 impl Installer<'_> {
     fn create<'s>(&'s mut self, name: &'s str, version: Option<&'s str>) -> BoxFuture<'s, SqlResult<Oid>> {
         Box::pin(async move {
-            let (cx, package) = (self.cx, self.cx.server().extension(name).await?);
+            let (cx, package) = (self.cx, self.cx.server().packages().find(name).await?);
             let version = target_version(&package, version)?;
             let Some(path) = package.install_path(version) else {
                 let message = format!(
@@ -90,7 +90,7 @@ impl Installer<'_> {
         if !cx.principal(&catalog).has_privileges_of(catalog.extension_owner(&old)) {
             return Err(SqlError::permission_denied(format!("must be owner of extension {name}")));
         }
-        let package = cx.server().extension(name).await?;
+        let package = cx.server().packages().find(name).await?;
         let (from, to) = (old.version.as_str(), target_version(&package, version)?);
         if from == to {
             notice(
@@ -130,7 +130,7 @@ impl Installer<'_> {
             let comment = control.comment.clone().filter(|_| previous.is_none());
             extension = save(cx, ExtensionStep { extension, comment, previous }).await?;
 
-            let text = cx.server().script_text(script).await?;
+            let text = cx.server().packages().script_text(script).await?;
             let dumped = script::run(cx, &extension, &required, control, &text).await?;
             extension = Arc::unwrap_or_clone(installed(cx, &package.name)?);
             if !dumped.is_empty() {
@@ -195,7 +195,7 @@ impl Installer<'_> {
 fn target_version<'a>(package: &'a Package, named: Option<&'a str>) -> SqlResult<&'a str> {
     let missing = || SqlError::invalid_parameter("version to install must be specified");
     let version = named.or(package.control.default_version.as_deref()).ok_or_else(missing)?;
-    extensions::check_name("extension version", version).map(|()| version)
+    packages::check_name("extension version", version).map(|()| version)
 }
 
 fn authorize(cx: &StatementContext, name: &str, control: &Control, verb: &str) -> SqlResult<()> {

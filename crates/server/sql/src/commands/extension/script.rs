@@ -5,10 +5,10 @@ use std::sync::Arc;
 use catalog::builtin::{PG_CATALOG, ROOT};
 use catalog::quote::quote_ident;
 use catalog::{Catalog, ExtensionDescriptor};
+use ddl::packages::Control;
 use executor::BATCH_ROWS;
 use executor::plpgsql::GrowStack;
 use gateway::ddl_scope::RunningScript;
-use gateway::extensions::Control;
 use sqlstate::{SqlError, SqlResult};
 use types::Oid;
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use catalog::{Catalog, ColumnDescriptor, RelationKind, Table, TableDescriptor};
 use executor::Pace;
 use executor::statistics::Analysis;
-use gateway::uncommitted_statistics::NewStatistics;
 use keyspace::table_span;
 use sqlstate::{Notice, SqlError, SqlResult};
 use syntax::ast::{MaintenanceTarget, Name};
+use table_statistics::NewStatistics;
 
 use crate::statement::{StatementContext, snapshot};
 
@@ -83,7 +83,7 @@ async fn analyze(
     let sampling = Box::pin(analysis.run(table, table.row_columns().filter(is_wanted).collect()));
     let mut statistics = analysis.txn.derive_from(rows, sampling).await?;
     let (server, own) = (cx.server(), cx.session().own_statistics());
-    if let Some(earlier) = server.visible_statistics(&own, table).await? {
+    if let Some(earlier) = server.statistics.visible(&own, table).await? {
         let others = table.row_columns().filter(|column| !is_wanted(column));
         statistics.columns.extend(others.filter_map(|column| earlier.column(column).cloned()));
         if !table.row_columns().all(|column| is_wanted(&column)) {
@@ -102,11 +102,12 @@ async fn analyze(
     let statistics = Arc::new(statistics);
     // VACUUM is alone in its transaction, so it has read only committed rows.
     if options.is_vacuum {
-        return server.publish_statistics(table, statistics).await;
+        return server.statistics.publish(table, statistics).await;
     }
-    if let Some(entry) = server.statistics.entry_of(table) {
-        let baseline = entry.baseline(statistics, server.open_writer(&entry).is_some_and(|it| it != analysis.txn.id()));
-        own.insert(&server.statistics, NewStatistics { table: table.clone(), baseline });
+    if let Some(entry) = server.statistics.cache.entry_of(table) {
+        let baseline =
+            entry.baseline(statistics, server.statistics.open_writer(&entry).is_some_and(|it| it != analysis.txn.id()));
+        own.insert(&server.statistics.cache, NewStatistics { table: table.clone(), baseline });
     }
     Ok(())
 }

@@ -5,13 +5,13 @@ use catalog_store::rows::descriptor_key;
 use executor::Context;
 use executor::large_objects::{LargeObjects, LockedObject, SIZE_MAX, no_such_object};
 use functions::FunctionEntry;
-use gateway::open_objects::OpenObjects;
 use session_functions::{Call, Functions, read_only_error};
 use sqlstate::{SqlError, SqlResult};
 use txn::{LockMode, LockSpec, LockWait, TxnOptions};
 use types::Oid;
 
 use crate::statement::StatementContext;
+use crate::statement::open_objects::OpenObjects;
 
 /// One call of a function.
 pub(super) struct Access<'a> {

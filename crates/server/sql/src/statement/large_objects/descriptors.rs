@@ -2,13 +2,13 @@
 
 use catalog::Privileges;
 use executor::large_objects::{LargeObjects, LockedObject};
-use gateway::open_objects::OpenObject;
 use session_functions::{Call, Entry, Waiting, waiting};
 use sqlstate::{SqlError, SqlResult};
 use types::{Datum, Oid, SqlType};
 
 use super::access::{Access, checked_offset, seek_target};
 use crate::statement::StatementContext;
+use crate::statement::open_objects::OpenObject;
 
 pub(super) const FUNCTIONS: &[Entry<Waiting<StatementContext>>] = &[
     waiting!("be_lo_open", |call; oid: Oid, mode: i64| open(&Access::of(&call)?, oid, mode).await),

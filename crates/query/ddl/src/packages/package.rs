@@ -7,6 +7,7 @@ use sqlstate::{SqlError, SqlResult};
 use types::extensions::Extension;
 
 use super::control::Control;
+use crate::extension::PLPGSQL;
 
 pub struct Package {
     pub name: String,
@@ -34,7 +35,7 @@ pub type Step<'a> = (&'a str, &'a Script);
 
 impl Package {
     pub(super) fn built_in(extension: &Extension) -> Package {
-        let is_plpgsql = extension.name == ddl::PLPGSQL;
+        let is_plpgsql = extension.name == PLPGSQL;
         let control = Control {
             default_version: Some(extension.version.to_owned()),
             comment: Some(extension.comment.to_owned()),
