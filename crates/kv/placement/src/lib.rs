@@ -26,6 +26,7 @@ mod deadlocks;
 mod directory;
 mod ids;
 mod jumps;
+pub mod knobs;
 mod loads;
 mod local_oracle;
 mod oracle;

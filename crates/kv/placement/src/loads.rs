@@ -11,9 +11,8 @@ use keyspace::{Key, NodeId, RangeId};
 use rpc::load::{ClusterLoads, NodeShare, RangeLoad, Work, WorkReport};
 
 use crate::directory::Directory;
+use crate::knobs;
 
-/// The age at which a report's weight has decayed to 1/e.
-const DECAY_TIME: Duration = Duration::from_secs(10);
 /// The silence after which a range counts as idle. A new leader takes two seconds to send its first report.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// The load below which a range is forgotten.
@@ -111,7 +110,7 @@ impl Average {
 }
 
 fn decay(age: Duration) -> f64 {
-    (-age.div_duration_f64(DECAY_TIME)).exp()
+    (-age.div_duration_f64(knobs::LOAD_DECAY.get())).exp()
 }
 
 impl Loads {

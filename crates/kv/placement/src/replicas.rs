@@ -42,6 +42,7 @@ use rpc::disks::Slowness;
 use rpc::range::{ReplicaDescriptor, ReplicaRole};
 
 use crate::directory::{Directory, Entry};
+use crate::knobs;
 use crate::loads::{Load, NodeLoads};
 pub(crate) use colocation::Alignments;
 pub use colocation::{can_colocate, colocating_move};
@@ -180,7 +181,13 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { arrivals: 4, small_per_arrival: 32, leader_moves: 128, drain_moves: 256, load_floor: 20_000 }
+        Limits {
+            arrivals: knobs::ARRIVALS_MAX.get(),
+            small_per_arrival: 32,
+            leader_moves: knobs::LEADER_MOVES_MAX.get(),
+            drain_moves: 256,
+            load_floor: 20_000,
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use rpc::fetch_log::FetchLog;
 use rpc::{KvError, KvResult};
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::{LeaderClient, LocalOracle};
+use crate::{LeaderClient, LocalOracle, knobs};
 
 /// The source of timestamps for one node's transactions. Cheap to clone.
 #[derive(Clone)]
@@ -49,7 +49,8 @@ const BATCH_MAX: usize = 8192;
 impl TimestampClient {
     pub fn new(env: Env, local: Arc<LocalOracle>, leader: LeaderClient) -> TimestampClient {
         let (queue, log) = Default::default();
-        let (unbatched, unanswered_since) = (Semaphore::new(1), AtomicU64::new(ANSWERED));
+        let (unbatched, unanswered_since) =
+            (Semaphore::new(knobs::UNBATCHED_TIMESTAMPS.get()), AtomicU64::new(ANSWERED));
         TimestampClient(Arc::new(Shared { env, local, leader, unbatched, queue, log, unanswered_since }))
     }
 

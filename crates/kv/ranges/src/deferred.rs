@@ -4,13 +4,12 @@
 //!
 //! * The log loop takes it along with the next ordinary proposal of its range. It then costs no entry, packet or sync.
 //! * A request that has to wait in its range [hurries](DeferredProposals::hurry) it.
-//! * It goes alone after one to two [`INTERVAL`]s. One timer serves all ranges, so that those entries share a sync.
+//! * It goes alone after one to two [intervals](knobs::DEFERRED_PROPOSAL_INTERVAL). One timer serves all ranges, so that those entries share a sync.
 //!
 //! To the protocol, this is only a pause between evaluation and proposal, which any request may make.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{Env, cork, probe};
@@ -18,9 +17,8 @@ use keyspace::RangeId;
 
 use crate::inbox::Inbox;
 use crate::input::Input;
+use crate::knobs;
 use crate::proposal::Proposal;
-
-const INTERVAL: Duration = Duration::from_millis(5);
 
 pub struct DeferredProposals {
     inbox: Arc<Inbox>,
@@ -49,9 +47,9 @@ impl DeferredProposals {
         drop(state);
         let (deferred, clock) = (self.clone(), env.clone());
         env.spawn("send deferred proposals", async move {
-            clock.sleep(INTERVAL).await;
+            clock.sleep(knobs::DEFERRED_PROPOSAL_INTERVAL.get()).await;
             while deferred.send_old() {
-                clock.sleep(INTERVAL).await;
+                clock.sleep(knobs::DEFERRED_PROPOSAL_INTERVAL.get()).await;
             }
         });
     }

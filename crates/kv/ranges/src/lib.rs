@@ -44,6 +44,7 @@ pub mod format;
 mod inbox;
 mod inflow;
 mod input;
+pub mod knobs;
 mod log_loop;
 mod metrics;
 pub mod peer_message;

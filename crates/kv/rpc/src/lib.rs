@@ -24,6 +24,7 @@ pub mod branch;
 pub mod cluster;
 pub mod fetch_log;
 pub mod forward;
+pub mod knobs;
 pub mod leader;
 pub mod load;
 pub mod local;

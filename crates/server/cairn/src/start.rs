@@ -4,6 +4,7 @@ mod file_limit;
 mod image;
 mod init;
 mod initdb;
+mod knob;
 mod logs;
 mod memory_limit;
 mod reload;
@@ -30,6 +31,7 @@ use settings::{Exposure, File, Settings};
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let file = File::of(&arguments)?;
     let mut settings = Settings::resolve(arguments.clone(), file.clone(), &|name| std::env::var_os(name))?;
+    arguments.knob.iter().for_each(|knob| knob.apply(&mut settings.knobs));
     if let Disk::Folder(data) = &settings.disk {
         if let Some(pgdata) = settings.init.image.as_ref().and_then(|image| image.pgdata.as_deref()) {
             volume::check_nothing_is_hidden(data, pgdata)?;

@@ -9,6 +9,7 @@ pub mod garbage;
 mod halving;
 pub mod history;
 pub mod idle_merges;
+pub mod knobs;
 pub mod layout;
 pub mod loads;
 pub mod merges;

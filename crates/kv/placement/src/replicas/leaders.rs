@@ -12,9 +12,9 @@ use rpc::range::ReplicaRole;
 
 use super::load_model::Shift;
 use super::node_model::NodeModel;
-use super::spread::TOLERANCE;
 use super::{Action, Decision};
 use crate::directory::Entry;
+use crate::knobs;
 
 /// The most ranges of a small cluster.
 const FEW_RANGES: usize = 4;
@@ -106,7 +106,7 @@ impl<'a> NodeModel<'a> {
         let in_use = self.node_states.iter().filter(|(_, state)| state.is_in_use());
         let mut donors: Vec<(NodeId, usize)> = in_use.map(|(node, state)| (*node, state.leaders)).collect();
         let mean = donors.iter().map(|(_, leaders)| *leaders as f64).sum::<f64>() / donors.len().max(1) as f64;
-        let gap = (TOLERANCE * mean).max(2.0);
+        let gap = (knobs::SPREAD_TOLERANCE.get() * mean).max(2.0);
         let mut targets = donors.clone();
         donors.sort_by_key(|(node, leaders)| (Reverse(*leaders), *node));
         targets.sort_by_key(|(node, leaders)| (*leaders, *node));

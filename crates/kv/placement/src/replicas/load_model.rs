@@ -1,20 +1,47 @@
-//! The load of each node, and what a move of a leader or replica would gain (docs/internals/decisions/0143-load.md).
+//! # The load balancer: what a move of a leader or replica would gain
 //!
-//! A node works as a gateway, as a leader, as a follower and as the oracle. The *gain* of a move has two parts:
+//! *Load* is estimated processor time, in microseconds per second (docs/internals/decisions/0143-load.md). Leaders report it for
+//! each range. This model adds it up for each node, which works as a gateway, as a leader, as a follower and as the oracle. It then
+//! judges one move at a time, and counts each accepted move as finished before it judges the next.
+//!
+//! ```text
+//!   leaders ── work of each range ──► loads.rs: a decaying mean ──► this model ◄── candidates ── load_moves.rs
+//!      ▲                                                                │
+//!      └───────────── transfer a leader, or add a learner ◄─────────────┘
+//! ```
+//!
+//! ## The gain of a move
 //!
 //! * **Balance** is the fall of the sum of the nodes' squared loads, divided by twice the highest load. So work that leaves the
 //!   busiest node for an idle one counts almost in full, and so does work that the busiest node no longer has to do.
 //! * **Affinity** is a bonus for leading a range at the gateway that sends most of its requests, which saves round trips, and for
-//!   leading it beside the ranges that it commits with.
+//!   leading it beside its *partners*, the ranges that it commits with.
+//! * A replica that must be copied has a **price** for its bytes. A leader moves for free.
 //!
-//! A move is made if it relieves an overloaded node or raises the affinity, and only for a clear gain. The move back then has
-//! the opposite gain, so small fluctuations undo nothing.
+//! A move is made if it is a *relief*, which takes load from an overloaded node, or if it raises the affinity. Either needs a clear
+//! gain. The move back then has the opposite gain, so small fluctuations undo nothing. A node is *overloaded* a tenth above the
+//! mean. The mean counts as at least the *floor*, by default a fiftieth of a core, so nothing is relieved in a quiet cluster.
 //!
-//! Balancing by count and size leaves the *heavy* ranges to this model, because their measurements vary too much to predict what it
-//! would undo. It also spares the nodes on which such a range has just changed, whose new halves have no measurement yet.
+//! ## An example
+//!
+//! Three nodes work 600, 300 and 300 ms a second. The mean is 400, so n1 is overloaded. It leads two ranges, which have replicas on
+//! n2 and no affinity:
+//!
+//! ```text
+//!   leading costs    n1, n2 afterwards    balance                                       verdict
+//!   100 ms           500, 400             (600² + 300² − 500² − 400²) / 1200 = 33 ms    moved: the gain exceeds 8 % of 100
+//!   300 ms           300, 600             0                                             stays: n2 would be overloaded instead
+//! ```
+//!
+//! Only a split helps with the second range, and its leader decides on that (`maintenance/loads/busy`).
+//!
+//! ## What is left to others
+//!
+//! `leaders` and `spread` balance the light ranges by count and size. They leave the *heavy* ones alone, whose measurements vary too
+//! much to predict what this model would undo. They also spare a node whose heavy range has just been split, because the halves have
+//! no measurement yet. [`knobs`] has the constants that are worth tuning.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use keyspace::{NodeId, RangeId, SYSTEM_RANGE};
 use rpc::load::HOP;
@@ -22,43 +49,24 @@ use rpc::range::ReplicaRole;
 
 use super::Situation;
 use crate::directory::Entry;
+use crate::knobs;
 use crate::loads::{Load, NodeLoads};
 
-/// The multiple of the mean from which a node is overloaded.
-const OVERLOAD: f64 = 1.1;
-/// The further load, as a share of the floor, from which an overloaded node sheds replicas. A small load consists of few requests.
-const COPY_MARGIN: f64 = 0.25;
-/// The share of the mean from which a range is heavy, and the share of the floor that the busiest node needs for that.
-const HEAVY_SHARE: f64 = 0.01;
+/// No range is heavy while the busiest node is below this share of the floor, so a quiet cluster is balanced by count alone.
 const HEAVY_FLOOR_SHARE: f64 = 0.5;
-/// The least gain of a relief, as a share of the load that it moves.
-const RELIEF_GAIN_MIN: f64 = 0.08;
-/// The least load that a relief moves, as a share of the highest load. Lighter ranges are balanced by their count.
+/// A move relieves a node only if it moves this share of the highest load. Lighter ranges are balanced by their count.
 const RELIEF_LOAD_MIN: f64 = 0.0005;
-/// The bytes of a copy that a gain of one microsecond per second pays for, within about ten minutes.
-const COPIED_BYTES_PER_GAIN: f64 = 65_536.0;
 
-/// The share of a range's requests above which a gateway has a bonus.
-const GATEWAY_SHARE_MIN: f64 = 0.6;
-/// The bonus of a gateway that sends all requests, as a multiple of their hops.
-const GATEWAY_BONUS: f64 = 4.0;
-/// The bonus for each commit of two ranges with one leader: the prewrite and the resolution, at both ends.
-const PARTNER_BONUS: f64 = 4.0 * HOP as f64;
-/// The multiples of the mean up to which a node attracts the partners of its ranges, and keeps them.
+/// A node attracts the leaders of its ranges' partners up to the first multiple of the mean load, and keeps them up to the second.
+/// The gap stops a partner from leaving because of the load that it has brought.
 const PARTNERS_ATTRACTED: f64 = 1.15;
 const PARTNERS_KEPT: f64 = 1.2;
-/// The least rise of the affinity that moves a leader: the bonus for about 17 requests per second, and a share of the highest bonus
-/// that the range could have.
-const AFFINITY_MIN: f64 = 3_000.0;
+/// A leader moves for affinity only if the bonus rises by this share of the highest one that its range could have.
 const AFFINITY_SHARE_MIN: f64 = 0.3;
-
-/// How long a range must have been observed for its first leader to move for a relief, and for any other move.
-const OBSERVED_BRIEFLY: Duration = Duration::from_millis(2_500);
-const OBSERVED_FULLY: Duration = Duration::from_secs(10);
 
 /// The work of a gateway's requests for timestamps, as a share of that of its other requests.
 const GATEWAY_TIMESTAMPS: f64 = 0.1;
-/// The share of all timestamps, and the load of all requests, from which a node attracts the oracle.
+/// The oracle moves to a node that fetches this share of all timestamps, if the requests of the cluster cause at least this load.
 const ORACLE_SHARE_MIN: f64 = 0.7;
 const ORACLE_REQUESTS_MIN: f64 = 20.0 * HOP as f64;
 
@@ -114,7 +122,13 @@ fn leader_of(entry: &Entry) -> Option<NodeId> {
 
 /// The bonus for leading a range on this node.
 fn gateway_bonus(load: &Load, node: NodeId) -> f64 {
-    GATEWAY_BONUS * (load.of_gateway(node) - GATEWAY_SHARE_MIN * load.requests).max(0.0) / (1.0 - GATEWAY_SHARE_MIN)
+    knobs::GATEWAY_BONUS.get() * (load.of_gateway(node) - knobs::GATEWAY_SHARE_MIN.get() * load.requests).max(0.0)
+        / (1.0 - knobs::GATEWAY_SHARE_MIN.get())
+}
+
+/// The bonus for each commit of two ranges that have one leader.
+fn partner_bonus() -> f64 {
+    knobs::PARTNER_HOPS.get() * HOP as f64
 }
 
 /// The gateway that has a bonus for a range.
@@ -180,10 +194,11 @@ impl<'a> LoadModel<'a> {
     }
 
     fn find_heavy_ranges(&mut self) {
-        let (situation, load_min) = (self.situation, self.limit(HEAVY_SHARE));
+        let (situation, load_min) = (self.situation, self.limit(knobs::HEAVY_SHARE.get()));
         for (range, load) in situation.loads.iter().filter(|(_, load)| load.leader + load.requests >= load_min) {
             self.heavy.insert(*range);
-            if let Some(entry) = situation.directory.get(*range).filter(|_| load.observed < OBSERVED_FULLY) {
+            if let Some(entry) = situation.directory.get(*range).filter(|_| load.observed < knobs::OBSERVED_FULLY.get())
+            {
                 self.adapting.extend(entry.descriptor.replicas.iter().map(|replica| replica.node));
             }
         }
@@ -236,7 +251,7 @@ impl<'a> LoadModel<'a> {
     }
 
     pub fn is_overloaded(&self, node: NodeId) -> bool {
-        self.of_node(node) > self.limit(OVERLOAD)
+        self.of_node(node) > self.limit(knobs::OVERLOAD.get())
     }
 
     pub fn has_heavy_ranges(&self) -> bool {
@@ -269,7 +284,7 @@ impl<'a> LoadModel<'a> {
     /// The node that fetches most timestamps, or will when the leaders have followed their gateways, with its percentage.
     pub fn main_oracle_client(&self) -> Option<(NodeId, u64)> {
         let all = || self.situation.loads.values();
-        let mut clients = gateway_loads(all().filter(|load| load.led_for >= OBSERVED_FULLY));
+        let mut clients = gateway_loads(all().filter(|load| load.led_for >= knobs::OBSERVED_FULLY.get()));
         let requests: f64 = all().map(|load| load.requests).sum();
         if clients.values().sum::<f64>() < ORACLE_REQUESTS_MIN.max(ORACLE_SHARE_MIN * requests) {
             return None;
@@ -322,7 +337,7 @@ impl<'a> LoadModel<'a> {
         let bonus = |leader: NodeId, side: usize, multiple: f64| {
             let has_room = nodes.iter().any(|(node, loads)| *node == leader && loads[side] <= self.limit(multiple));
             let beside = self.partners(range).filter(|(_, node, _)| has_room && *node == leader);
-            gateway_bonus(load, leader) + PARTNER_BONUS * beside.map(|(.., commits)| commits).sum::<f64>()
+            gateway_bonus(load, leader) + partner_bonus() * beside.map(|(.., commits)| commits).sum::<f64>()
         };
         let affinity = match from.leader == to.leader {
             true => 0.0,
@@ -331,13 +346,15 @@ impl<'a> LoadModel<'a> {
 
         let is_start = stage == Stage::Start;
         let is_copy = is_start && from.replica != to.replica;
-        let (copied, margin) = if is_copy { (entry.size_bytes, COPY_MARGIN * self.floor()) } else { (0, 0.0) };
-        let gain = balance / (2.0 * self.highest) + affinity - copied as f64 / COPIED_BYTES_PER_GAIN;
-        let (strictness, overload) = if is_start { (1.0, OVERLOAD) } else { (0.5, 1.0) };
-        let is_observed = !is_start || load.observed >= OBSERVED_FULLY;
+        let (copied, margin) =
+            if is_copy { (entry.size_bytes, knobs::COPY_MARGIN.get() * self.floor()) } else { (0, 0.0) };
+        let gain = balance / (2.0 * self.highest) + affinity - copied as f64 / knobs::COPIED_BYTES_PER_GAIN.get();
+        let (strictness, overload) = if is_start { (1.0, knobs::OVERLOAD.get()) } else { (0.5, 1.0) };
+        let is_observed = !is_start || load.observed >= knobs::OBSERVED_FULLY.get();
         let has_first_leader = load.led_for >= load.observed;
-        let may_transfer =
-            !is_start || load.led_for >= if has_first_leader { OBSERVED_BRIEFLY } else { OBSERVED_FULLY };
+        let may_transfer = !is_start
+            || load.led_for
+                >= if has_first_leader { knobs::OBSERVED_BRIEFLY.get() } else { knobs::OBSERVED_FULLY.get() };
 
         let relieved = nodes
             .iter()
@@ -345,14 +362,14 @@ impl<'a> LoadModel<'a> {
         let relieved = relieved.max_by(|(_, a), (_, b)| a[0].total_cmp(&b[0])).map(|(node, _)| *node);
         let is_relief = relieved.is_some()
             && moved >= strictness * RELIEF_LOAD_MIN * self.highest
-            && gain >= strictness * RELIEF_GAIN_MIN * moved
+            && gain >= strictness * knobs::RELIEF_GAIN_MIN.get() * moved
             && if is_copy { is_observed } else { may_transfer };
         let highest_bonus = match main_gateway(load) == Some(to.leader) {
-            true => GATEWAY_BONUS * load.requests,
-            false => PARTNER_BONUS * self.partners(range).map(|(.., commits)| commits).sum::<f64>(),
+            true => knobs::GATEWAY_BONUS.get() * load.requests,
+            false => partner_bonus() * self.partners(range).map(|(.., commits)| commits).sum::<f64>(),
         };
-        let is_attracted = affinity >= strictness * AFFINITY_MIN.max(AFFINITY_SHARE_MIN * highest_bonus)
-            && gain >= strictness * (AFFINITY_MIN / 2.0).max(RELIEF_GAIN_MIN * moved)
+        let is_attracted = affinity >= strictness * knobs::AFFINITY_MIN.get().max(AFFINITY_SHARE_MIN * highest_bonus)
+            && gain >= strictness * (knobs::AFFINITY_MIN.get() / 2.0).max(knobs::RELIEF_GAIN_MIN.get() * moved)
             && is_observed;
         (is_attracted || is_relief).then_some(Verdict { gain, relieved: relieved.filter(|_| !is_attracted) })
     }

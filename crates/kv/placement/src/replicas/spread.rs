@@ -4,7 +4,7 @@
 //! A balancing move never worsens a range's placement, and every other move improves it, so neither undoes the other.
 //! If localities have different node counts, the nodes of the small ones stay fuller.
 //!
-//! A balancing move requires two nodes that differ by more than [`TOLERANCE`], and must lower the sum over all nodes of
+//! A balancing move requires two nodes that differ by more than [`knobs::SPREAD_TOLERANCE`], and must lower the sum over all nodes of
 //! (replicas / mean)² + (bytes / mean)². So balancing terminates, and small changes in size move nothing.
 //!
 //! A move only adds a learner. Once that has caught up, `replicas.rs` finds one replica too many and removes it from
@@ -20,9 +20,7 @@ use super::node_model::{NodeModel, NodeState, has_replica};
 use super::topology::{PlacementPenalty, after_move};
 use super::{Action, Decision, leads_all};
 use crate::directory::Entry;
-
-/// Nodes that differ by less than this fraction of the mean count as balanced.
-pub(super) const TOLERANCE: f64 = 0.06;
+use crate::knobs;
 
 /// The least differences, in replicas and in bytes, in a busy cluster. Each move for load would otherwise be followed by another.
 const BUSY_GAPS_MIN: (f64, f64) = (6.0, (256 << 20) as f64);
@@ -234,8 +232,9 @@ impl<'a> NodeModel<'a> {
         let (replicas_mean, bytes_mean) = self.means();
         let needs_more = self.loads.has_heavy_ranges() && !self.is_nearly_empty(to);
         let (replicas_min, bytes_min) = if needs_more { BUSY_GAPS_MIN } else { (2.0, 0.0) };
-        let by_number = from.replicas as f64 - to.replicas as f64 >= (TOLERANCE * replicas_mean).max(replicas_min);
-        by_number || from.bytes as f64 - to.bytes as f64 >= (TOLERANCE * bytes_mean).max(bytes_min)
+        let by_number = from.replicas as f64 - to.replicas as f64
+            >= (knobs::SPREAD_TOLERANCE.get() * replicas_mean).max(replicas_min);
+        by_number || from.bytes as f64 - to.bytes as f64 >= (knobs::SPREAD_TOLERANCE.get() * bytes_mean).max(bytes_min)
     }
 
     /// Such a node gets replicas even if the load is too small to call for that.

@@ -88,6 +88,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::consensus::Defect;
 use crate::input::{Input, RaftInput};
+use crate::knobs;
 use crate::shared::{HOUSEKEEPING_TICKS, Shared};
 use apply::Applier;
 use backfill::{Backfill, Fetched};
@@ -138,9 +139,6 @@ enum Event {
     Monitored(storage::Result<()>),
     Input(Option<Input>),
 }
-
-/// The most inputs in one turn, so that ticks and syncs are not starved.
-const INPUTS_PER_TURN: usize = 1024;
 
 impl LogLoop {
     pub fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Input>) -> LogLoop {
@@ -358,7 +356,7 @@ impl LogLoop {
     }
 
     fn drain(&mut self) {
-        for _ in 0..INPUTS_PER_TURN {
+        for _ in 0..knobs::INPUTS_PER_TURN.get() {
             match self.inbox.try_recv() {
                 Ok(input) => self.take(input),
                 Err(_) => return,

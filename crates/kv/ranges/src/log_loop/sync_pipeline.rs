@@ -9,7 +9,6 @@
 //! ```
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use env::sync::Mutex;
 use env::{Mono, buggify, moment};
@@ -22,10 +21,9 @@ use super::range_set::drain;
 use crate::consensus::{RaftMessage, Volume};
 use crate::format::state::Installing;
 use crate::inbox::SyncLength;
+use crate::knobs;
 use crate::shared::Shared;
 
-/// Inputs may wait this long for a sync, which is cheaper than waking another thread for each of them.
-const QUICK_SYNC: Duration = Duration::from_micros(500);
 /// A disk counts as quick until this many syncs in a row were not. Single ones also take longer if their thread waits for a core.
 const SLOW_SYNCS_MAX: u8 = 8;
 
@@ -171,7 +169,7 @@ impl SyncPipeline {
             shared.disk_speed.end_sync(took);
             stages.synced.extend(drain(&mut stages.running));
             stages.slow_syncs_left =
-                if took <= QUICK_SYNC { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
+                if took <= knobs::QUICK_SYNC.get() { SLOW_SYNCS_MAX } else { stages.slow_syncs_left.saturating_sub(1) };
             took
         };
         shared.metrics.note_sync(took);

@@ -11,10 +11,8 @@ use super::sync_pipeline::{Unsynced, sync_log};
 use super::{apply, election, messages, snapshot};
 use crate::consensus::{Outgoing, Output, RaftMessage, vote_in, withhold_commit};
 use crate::input::RaftInput;
+use crate::knobs;
 use crate::peer_message::PeerMessage;
-
-/// The committed entries that a follower collects before it applies them.
-const FOLLOWER_APPLY_ENTRIES: usize = 32;
 
 pub struct Turn<'l> {
     pub replicas: &'l mut Replicas,
@@ -179,7 +177,7 @@ impl Turn<'_> {
         peer.unapplied.extend(entries);
         // While appends keep arriving, a follower applies several with one write. The next tick ends the wait.
         let is_streaming = to_sync.entries > 0 && !peer.consensus.is_leader();
-        if peer.unapplied.len() >= if is_streaming { FOLLOWER_APPLY_ENTRIES } else { 1 } {
+        if peer.unapplied.len() >= if is_streaming { knobs::FOLLOWER_APPLY_ENTRIES.get() } else { 1 } {
             self.replicas.to_apply.insert(range);
         }
         assert!(snapshot.is_none() == snapshot_log.is_empty(), "raft returns the snapshot that it holds");

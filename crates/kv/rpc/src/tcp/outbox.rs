@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 use super::socket::Writer;
 use crate::batch::{self, Kind};
 use crate::codec::{self, Wire};
+use crate::knobs;
 
 /// A batch is closed when it reaches this size, which it can exceed by one message.
 const BATCH_BYTES: usize = 256 << 10;
@@ -33,12 +34,6 @@ const DIRECT_BYTES_MAX: usize = 64 << 10;
 /// The most batches that one flush writes. The later ones have been flushed by other threads in the meantime.
 const DIRECT_BATCHES_MAX: usize = 3;
 
-/// From this many requests in progress on a connection, another ready task probably has a message for it too.
-pub const COALESCING_REQUESTS: usize = 4;
-
-/// How long [`Flush::Deferred`] holds a message. A commit is delayed by that much when the quickest follower stalls.
-const DEFERRAL: Duration = Duration::from_millis(8);
-
 /// A shorter rest of a deferral is not worth a timer.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
@@ -49,14 +44,14 @@ pub enum Flush {
     Now,
     /// When the other ready tasks of this worker have run. That costs a task switch, and may save many writes.
     Coalesced,
-    /// With the next other message, with a full batch, or after [`DEFERRAL`].
+    /// With the next other message, with a full batch, or after [`knobs::MESSAGE_DEFERRAL`].
     Deferred,
 }
 
 impl Flush {
     /// The choice for a request or its response, on a connection with this many requests in progress.
     pub fn among(requests: usize) -> Flush {
-        if requests < COALESCING_REQUESTS { Flush::Now } else { Flush::Coalesced }
+        if requests < knobs::COALESCING_REQUESTS.get() { Flush::Now } else { Flush::Coalesced }
     }
 }
 
@@ -334,7 +329,7 @@ impl Outbox {
     pub async fn flush_deferred(&self) {
         loop {
             self.starts_timer.notified().await;
-            let mut next = Some(DEFERRAL);
+            let mut next = Some(knobs::MESSAGE_DEFERRAL.get());
             while let Some(pause) = next {
                 self.env.sleep(pause).await;
                 next = self.on_timer();
@@ -347,16 +342,16 @@ impl Outbox {
         let mut queue = self.queue.lock();
         let Some(deferred_at) = queue.deferred_at else {
             queue.timer = if queue.timer == Timer::Used { Timer::Unused } else { Timer::Stopped };
-            return (queue.timer == Timer::Unused).then_some(DEFERRAL);
+            return (queue.timer == Timer::Unused).then_some(knobs::MESSAGE_DEFERRAL.get());
         };
-        let rest = DEFERRAL.saturating_sub(self.env.now().since(deferred_at));
+        let rest = knobs::MESSAGE_DEFERRAL.get().saturating_sub(self.env.now().since(deferred_at));
         if rest > TIMER_RESOLUTION {
             return Some(rest);
         }
         (queue.deferred_at, queue.timer) = (None, Timer::Unused);
         drop(queue);
         self.flush();
-        Some(DEFERRAL)
+        Some(knobs::MESSAGE_DEFERRAL.get())
     }
 }
 

@@ -444,7 +444,7 @@ async fn a_busy_connection_coalesces_its_requests(lab: Lab) {
     let (one, _two) = lab.with(STOPPED_TIMERS).acquainted_pair().await;
     Echo::ask(&one.network, NodeId(2), 1).await.unwrap();
     future::try_join_all((0..20).map(|count| Echo::ask(&one.network, NodeId(2), count))).await.unwrap();
-    assert!(one.writes() - 1 <= outbox::COALESCING_REQUESTS as u64, "{} writes", one.writes());
+    assert!(one.writes() - 1 <= crate::knobs::COALESCING_REQUESTS.get() as u64, "{} writes", one.writes());
 }
 
 async fn requests_that_have_begun_outlive_their_connection(lab: Lab) {

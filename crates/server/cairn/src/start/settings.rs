@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::image::{Environment, Image};
 use super::init::Init;
+use super::knob::Knob;
 use super::volume;
 use crate::store_key::KeySource;
 use crate::verb::Failure;
@@ -173,6 +174,9 @@ pub struct Arguments {
     /// A TOML file with the same settings: data = "…", join = ["…"], sql-addr = "…"
     #[arg(long, env = "CAIRN_CONFIG", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
+    /// For tuning: set a constant of the balancer or of batching. Repeatable
+    #[arg(long, value_name = "NAME=VALUE", value_parser = Knob::parse, hide = true)]
+    pub(super) knob: Vec<Knob>,
     /// For tests: turn off these caches and read-aheads
     #[arg(long, env = "CAIRN_WITHOUT_CACHE", value_delimiter = ',', hide = true)]
     without_cache: Vec<env::Caching>,

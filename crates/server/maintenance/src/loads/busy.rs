@@ -13,21 +13,14 @@ use ranges::replica::load::{Sample, Window};
 use rpc::load::NodeShare;
 
 use super::gateways::GatewayOrder;
+use crate::knobs;
 use crate::layout::{Layout, Position};
 
 /// The seconds of samples that a split needs, and the most that it uses.
 const WINDOWS_MIN: usize = 3;
 const WINDOWS_MAX: usize = 5;
-/// The multiple of the mean load from which a node splits ranges.
-const OVERLOAD: f64 = 1.1;
 /// The multiple of the mean after a split that a node must exceed, if all nodes keep a replica of both halves.
 const OVERLOAD_WITHOUT_SPARE_NODES: f64 = 1.15;
-/// The share of an overloaded node's load from which a range is too coarse to balance with.
-const COARSE_SHARE: f64 = 0.25;
-/// The share of a node's load from which the hops to a range are worth saving.
-const HOPS_SHARE: f64 = 0.06;
-/// The share of a range's requests from which they count as coming from one node.
-const LOCAL_SHARE: f64 = 0.75;
 /// The share by which the work of replication grows on a node that keeps both halves.
 const BATCHING_LOSS: f64 = 0.5;
 /// The fewest samples that show a pattern.
@@ -106,11 +99,12 @@ impl Rates {
     }
 
     fn overloads(&self, share: NodeShare) -> bool {
-        share.load as f64 > OVERLOAD * share.mean as f64 && self.leading() >= COARSE_SHARE * share.load as f64
+        share.load as f64 > knobs::SPLIT_OVERLOAD.get() * share.mean as f64
+            && self.leading() >= knobs::SPLIT_LOAD_SHARE.get() * share.load as f64
     }
 
     fn has_many_hops(&self, share: NodeShare) -> bool {
-        self.remote >= HOPS_SHARE * share.load as f64
+        self.remote >= knobs::SPLIT_REMOTE_SHARE.get() * share.load as f64
     }
 }
 
@@ -122,7 +116,8 @@ impl Busy {
     pub fn observe(&mut self, window: Window, length: Duration, circumstances: Circumstances) {
         let latest = (window, length);
         let rates = Rates::of(std::iter::once(&latest), circumstances.node);
-        let may_help = circumstances.voters > 1 && rates.local < LOCAL_SHARE * (rates.local + rates.remote);
+        let may_help =
+            circumstances.voters > 1 && rates.local < knobs::SPLIT_LOCAL_SHARE.get() * (rates.local + rates.remote);
         let has_many_keys = rates.keys > circumstances.keys_max as f64;
         let is_large = circumstances.share.is_some_and(|share| rates.overloads(share) || rates.has_many_hops(share));
         if !may_help || !(has_many_keys || is_large) {
@@ -219,7 +214,7 @@ impl Split {
             Reason::Gateways => in_all < rates.remote,
             Reason::Overload(share) => {
                 let (batching, overload) = match share.nodes > voters as u64 {
-                    true => (0.0, OVERLOAD),
+                    true => (0.0, knobs::SPLIT_OVERLOAD.get()),
                     // Small requests would gain about a tenth, and a later commit across the split loses more.
                     false if rates.leader - rates.follower < rates.local + rates.remote => return false,
                     false => (BATCHING_LOSS * voters as f64 * rates.follower, OVERLOAD_WITHOUT_SPARE_NODES),
