@@ -399,20 +399,12 @@ INSERT INTO w SELECT i, hashint4(i), i FROM generate_series(1, 200000) i;
 \timing off
 DROP TABLE w;
 
--- case: one-range commit
--- off: cairn.disabled_fast_paths=one-range commit
+-- case: one-phase commit
+-- off: cairn.disabled_fast_paths=one-phase commit
 -- pgbench: -M prepared -t 200
 -- rate:
 \set id random(1, 50000)
 UPDATE t SET b = b + 1 WHERE id = :id;
-
--- case: colocated commit
--- off: cairn.disabled_fast_paths=colocated commit
-ALTER TABLE t SPLIT AT VALUES (25001);
--- pgbench: -M prepared -t 200
--- rate:
-\set id random(1, 25000)
-UPDATE t SET b = b + 1 WHERE id IN (:id, :id + 25000);
 
 -- case: parallel commit
 -- off: cairn.disabled_fast_paths=parallel commit

@@ -96,8 +96,7 @@ fast_paths! {
     BufferTail: "buffer tail", 256;
     // Writes of one statement that are out of key order.
     BufferBacklog: "buffer backlog", 1024;
-    OneRangeCommit: "one-range commit", 1;
-    ColocatedCommit: "colocated commit", 1;
+    OnePhaseCommit: "one-phase commit", 1;
     ParallelCommit: "parallel commit", 1;
     DeferredResolution: "deferred resolution", 1;
     // Keys of one index, beyond the first request of the commit.

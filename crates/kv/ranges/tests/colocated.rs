@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use keyspace::{Key, RangeId, ReplicaId, Span, Timestamp, TxnId};
+use rpc::local::{CommitPart, LocalRanges};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
 use tokio::time::timeout;
 
-use crate::cluster::{CLIENT, Client, Cluster, replica, settle, writes};
+use crate::cluster::{Client, Cluster, replica, settle, writes};
 
 /// Two ranges that meet at "m", each with that many voters.
 async fn two_ranges(seed: u64, voters: u64) -> (Cluster, Client) {
@@ -25,15 +26,9 @@ async fn two_ranges(seed: u64, voters: u64) -> (Cluster, Client) {
 async fn commit(cluster: &Cluster, txn: TxnId, at: Timestamp) -> KvResult<Timestamp> {
     let part = |key: &str| {
         let (descriptor, _) = cluster.store(1).lookup(&key.into()).unwrap();
-        ColocatedPart { range: descriptor.id, epoch: descriptor.epoch, writes: writes(txn, at, &[(key, Some("new"))]) }
+        CommitPart { range: descriptor.id, epoch: descriptor.epoch, writes: writes(txn, at, &[(key, Some("new"))]) }
     };
-    let parts = vec![part("a"), part("n")];
-    let (range, epoch) = (parts[0].range, parts[0].epoch);
-    let request = RangeRequest { range, epoch, body: RangeBody::CommitColocated(ColocatedRequest { parts }) };
-    match cluster.store(1).handle(CLIENT, request).await? {
-        RangeReply::Committed { at } => Ok(at),
-        other => panic!("{other:?}"),
-    }
+    cluster.store(1).commit(&[part("a"), part("n")]).await
 }
 
 /// True if both keys are written. Panics if only one is.

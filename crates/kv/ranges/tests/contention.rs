@@ -16,10 +16,9 @@ async fn one_row() -> (Cluster, Client) {
 
 /// Returns once the request is granted or queued.
 async fn lock_row(client: &Client, txn: TxnId) -> JoinHandle<RangeReply> {
-    let reads = vec![ReadOp::Get { key: "row".into(), program: None }];
-    let read = ReadRequest { at: txn.start(), txn: Some(txn), reads, lock: Some(LOCK), bytes_max: 0, layer: None };
+    let get = GetRequest::new("row".into(), GetMode::At { at: txn.start(), txn: Some(txn), lock: Some(LOCK) });
     let world = client.0.clone();
-    let reply = tokio::spawn(async move { world.ask(&"row".into(), RangeBody::LockRow(read)).await.unwrap() });
+    let reply = tokio::spawn(async move { world.ask(&"row".into(), RangeBody::Get(get)).await.unwrap() });
     settle().await;
     reply
 }

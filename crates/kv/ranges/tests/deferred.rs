@@ -135,12 +135,9 @@ async fn a_request_that_queued_before_the_intent_waits_for_no_deferral() {
         let (_cluster, client) = two_ranges(1, 1).await;
         let (waiter, txn) = (client.0.txn(), client.0.txn());
         client.lock(txn, key, LockMode::Update, BLOCK).await.unwrap();
-        let (reads, lock) = (
-            vec![ReadOp::Get { key: key.into(), program: None }],
-            Some(LockSpec { mode: LockMode::Update, wait: BLOCK, absent_too: false }),
-        );
-        let read = ReadRequest { at: waiter.start(), txn: Some(waiter), reads, lock, bytes_max: 0, layer: None };
-        let waiting = send(&client, key, RangeBody::LockRow(read)).await;
+        let lock = Some(LockSpec { mode: LockMode::Update, wait: BLOCK, absent_too: false });
+        let get = GetRequest::new(key.into(), GetMode::At { at: waiter.start(), txn: Some(waiter), lock });
+        let waiting = send(&client, key, RangeBody::Get(get)).await;
         stage(&client, txn).await;
         commit_later(&client, txn).await;
         assert!(waiting.is_finished(), "{key}");

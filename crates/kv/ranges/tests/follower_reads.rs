@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, replicated, split_at, text, until, with_leader, wr
 use columnar::BlockPage;
 use keyspace::{NodeId, ReplicaId, Span, Timestamp};
 use ranges::peer_message::PeerMessage;
-use rpc::local::{LocalRanges, LocalScan};
+use rpc::local::{Freshness, LocalRanges, LocalScan};
 use rpc::range::*;
 use rpc::{KvError, KvResult};
 
@@ -23,13 +23,8 @@ async fn ask(cluster: &Cluster, node: u64, key: &str, at: Timestamp) -> KvResult
 async fn read_at(cluster: &Cluster, node: u64, key: &str, read: ReadRequest) -> KvResult<ReadReply> {
     let store = cluster.store(node);
     let (descriptor, _) = store.lookup(&key.into()).expect("every node has a replica");
-    let further = read.at;
-    let body = RangeBody::FollowerRead(FollowerReadRequest { read, further });
-    let request = RangeRequest { range: descriptor.id, epoch: descriptor.epoch, body };
-    match store.handle(NodeId(node), request).await? {
-        RangeReply::Read(reply) => Ok(reply),
-        other => panic!("{other:?}"),
-    }
+    let freshness = Freshness::Closed { range: descriptor.id, further: read.at };
+    store.read_replica(read, freshness).await
 }
 
 /// Like [`read_at`], but retries until the follower serves the read. After a failed request to close a timestamp, it

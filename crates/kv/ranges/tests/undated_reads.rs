@@ -22,8 +22,11 @@ async fn start() -> (Cluster, Client) {
 /// The value, and the timestamps that the read has fetched.
 async fn read(client: &Client, key: &str) -> (String, u64) {
     let before = client.0.timestamps_fetched();
-    let reply = client.0.ask(&key.into(), RangeBody::LatestGet { key: key.into() }).await;
-    let Ok(RangeReply::LatestValue { value: Some(value) }) = reply else { panic!("{reply:?}") };
+    let reply = client.0.ask(&key.into(), RangeBody::Get(GetRequest::new(key.into(), GetMode::Latest))).await;
+    let Ok(RangeReply::LatestValue { value: Some(value) } | RangeReply::FreshValue { value: Some(value), .. }) = reply
+    else {
+        panic!("{reply:?}")
+    };
     (text(&value), client.0.timestamps_fetched() - before)
 }
 

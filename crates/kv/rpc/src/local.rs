@@ -5,19 +5,10 @@ use std::any::Any;
 use bytes::Bytes;
 use keyspace::{Epoch, Key, RangeId, Span, Timestamp, TxnId};
 
-use crate::range::{Allocation, LockSpec, LockTableId, ReadOp, ReadResult, ScanOp, SequenceRequest, Writes};
+use crate::range::{Allocation, GetRequest, LockTableId, ReadReply, ReadRequest, ScanOp, SequenceRequest, Writes};
 use crate::{BoxFuture, KvResult};
 
-/// A [`ReadRequest`](crate::range::ReadRequest) for one key that has no base.
-#[derive(Clone, Copy, Debug)]
-pub struct LocalGet<'k> {
-    pub key: &'k Key,
-    pub at: Timestamp,
-    pub txn: Option<TxnId>,
-    pub lock: Option<LockSpec>,
-}
-
-/// The result of a [`LocalGet`]. If the key was locked, it has no version above the read timestamp.
+/// The result of [`LocalRanges::get`]. If the key was locked, it has no version above the read timestamp.
 #[derive(Clone, Debug)]
 pub struct LocalValue {
     pub value: Option<Bytes>,
@@ -56,14 +47,32 @@ pub struct LocalPage {
     pub resume: Option<Span>,
 }
 
+/// What [`LocalRanges::read_replica`] waits for, and thereby which versions it finds.
+#[derive(Clone, Debug)]
+pub enum Freshness {
+    /// All versions up to the read timestamp, which the leader of `range` must have closed (protocol.md, rule 17). For `further`,
+    /// see [`CloseRequest`](crate::range::CloseRequest).
+    Closed { range: RangeId, further: Timestamp },
+    /// Whatever the replica has applied, which may be outdated (rule 71). There is a result for the leading reads that are in one
+    /// range, and a scan stops at that range's end.
+    ///
+    /// The read first waits briefly for `own_commits`: keys that this node has just committed, each with its writer.
+    Applied { own_commits: Vec<(Key, TxnId)> },
+}
+
+/// One range's share of a [one-phase commit](LocalRanges::commit).
+#[derive(Clone, Debug)]
+pub struct CommitPart {
+    pub range: RangeId,
+    pub epoch: Epoch,
+    pub writes: Writes,
+}
+
 /// The replicas of this node. Each method has the effect of the request that it names, and returns `None` if the caller must
 /// send that request instead. A read declines whenever it would wait or fail, and the request then reports the error.
 pub trait LocalRanges: Send + Sync + 'static {
-    /// [`RangeBody::Read`](crate::range::RangeBody::Read). The lock may have been granted even if the result is `None`.
-    fn get(&self, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue>;
-
-    /// [`RangeBody::LatestGet`](crate::range::RangeBody::LatestGet).
-    fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>>;
+    /// [`RangeBody::Get`](crate::range::RangeBody::Get). The lock may have been granted even if the result is `None`.
+    fn get(&self, range: RangeId, epoch: Epoch, get: &GetRequest) -> Option<LocalValue>;
 
     /// [`RangeBody::Sequence`](crate::range::RangeBody::Sequence).
     fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation>;
@@ -94,19 +103,13 @@ pub trait LocalRanges: Send + Sync + 'static {
         None
     }
 
-    /// The newest rows that this node's replica has applied, which may be outdated (protocol.md, rule 71). There is a result for
-    /// the leading reads that are in one range, and a scan stops at that range's end. `None` if the node has no usable replica.
-    ///
-    /// The read first waits briefly for `own_commits`: keys that this node has just committed, each with its writer.
-    fn peek(&self, _reads: Vec<ReadOp>, _own_commits: Vec<(Key, TxnId)>) -> BoxFuture<'_, Option<Vec<ReadResult>>> {
-        Box::pin(std::future::ready(None))
-    }
+    /// Reads this node's replica, whether or not it is the leader, without a transaction or locks. After any error the caller must
+    /// ask the leader.
+    fn read_replica(&self, read: ReadRequest, freshness: Freshness) -> BoxFuture<'_, KvResult<ReadReply>>;
 
-    /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange).
-    fn commit<'a>(
-        &'a self,
-        range: RangeId,
-        epoch: Epoch,
-        writes: &'a Writes,
-    ) -> Option<BoxFuture<'a, KvResult<Timestamp>>>;
+    /// [`RangeBody::CommitOneRange`](crate::range::RangeBody::CommitOneRange) for each part. The first part has mutations.
+    ///
+    /// Several parts commit together, with one write to the node's log (rule 52). Unless this node is the sole voter of all their
+    /// ranges under these epochs, they fail with [`KvError::Refused`](crate::KvError::Refused), and nothing is written.
+    fn commit<'a>(&'a self, parts: &'a [CommitPart]) -> BoxFuture<'a, KvResult<Timestamp>>;
 }

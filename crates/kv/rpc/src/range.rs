@@ -2,6 +2,7 @@
 
 mod changes;
 mod export;
+mod get;
 mod run;
 mod sequence;
 
@@ -13,6 +14,7 @@ pub use keyspace::{LockMode, LockWait};
 
 pub use self::changes::{ChangesReply, ChangesRequest, KeyChange};
 pub use self::export::{ExportReply, ExportRequest, ExportedVersion};
+pub use self::get::{GetMode, GetRequest, Reread};
 pub use self::run::{IngestRequest, PrewriteRunRequest, RunOutcome};
 pub use self::sequence::{Allocation, SequenceOptions, SequenceRequest, SequenceState};
 use crate::KvResult;
@@ -58,6 +60,7 @@ pub type RangeResponse = KvResult<RangeReply>;
 #[derive(Clone, Debug)]
 pub enum RangeBody {
     Read(ReadRequest),
+    Get(GetRequest),
     Refresh(RefreshRequest),
     ReleaseLocks(ReleaseLocksRequest),
     KeepLocks(KeepLocksRequest),
@@ -69,7 +72,6 @@ pub enum RangeBody {
     ResolveLater(ResolveRequest),
     CheckKeys(CheckKeysRequest),
     Admin(AdminRequest),
-    FollowerRead(FollowerReadRequest),
     Close(CloseRequest),
     /// Fences a span for a reader at any replica, without reading (protocol.md, rule 67). The reply is [`RangeReply::Closed`].
     Fence {
@@ -82,30 +84,7 @@ pub enum RangeBody {
     Export(ExportRequest),
     Ingest(IngestRequest),
     PrewriteRun(PrewriteRunRequest),
-    /// A read of one key with a blocking lock, for a statement that can restart (protocol.md, rule 46). The leader waits for
-    /// the lock before it reads, and may respond with [`RangeReply::Reread`].
-    LockRow(ReadRequest),
-    /// Reads one key at a fresh timestamp, which the leader fetches.
-    FreshGet {
-        key: Key,
-    },
-    /// Reads the newest version of a key that has no base, if possible without a timestamp (protocol.md, rule 63).
-    LatestGet {
-        key: Key,
-    },
-    /// [`RangeBody::FreshGet`] with the row that the key inherits.
-    FreshGetInBranch {
-        key: Key,
-        layer: Box<Layer>,
-    },
-    /// Begins a transaction at a fresh timestamp, which the leader fetches, and locks one row for it unless that is locked. A
-    /// copy leaves an orphaned lock, which the next waiter removes.
-    FreshLock {
-        key: Key,
-        mode: LockMode,
-    },
     Changes(ChangesRequest),
-    CommitColocated(ColocatedRequest),
     /// The response is [`RangeReply::Prewritten`].
     StoreLocks(crate::prepared::StoreLocks),
     /// Announces that `txn` inserts into an index without explicit locks, beginning with `keys`, which ascend and are in that
@@ -262,14 +241,11 @@ pub struct ReadReply {
     pub overwritten_at: Option<Timestamp>,
 }
 
-/// The response to a [`RangeBody::LockRow`] whose statement must restart, with what the restart needs.
-#[derive(Clone, Debug)]
-pub struct Reread {
-    pub first: ReadReply,
-    /// Issued to the transaction after the lock was granted.
-    pub timestamp: TimestampReply,
-    /// The response to the same request at that timestamp.
-    pub second: ReadReply,
+impl ReadReply {
+    /// The value that a read of one key has found.
+    pub fn into_value(self) -> Option<Bytes> {
+        self.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value)
+    }
 }
 
 /// The response to a [`RangeBody::IntendInserts`] or a [`RangeBody::IntendDeletes`].
@@ -362,14 +338,6 @@ pub enum Candidates {
     Keys { keys: Vec<Key>, rows_max: u64 },
 }
 
-/// A historical read at any replica, without a transaction or locks. After any error the caller must ask the leader.
-#[derive(Clone, Debug)]
-pub struct FollowerReadRequest {
-    pub read: ReadRequest,
-    /// See [`CloseRequest::further`].
-    pub further: Timestamp,
-}
-
 /// Asks the leader to close the timestamp `at`, so that nothing ever commits at or below it in the range. The oracle
 /// must have issued a later timestamp. It is idempotent.
 #[derive(Clone, Debug)]
@@ -452,7 +420,7 @@ pub struct LockedKey {
     pub lock_table: LockTableId,
 }
 
-/// The common part of prewrites and one-range commits.
+/// The common part of prewrites and one-phase commits.
 #[derive(Clone, Debug)]
 pub struct Writes {
     pub txn: TxnId,
@@ -472,22 +440,6 @@ pub struct Writes {
 /// A retry waits for the first attempt, finds the transaction's own versions, and returns `Committed` again (rule 7).
 #[derive(Clone, Debug)]
 pub struct CommitRequest {
-    pub writes: Writes,
-}
-
-/// All of a transaction in several ranges whose sole voter is the sender's own node: final versions with one write to the
-/// node's log (rule 52). It is addressed to the first of them, and never crosses the network.
-///
-/// [`KvError::Refused`](crate::KvError::Refused) means that the ranges are not as described, and that nothing was written.
-#[derive(Clone, Debug)]
-pub struct ColocatedRequest {
-    pub parts: Vec<ColocatedPart>,
-}
-
-#[derive(Clone, Debug)]
-pub struct ColocatedPart {
-    pub range: RangeId,
-    pub epoch: Epoch,
     pub writes: Writes,
 }
 

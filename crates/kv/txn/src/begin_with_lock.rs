@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use env::{BoxFuture, FastPath};
 use keyspace::{Key, Span};
-use rpc::range::{LockMode, RangeBody, RangeReply};
+use rpc::range::{GetMode, GetRequest, LockMode, RangeBody, RangeReply};
 
 use crate::error::unexpected;
 use crate::state::Reread;
@@ -34,11 +34,11 @@ impl TxnClient {
             let txn = match self.local_timestamp() {
                 Some(timestamp) => self.begin_at(timestamp, options)?,
                 None => {
-                    let (timestamp, read) =
-                        match self.ask(&key, RangeBody::FreshLock { key: key.clone(), mode }).await? {
-                            RangeReply::FreshLock { timestamp, read } => (timestamp.into(), read),
-                            other => return Err(unexpected(&other)),
-                        };
+                    let get = GetRequest::new(key.clone(), GetMode::Fresh { lock: Some(mode) });
+                    let (timestamp, read) = match self.ask(&key, RangeBody::Get(get)).await? {
+                        RangeReply::FreshLock { timestamp, read } => (timestamp.into(), read),
+                        other => return Err(unexpected(&other)),
+                    };
                     shared.metrics.timestamps.inc();
                     options.fast_paths.count(FastPath::BeginWithLock);
                     let txn = self.begin_at(UnusedTimestamp::issued(timestamp), options)?;

@@ -8,7 +8,9 @@ use env::{BoxFuture, Budget, Env, FastPath, PinnedMemory};
 use keyspace::{Key, NodeId, RangeId, SpanSet, Timestamp, TxnId};
 use rpc::leader::Backoff;
 use rpc::local::LocalRanges;
-use rpc::range::{AdminReply, AdminRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest};
+use rpc::range::{
+    AdminReply, AdminRequest, GetMode, GetRequest, RangeBody, RangeDescriptor, RangeReply, ReadOp, ReadRequest,
+};
 use rpc::{KvResult, Network};
 
 use crate::error::unexpected;
@@ -234,13 +236,8 @@ impl TxnClient {
 
     /// Reads the newest version of one key with one request, to its leader (protocol.md, rules 45 and 63).
     pub(crate) async fn read_latest(&self, key: &Key) -> TxnResult<Option<Bytes>> {
-        let router = &self.shared.router;
-        let _protection = router.readers.protect_future();
-        let request = match router.may_inherit(key) {
-            true => RangeBody::FreshGet { key: key.clone() },
-            false => RangeBody::LatestGet { key: key.clone() },
-        };
-        match self.ask(key, request).await? {
+        let _protection = self.shared.router.readers.protect_future();
+        match self.ask(key, RangeBody::Get(GetRequest::new(key.clone(), GetMode::Latest))).await? {
             RangeReply::LatestValue { value } | RangeReply::FreshValue { value, .. } => Ok(value),
             other => Err(unexpected(&other)),
         }
@@ -248,25 +245,15 @@ impl TxnClient {
 
     /// Reads one key at `at`, without creating any transaction state.
     pub async fn read_one(&self, at: Timestamp, key: &Key) -> TxnResult<Option<Bytes>> {
-        let router = &self.shared.router;
-        let mut backoff = Backoff::new();
         let _protection = self.protect_reads(at);
-        let bytes_max = self.shared.env.knobs().scan_page_bytes;
-        let request = || {
-            let reads = vec![ReadOp::Get { key: key.clone(), program: None }];
-            RangeBody::Read(ReadRequest { at, txn: None, reads, lock: None, bytes_max, layer: None })
-        };
-        loop {
-            let route = router.route(key, &mut backoff).await?;
-            match router.send(&route, &mut backoff, request).await? {
-                Sent::Reply(RangeReply::Read(mut reply)) => {
-                    self.shared.metrics.commits_read_only.inc();
-                    let rows = reply.results.pop().map(|result| result.rows);
-                    return Ok(rows.and_then(|mut rows| rows.pop()).map(|row| row.value));
-                }
-                Sent::Reply(other) => return Err(unexpected(&other)),
-                Sent::Rerouted => {}
+        let reads = vec![ReadOp::Get { key: key.clone(), program: None }];
+        let read = ReadRequest { at, txn: None, reads, lock: None, bytes_max: 0, layer: None };
+        match self.ask(key, RangeBody::Read(read)).await? {
+            RangeReply::Read(reply) => {
+                self.shared.metrics.commits_read_only.inc();
+                Ok(reply.into_value())
             }
+            other => Err(unexpected(&other)),
         }
     }
 

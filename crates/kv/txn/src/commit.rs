@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   no writes                  no log entry; locks are validated and released               locks.rs
-//!   all keys in one range      one request: final versions, no intents, no record           one_range.rs
-//!   ranges only on this node   the same, with one write to the node's log                   colocated.rs
+//!   one range, or several      one request: final versions, no intents, no record           one_phase.rs
+//!   that only this node has
 //!   several ranges             parallel prewrites, the record, the acknowledgement,         several.rs
 //!                              and then intent resolution in the background
 //!   large owned spans          separate transactions, before any of the above               ahead.rs
@@ -65,10 +65,9 @@ use crate::{CatalogTimestamp, Conflict, Isolation, TxnError, TxnResult, release}
 
 mod ahead;
 mod anchor;
-mod colocated;
 mod copies;
 mod locks;
-mod one_range;
+mod one_phase;
 mod prepare;
 mod runs;
 mod several;
@@ -206,14 +205,13 @@ impl<'a> Commit<'a> {
     }
 
     async fn run(&mut self) -> TxnResult<Timestamp> {
-        let metrics = &self.core.client.metrics;
         let (has_writes, owns_spans, positions) = {
             let state = self.core.state.lock();
             (!state.buffer.is_empty(), !state.owned.is_empty(), state.counters.positions)
         };
         if !has_writes {
             Box::pin(self.validate_locks()).await?;
-            metrics.commits_read_only.inc();
+            self.core.client.metrics.commits_read_only.inc();
             return Ok(self.timestamp.at);
         }
         self.within_deadline(self.timestamp)?;
@@ -234,31 +232,17 @@ impl<'a> Commit<'a> {
         }
         let (mut mutations, rest) = self.batch(&Key::MIN)?;
         assert!(!mutations.is_empty(), "the buffer is not empty");
-        let may_skip_intents = rest.is_none();
-        if may_skip_intents
-            && self.core.fast_paths.is_enabled(FastPath::OneRangeCommit)
-            && let Some(at) = self.in_one_range(&mut mutations).await?
+        if rest.is_none()
+            && self.core.fast_paths.is_enabled(FastPath::OnePhaseCommit)
+            && let Some(at) = self.in_one_phase(&mut mutations).await?
         {
-            metrics.commits_one_range.inc();
-            self.core.fast_paths.count(FastPath::OneRangeCommit);
+            self.core.fast_paths.count(FastPath::OnePhaseCommit);
             self.note_own_commit(&mutations);
             empty(&mut mutations);
             self.core.state.lock().spare_mutations = mutations;
             return Ok(at);
         }
-        let first = mutations[0].key.clone();
-        let anchor = self.short_anchor(first.clone()).await?;
-        if may_skip_intents
-            && self.core.fast_paths.is_enabled(FastPath::ColocatedCommit)
-            && self.attempt == 0
-            && self.may_be_colocated(&first)
-            && let Some(at) = self.colocated(&first).await?
-        {
-            metrics.commits_colocated.inc();
-            self.core.fast_paths.count(FastPath::ColocatedCommit);
-            self.note_own_commit(&mutations);
-            return Ok(at);
-        }
+        let anchor = self.short_anchor(mutations[0].key.clone()).await?;
         self.is_small = rest.is_none() && self.may_defer(&mutations);
         if !self.is_small {
             return self.over_several_ranges(anchor).await;

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use env::FastPath;
 use keyspace::{Key, RangeId, Span, Timestamp};
-use rpc::local::{LocalGet, LocalValue};
-use rpc::range::{LockSpec, LockWait};
+use rpc::local::LocalValue;
+use rpc::range::{GetMode, GetRequest, LockSpec, LockWait};
 
 use crate::read_group::ReadGroup;
 use crate::state::{Core, State};
-use crate::{Conflict, Snapshot, Transaction, TxnError, TxnResult};
+use crate::{Snapshot, Transaction, TxnError, TxnResult};
 
 impl Transaction {
     /// [`Transaction::get`] of one key, or `None` if that would have to wait or send a request. The caller must then await
@@ -107,19 +107,18 @@ impl Core {
             state.locks.ask(Span::point(key.clone()));
             self.may_lock(state);
         }
-        let Some(LocalValue { value, lock_table }) = leader.get(LocalGet { key, at, txn: self.reader(), lock }) else {
-            return Ok(None);
-        };
+        let get = GetRequest::new(key.clone(), GetMode::At { at, txn: self.reader(), lock });
+        let Some(LocalValue { value, lock_table }) = leader.get(&get) else { return Ok(None) };
         self.fast_paths.count(FastPath::LocalCall);
         if let Some(value) = &value {
             state.counters.reads_sent.add_row(key, value);
         }
         if let Some(lock) = lock.filter(|lock| value.is_some() || lock.absent_too)
-            && !state.locks.grant(key, lock.mode, at, state.commands.current(), lock_table)
+            && let Err(lost) = state.record_locks(std::iter::once(key), lock.mode, at, lock_table)
         {
             // A rollback to a savepoint must release the lock, which is not recorded.
             state.locks.ask_for_rows(Span::point(key.clone()));
-            return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
+            return Err(lost);
         }
         Ok(Some((leader.range, value)))
     }

@@ -10,12 +10,12 @@
 use bytes::Bytes;
 use keyspace::{Key, Span, Timestamp};
 use rpc::leader::Backoff;
-use rpc::range::{LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply};
+use rpc::range::{GetMode, GetRequest, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadReply};
 
+use crate::TxnResult;
 use crate::error::unexpected;
 use crate::route::Sent;
 use crate::state::{Core, Reread};
-use crate::{Conflict, TxnError, TxnResult};
 
 impl Core {
     /// True if [`Core::lock_row`] may be used. A transaction with a fixed snapshot must fail after it has waited for a writer,
@@ -39,15 +39,13 @@ impl Core {
             None => self.request_row_lock(key, at, lock).await?,
         };
         self.count_read(&reply);
-        let ReadReply { results, newer, waited, waits, lock_table, .. } = reply;
-        let value = results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
-        let seen = newer.as_ref().map_or(at, |newer| newer.at.max(at));
-        let state = &mut *self.state.lock();
+        let mut newer = None;
+        let seen = self.note_newer(&mut newer, &reply, at);
+        let ReadReply { waited, waits, lock_table, .. } = reply;
+        let (value, state) = (reply.into_value(), &mut *self.state.lock());
         state.counters.waits += waits;
-        if (value.is_some() || lock.absent_too)
-            && !state.locks.grant(key, lock.mode, seen, state.commands.current(), lock_table)
-        {
-            return Err(TxnError::serialization(Conflict::LockLost, Some(key.clone()), None));
+        if value.is_some() || lock.absent_too {
+            state.record_locks(std::iter::once(key), lock.mode, seen, lock_table)?;
         }
         state.locks.answered(&span);
         state.locker.reread = reread;
@@ -64,8 +62,8 @@ impl Core {
         lock: LockSpec,
     ) -> TxnResult<(ReadReply, Option<Box<Reread>>)> {
         let (router, lock_now) = (&self.client.router, self.within_time_limit(Some(lock)));
-        let get = || vec![ReadOp::Get { key: key.clone(), program: None }];
-        let request = || RangeBody::LockRow(self.read_request(at, lock_now(), get()));
+        let mode = || GetMode::At { at, txn: self.reader(), lock: lock_now() };
+        let request = || RangeBody::Get(GetRequest::new(key.clone(), mode()));
         let mut backoff = Backoff::new();
         loop {
             let route = router.route(key, &mut backoff).await?;

@@ -9,9 +9,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use keyspace::{Key, RangeId, Timestamp, TxnId};
 use rpc::KvResult;
 use rpc::leader::Backoff;
-use rpc::range::{
-    FollowerReadRequest, LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply, ReadRequest, Waits,
-};
+use rpc::range::{LockSpec, LockWait, Newer, RangeBody, RangeReply, ReadOp, ReadReply, ReadRequest, Waits};
 use smallvec::SmallVec;
 
 use crate::error::unexpected;
@@ -402,11 +400,7 @@ impl Core {
                     let is_unguarded = |key: &&Key| state.locks.was_lost_before(key, reply.lock_table, newer.at);
                     found.unguarded = found.unguarded.or(locked.clone().find(is_unguarded).cloned());
                 }
-                if let Some(lost) =
-                    state.locks.grant_page(locked, lock.mode, seen, state.commands.current(), reply.lock_table)
-                {
-                    return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
-                }
+                state.record_locks(locked, lock.mode, seen, reply.lock_table)?;
             }
             for (position, result) in ask.iter().zip(reply.results) {
                 if let Some(row) = result.rows.into_iter().next() {
@@ -469,12 +463,10 @@ impl Core {
         let router = &self.client.router;
         if let Some(settled) = self.settled
             && router.follows(route)
+            && let Some(reply) = Box::pin(router.read_here(route, request(), settled)).await
         {
-            let read = FollowerReadRequest { read: request(), further: settled };
-            if let Some(reply) = Box::pin(router.read_here(route, read)).await {
-                self.client.recent.lock().note_range(route.spans().start(), self.client.env.now());
-                return Ok(Sent::Reply(RangeReply::Read(reply)));
-            }
+            self.client.recent.lock().note_range(route.spans().start(), self.client.env.now());
+            return Ok(Sent::Reply(RangeReply::Read(reply)));
         }
         router.send(route, backoff, move || RangeBody::Read(request())).await
     }

@@ -359,12 +359,8 @@ impl Scan {
         let mut newer = None;
         let seen = self.core.note_newer(&mut newer, reply, at);
         let mut state = self.core.state.lock();
-        let since = state.commands.current();
         for result in &reply.results {
-            let keys = result.rows.iter().map(|row| &row.key);
-            if let Some(lost) = state.locks.grant_page(keys, lock.mode, seen, since, reply.lock_table) {
-                return Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None));
-            }
+            state.record_locks(result.rows.iter().map(|row| &row.key), lock.mode, seen, reply.lock_table)?;
         }
         state.locks.answered(piece);
         Ok(newer)

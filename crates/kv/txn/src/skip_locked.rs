@@ -143,9 +143,7 @@ impl Core {
         self.count_read(&reply);
         let state = &mut *self.state.lock();
         for row in reply.results.iter().flat_map(|result| &result.rows) {
-            if !state.locks.grant(&row.key, mode, at, state.commands.current(), reply.lock_table) {
-                return Err(TxnError::serialization(Conflict::LockLost, Some(row.key.clone()), None));
-            }
+            state.record_locks(std::iter::once(&row.key), mode, at, reply.lock_table)?;
             if self.modes.isolation() == Isolation::Serializable {
                 state.reads.add_key(&row.key);
             }

@@ -20,7 +20,7 @@ use env::{BoxFuture, Env, probe};
 use futures::FutureExt;
 use futures::future::join_all;
 use keyspace::{Key, Timestamp, TxnId};
-use rpc::range::{FollowerReadRequest, ReadRequest};
+use rpc::range::ReadRequest;
 
 use crate::recent_snapshot::Fetched;
 use crate::shared::Client;
@@ -107,5 +107,5 @@ async fn close(client: &Client, start: Key, at: Timestamp) -> bool {
     let router = &client.router;
     let Some(route) = router.cached(&start).filter(|route| router.follows(route)) else { return true };
     let read = ReadRequest { at, txn: None, reads: Vec::new(), lock: None, bytes_max: 0, layer: None };
-    router.read_here(&route, FollowerReadRequest { read, further: at }).await.is_some()
+    router.read_here(&route, read, at).await.is_some()
 }

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use env::sync::{CachePadded, Mutex};
 use env::{FastPaths, PinnedCharge};
 use keyspace::{Key, Span, TableId, Timestamp, TxnId, system_span};
-use rpc::range::Mutation;
+use rpc::range::{LockMode, LockTableId, Mutation};
 
 pub(crate) use self::locker::Reread;
 
@@ -36,7 +36,7 @@ use crate::options::{Modes, TxnOptions};
 use crate::owned::Owned;
 use crate::read_set::ReadSet;
 use crate::shared::Client;
-use crate::{CatalogTimestamp, CommandId, Isolation, Snapshot, TxnResult};
+use crate::{CatalogTimestamp, CommandId, Conflict, Isolation, Snapshot, TxnError, TxnResult};
 
 /// The part of a transaction that it shares with its scans and background tasks.
 pub(crate) struct Core {
@@ -198,6 +198,21 @@ impl State {
         assert!(author <= command, "a write belongs to a command that has begun");
         self.note_write(&key);
         self.buffer.put(key, write, command, author, self.commands.boundaries())
+    }
+
+    /// Records the locks that the current command was granted in `table`, on keys whose versions are known up to `seen`. Fails
+    /// if an earlier lock on one of them was lost.
+    pub fn record_locks<'k>(
+        &mut self,
+        keys: impl DoubleEndedIterator<Item = &'k Key> + Clone,
+        mode: LockMode,
+        seen: Timestamp,
+        table: LockTableId,
+    ) -> TxnResult<()> {
+        match self.locks.grant_page(keys, mode, seen, self.commands.current(), table) {
+            Some(lost) => Err(TxnError::serialization(Conflict::LockLost, Some(lost.clone()), None)),
+            None => Ok(()),
+        }
     }
 
     /// A write to an existing table may depend on the provisional reads.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use env::FastPath;
 use keyspace::{Key, TxnId};
-use rpc::range::LockSpec;
+use rpc::range::{GetMode, GetRequest, LockSpec};
 
 use crate::state::Core;
 use crate::{CatalogTimestamp, Transaction, TxnClient, TxnError, TxnOptions, TxnResult};
@@ -57,8 +57,8 @@ impl Core {
         if state.has_read_undated || lock.is_some() {
             return Err(TxnError::NeedsTimestamp);
         }
-        let is_allowed = self.fast_paths.is_enabled(FastPath::LocalCall);
-        let value = if is_allowed { self.client.router.get_undated_here(key) } else { None };
+        let leader = self.client.router.local_leader(key).filter(|_| self.fast_paths.is_enabled(FastPath::LocalCall));
+        let value = leader.and_then(|it| it.get(&GetRequest::new(key.clone(), GetMode::Latest))).map(|it| it.value);
         if value.is_some() {
             state.has_read_undated = true;
             self.fast_paths.count(FastPath::LocalCall);

@@ -87,7 +87,6 @@ async fn trouble(env: Env, cluster: Arc<Cluster>) {
         Step::Refresh,
         Step::ReleaseLocks,
         Step::CommitOneRange,
-        Step::CommitColocated,
         Step::Prewrite,
         Step::Prewrite,
         Step::CommitRecord,

@@ -10,10 +10,10 @@ use bytes::Bytes;
 use env::BoxFuture;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId};
 use rpc::cluster::IdKind;
-use rpc::local::{LocalGet, LocalRanges, LocalValue};
+use rpc::local::{CommitPart, Freshness, LocalRanges, LocalValue};
 use rpc::range::{
-    Allocation, KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeBody, RangeDescriptor, RangeReply, ReadReply,
-    ReadResult, ReplicaDescriptor, ReplicaRole, SequenceRequest, Writes,
+    Allocation, GetRequest, KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeBody, RangeDescriptor,
+    RangeReply, ReadReply, ReadRequest, ReadResult, ReplicaDescriptor, ReplicaRole, SequenceRequest,
 };
 use rpc::{KvError, KvResult, Network, NetworkError, RaftEnvelope, Request, Response};
 use txn::{CatalogTimestamp, Directory, Oracle, TxnClient, TxnOptions, TxnResult};
@@ -68,20 +68,20 @@ impl Network for Instant {
 }
 
 impl LocalRanges for Instant {
-    fn get(&self, _range: RangeId, _epoch: Epoch, _get: LocalGet<'_>) -> Option<LocalValue> {
+    fn get(&self, _range: RangeId, _epoch: Epoch, _get: &GetRequest) -> Option<LocalValue> {
         Some(LocalValue { value: Some(Bytes::from_static(b"v")), lock_table: LockTableId(1) })
     }
 
-    fn get_undated(&self, _range: RangeId, _epoch: Epoch, _key: &Key) -> Option<Option<Bytes>> {
-        Some(Some(Bytes::from_static(b"v")))
+    fn read_replica(&self, _read: ReadRequest, _freshness: Freshness) -> BoxFuture<'_, KvResult<ReadReply>> {
+        unreachable!("the only replica is the leader")
     }
 
     fn allocate(&self, _range: RangeId, _epoch: Epoch, _wanted: &SequenceRequest) -> Option<Allocation> {
         None
     }
 
-    fn commit<'a>(&'a self, _: RangeId, _: Epoch, writes: &'a Writes) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
-        Some(Box::pin(std::future::ready(Ok(writes.at))))
+    fn commit<'a>(&'a self, parts: &'a [CommitPart]) -> BoxFuture<'a, KvResult<Timestamp>> {
+        Box::pin(std::future::ready(Ok(parts[0].writes.at)))
     }
 }
 

@@ -7,7 +7,7 @@ use env::sync::Mutex;
 use node::{Cluster, ClusterOptions, Disk, Node};
 use pgfront::{Front, Gateway, Limits};
 use rpc::cluster::ClusterRequest;
-use rpc::range::RangeBody;
+use rpc::range::{GetMode, GetRequest, RangeBody};
 use rpc::{Fate, Request};
 use security::Security;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
@@ -93,8 +93,8 @@ pub fn name(request: &Request) -> &'static str {
         Request::Cluster(ClusterRequest::Forward(_)) => "forward",
         Request::Cluster(_) => "cluster",
         Request::Range(request) => match request.body {
-            RangeBody::FreshLock { .. } => "begin with lock",
-            RangeBody::LockRow(_) => "lock",
+            RangeBody::Get(GetRequest { mode: GetMode::Fresh { lock: Some(_) }, .. }) => "begin with lock",
+            RangeBody::Get(GetRequest { mode: GetMode::At { .. }, .. }) => "lock",
             RangeBody::CommitOneRange(_) => "commit",
             _ => "range",
         },

@@ -7,7 +7,7 @@ use std::time::Duration;
 use env::Env;
 use env::sync::Mutex;
 use keyspace::{Key, NodeId, RangeId};
-use rpc::range::{RangeBody, RangeRequest, RecordOp};
+use rpc::range::{GetMode, GetRequest, RangeBody, RangeRequest, RecordOp};
 use rpc::{Content, KvError, Message, Request, Response};
 
 use crate::Cluster;
@@ -19,7 +19,6 @@ pub enum Step {
     Refresh,
     ReleaseLocks,
     CommitOneRange,
-    CommitColocated,
     Prewrite,
     PrewriteRun,
     Ingest,
@@ -180,13 +179,12 @@ impl State {
 impl Step {
     fn of(body: &RangeBody) -> Option<Step> {
         Some(match body {
-            RangeBody::Read(_) | RangeBody::LockRow(_) | RangeBody::FollowerRead(_) | RangeBody::SkipLocked(_) => {
-                Step::Read
-            }
+            RangeBody::Read(_)
+            | RangeBody::Get(GetRequest { mode: GetMode::At { .. }, .. })
+            | RangeBody::SkipLocked(_) => Step::Read,
             RangeBody::Refresh(_) => Step::Refresh,
             RangeBody::ReleaseLocks(_) | RangeBody::KeepLocks(_) => Step::ReleaseLocks,
             RangeBody::CommitOneRange(_) => Step::CommitOneRange,
-            RangeBody::CommitColocated(_) => Step::CommitColocated,
             RangeBody::Prewrite(_) => Step::Prewrite,
             RangeBody::PrewriteRun(_) => Step::PrewriteRun,
             RangeBody::Ingest(_) => Step::Ingest,

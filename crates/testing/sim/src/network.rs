@@ -437,12 +437,7 @@ fn name_of(request: &Request) -> &'static str {
         Request::Cluster(ClusterRequest::Forward(_)) => "Forward",
         Request::Cluster(_) => "Cluster",
         Request::Range(request) => match &request.body {
-            RangeBody::Read(_)
-            | RangeBody::LockRow(_)
-            | RangeBody::FreshGet { .. }
-            | RangeBody::LatestGet { .. }
-            | RangeBody::FreshGetInBranch { .. }
-            | RangeBody::FreshLock { .. } => "Read",
+            RangeBody::Read(_) | RangeBody::Get(_) => "Read",
             RangeBody::Refresh(_) => "Refresh",
             RangeBody::ReleaseLocks(_) => "ReleaseLocks",
             RangeBody::KeepLocks(_) => "KeepLocks",
@@ -450,12 +445,10 @@ fn name_of(request: &Request) -> &'static str {
             RangeBody::IntendInserts { .. } => "IntendInserts",
             RangeBody::IntendDeletes { .. } => "IntendDeletes",
             RangeBody::CommitOneRange(_) => "CommitOneRange",
-            RangeBody::CommitColocated(_) => "CommitColocated",
             RangeBody::Prewrite(_) => "Prewrite",
             RangeBody::Record(_) => "Record",
             RangeBody::Resolve(_) => "Resolve",
             RangeBody::CheckKeys(_) => "CheckKeys",
-            RangeBody::FollowerRead(_) => "FollowerRead",
             RangeBody::Close(_) => "Close",
             RangeBody::Fence { .. } => "Fence",
             RangeBody::SkipLocked(_) => "SkipLocked",

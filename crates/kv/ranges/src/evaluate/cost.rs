@@ -4,7 +4,7 @@
 
 use keyspace::{Key, NodeId, RangeId, Span};
 use rpc::load::HOP;
-use rpc::range::{Candidates, RangeBody, RangeReply, RangeResponse, ReadOp, Writes};
+use rpc::range::{Candidates, GetMode, RangeBody, RangeReply, RangeResponse, ReadOp, Writes};
 
 use super::Evaluation;
 use crate::replica::load::{Commit, Cost};
@@ -29,7 +29,7 @@ pub struct Scans(Vec<(usize, Span)>);
 /// Counts a request that is about to be evaluated.
 pub fn note_request(request: &Evaluation<'_>, body: &RangeBody) -> Scans {
     match body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => {
+        RangeBody::Read(read) => {
             note_reads(request, read.reads.len(), |index| match &read.reads[index] {
                 ReadOp::Get { key, .. } | ReadOp::Writer { key } => Span::point(key.clone()),
                 ReadOp::Scan(scan) => scan.span.clone(),
@@ -44,12 +44,13 @@ pub fn note_request(request: &Evaluation<'_>, body: &RangeBody) -> Scans {
             Candidates::Scan(scan) => note_reads(request, 1, |_| scan.span.clone()),
             Candidates::Keys { keys, .. } => keys.iter().take(1).for_each(|key| note_get(request, key)),
         },
-        RangeBody::FreshGet { key } | RangeBody::FreshGetInBranch { key, .. } | RangeBody::FreshLock { key, .. } => {
-            request.replica.load.note_timestamp();
-            note_get(request, key);
+        RangeBody::Get(get) => {
+            // A read of the latest version fetches a timestamp often only where that costs nothing.
+            if matches!(get.mode, GetMode::Fresh { .. }) {
+                request.replica.load.note_timestamp();
+            }
+            note_get(request, &get.key);
         }
-        // It fetches a timestamp often only where that costs nothing.
-        RangeBody::LatestGet { key } => note_get(request, key),
         RangeBody::Sequence(sequence) => note_get(request, &sequence.key),
         RangeBody::CommitOneRange(commit) => note_writes(request, &commit.writes, None),
         RangeBody::Prewrite(prewrite) => note_writes(request, &prewrite.writes, Some(&prewrite.anchor)),

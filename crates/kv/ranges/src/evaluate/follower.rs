@@ -1,60 +1,88 @@
-//! Reads that any replica serves: at a closed timestamp ([`closed`](crate::replica::closed)), or in a span that the leader has
-//! fenced.
+//! Reads that any replica serves: at a closed timestamp ([`closed`](crate::replica::closed)), in a span that the leader has
+//! fenced, or of whatever is applied ([`speculative`](super::speculative)).
 //!
-//! Such data changes only by garbage collection, so the read neither waits nor raises the timestamp cache. It must only check that
-//! the engine has had that state throughout, since replicas can be removed, split or replaced by a snapshot at any time. Each of
-//! those is recorded no later than its effect on the data, so a snapshot of the engine after the read shows it.
+//! Closed and fenced data changes only by garbage collection, so the read neither waits for writers nor raises the timestamp cache.
+//! It must only check that the engine has had that state throughout, since replicas can be removed, split or replaced by a snapshot
+//! at any time. Each of those is recorded no later than its effect on the data, so a snapshot of the engine after the read shows it.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use columnar::BlockPage;
 use env::{Env, Mono, probe};
-use keyspace::{Epoch, Timestamp};
-use rpc::local::{LocalPage, LocalScan};
-use rpc::range::{CloseRequest, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
+use keyspace::{Epoch, Span, Timestamp};
+use rpc::local::{Freshness, LocalPage, LocalScan};
+use rpc::range::{CloseRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadOp, ReadReply, ReadRequest};
 use rpc::{KvError, KvResult, Request, Response};
 use storage::Snapshot;
 
 use super::page::{KnownIntents, Page};
-use super::read::{self, is_within};
-use super::{Evaluation, engine_error};
+use super::read::{self, is_within, span_of};
+use super::{Evaluation, engine_error, speculative};
 use crate::format::state::{self, Identity};
 use crate::replica::Replica;
+use crate::shared::Shared;
 
 /// How long a read waits for its timestamp to be closed, or for the log index of a fence.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause after either has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
 
+/// This node's replica for [`read`].
+pub fn replica_for(shared: &Shared, read: &ReadRequest, freshness: &Freshness) -> Option<Arc<Replica>> {
+    match (freshness, read.reads.first()) {
+        (Freshness::Closed { range, .. }, _) => shared.replica(*range),
+        (Freshness::Applied { .. }, Some(ReadOp::Scan(scan))) if scan.reverse => shared.replica_before(&scan.span.end),
+        (Freshness::Applied { .. }, first) => shared.replica_of(&span_of(first?).start),
+    }
+}
+
 /// # Errors
 /// `NotLeader` if this replica cannot serve the read, and the errors of any read.
-pub async fn read(request: &Evaluation<'_>, follower_read: FollowerReadRequest) -> KvResult<ReadReply> {
-    let FollowerReadRequest { read, further } = follower_read;
+pub async fn read(request: &Evaluation<'_>, mut read: ReadRequest, freshness: Freshness) -> KvResult<ReadReply> {
     if read.txn.is_some() || read.lock.is_some() {
         return Err(KvError::NotSupported { what: "a read of a transaction at a follower".to_owned() });
     }
-    let replica = &request.replica;
-    if replica.leadership.ticket().is_some() {
-        return read::read(request, read).await;
-    }
-    let epoch = replica.descriptor().epoch;
-    if !is_closed(replica, read.at, epoch) {
-        let closing = env::urgent(Box::pin(close(request, epoch, read.at, further)));
-        let closed = request.shared.env.timeout(TIMEOUT, closing).await;
-        if !matches!(closed, Some(Ok(()))) {
-            probe!("follower_read_redirected");
-            return Err(replica.not_leader());
+    let (replica, must_be_closed) = (&request.replica, matches!(freshness, Freshness::Closed { .. }));
+    let (intents, beyond) = match freshness {
+        Freshness::Closed { .. } if replica.leadership.ticket().is_some() => return read::read(request, read).await,
+        Freshness::Closed { further, .. } => {
+            await_closed(request, read.at, further).await?;
+            (KnownIntents::default(), None)
         }
-    }
-    let is_final = |descriptor: &RangeDescriptor| {
-        is_closed(replica, read.at, descriptor.epoch) && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
+        Freshness::Applied { own_commits } => {
+            let beyond = speculative::cut_at_range_end(&mut read.reads, &replica.descriptor());
+            let beyond = beyond.ok_or_else(|| replica.not_leader())?;
+            (speculative::await_writers(request, &read.reads, own_commits).await, beyond)
+        }
     };
-    let read_final = |snapshot: &dyn Snapshot| read::read_final(request, &read, snapshot, KnownIntents::default());
-    let reply = read_stable(request, read.at, is_final, read_final)?;
-    probe!("follower_read_served");
-    request.shared.metrics.follower_reads.inc();
+    let is_final = |descriptor: &RangeDescriptor| {
+        (!must_be_closed || is_closed(replica, read.at, descriptor.epoch))
+            && read.reads.iter().all(|op| is_within(op, &descriptor.spans))
+    };
+    let mut reply = read_stable(request, read.at, is_final, |it| read::read_final(request, &read, it, intents))?;
+    if let (Some(beyond), Some(result)) = (beyond, reply.results.first_mut()) {
+        let rest = result.resume.take().unwrap_or_else(|| beyond.clone());
+        result.resume = Some(Span::new(rest.start.min(beyond.start), rest.end.max(beyond.end)));
+    }
+    if must_be_closed {
+        probe!("follower_read_served");
+        request.shared.metrics.follower_reads.inc();
+    }
     Ok(reply)
+}
+
+async fn await_closed(request: &Evaluation<'_>, at: Timestamp, further: Timestamp) -> KvResult<()> {
+    if is_closed(&request.replica, at, request.epoch) {
+        return Ok(());
+    }
+    let closing = env::urgent(Box::pin(close(request, request.epoch, at, further)));
+    if matches!(request.shared.env.timeout(TIMEOUT, closing).await, Some(Ok(()))) {
+        return Ok(());
+    }
+    probe!("follower_read_redirected");
+    Err(request.replica.not_leader())
 }
 
 /// Reads a page of blocks in a span that the leader has fenced under the request's epoch, at the log `index`.
@@ -86,7 +114,7 @@ pub async fn catch_up(env: &Env, replica: &Replica, index: u64) -> bool {
 }
 
 /// Runs `read`, which may use the snapshot or the engine's current state, and checks the replica before and after it.
-pub fn read_stable<T>(
+fn read_stable<T>(
     request: &Evaluation<'_>,
     at: Timestamp,
     is_final: impl Fn(&RangeDescriptor) -> bool,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use env::probe;
 use keyspace::{Key, Span, TxnId, index_prefix};
 use rpc::range::{
-    CommitRequest, Intention, LockMode, LockSpec, LockTableId, PrewriteRequest, RangeBody, ReadOp, Writes,
+    CommitRequest, GetRequest, Intention, LockMode, LockSpec, LockTableId, PrewriteRequest, RangeBody, ReadOp, Writes,
 };
 use rpc::{KvError, KvResult};
 
@@ -46,7 +46,7 @@ pub async fn intend(request: &Evaluation<'_>, txn: TxnId, keys: Vec<Key>, delete
 pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<ImplicitLockQuery> {
     let replica = &request.replica;
     match body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => {
+        RangeBody::Read(read) => {
             let Some((lock, txn)) = read.lock.zip(read.txn) else { return Vec::new() };
             let keys = read.reads.iter().filter_map(|op| match op {
                 ReadOp::Get { key, .. } => Some(key),
@@ -54,20 +54,17 @@ pub fn inquiries(request: &Evaluation<'_>, body: &RangeBody) -> Vec<ImplicitLock
             });
             inquiries_for(replica, intentions_against(replica, lock), txn, keys)
         }
+        RangeBody::Get(get) => inquiries_of_get(replica, get),
         RangeBody::CommitOneRange(CommitRequest { writes }) | RangeBody::Prewrite(PrewriteRequest { writes, .. }) => {
-            inquiries_of_commit(writes, || Some(replica.clone()))
-        }
-        RangeBody::CommitColocated(commit) => {
-            let parts = commit.parts.iter();
-            parts.flat_map(|part| inquiries_of_commit(&part.writes, || request.shared.replica(part.range))).collect()
+            inquiries_of_commit(replica, writes)
         }
         _ => Vec::new(),
     }
 }
 
-/// True if this lock on `key` needs an inquiry.
-pub fn may_be_locked(replica: &Arc<Replica>, claimant: TxnId, key: &Key, lock: LockSpec) -> bool {
-    !inquiries_for(replica, intentions_against(replica, lock), claimant, std::iter::once(key)).is_empty()
+pub fn inquiries_of_get(replica: &Arc<Replica>, get: &GetRequest) -> Vec<ImplicitLockQuery> {
+    let Some((txn, lock)) = get.lock().filter(|_| replica.locks.has_intentions()) else { return Vec::new() };
+    inquiries_for(replica, intentions_against(replica, lock), txn, std::iter::once(&get.key))
 }
 
 /// A claim may conflict with any implicit lock. KEY SHARE on an existing key conflicts only with its deletion.
@@ -81,16 +78,18 @@ fn intentions_against(replica: &Replica, lock: LockSpec) -> Vec<WriteIntention> 
 }
 
 /// A commit claims the keys that it inserts without having locked them.
-pub fn inquiries_of_commit(writes: &Writes, replica: impl FnOnce() -> Option<Arc<Replica>>) -> Vec<ImplicitLockQuery> {
+pub fn inquiries_of_commit(replica: &Arc<Replica>, writes: &Writes) -> Vec<ImplicitLockQuery> {
     let blind = writes.mutations.iter().filter(|it| it.must_be_absent && it.lock_table == LockTableId::NONE);
-    let Some(replica) = blind.clone().next().and_then(|_| replica()) else { return Vec::new() };
+    if blind.clone().next().is_none() {
+        return Vec::new();
+    }
     let intentions = replica.locks.intentions();
     // A transaction with an insert intention has inquired before it wrote. If two still have the same key, the first
     // commit must win.
     if intentions.iter().any(|intention| intention.txn == writes.txn && !intention.deletes) {
         return Vec::new();
     }
-    inquiries_for(&replica, intentions, writes.txn, blind.map(|mutation| &mutation.key))
+    inquiries_for(replica, intentions, writes.txn, blind.map(|mutation| &mutation.key))
 }
 
 fn inquiries_for<'k>(

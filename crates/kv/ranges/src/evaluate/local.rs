@@ -2,41 +2,32 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use columnar::BlockPage;
-use keyspace::{Epoch, Key, RangeId, Timestamp};
-use rpc::local::{LocalGet, LocalGets, LocalPage, LocalScan, LocalValue, RowVisitor, ValueVisitor};
-use rpc::range::{Allocation, SequenceRequest, Writes};
-use rpc::{BoxFuture, KvResult};
+use keyspace::{Epoch, RangeId, Timestamp};
+use rpc::local::{CommitPart, Freshness, LocalGets, LocalPage, LocalScan, LocalValue, RowVisitor, ValueVisitor};
+use rpc::range::{Allocation, GetRequest, ReadReply, ReadRequest, SequenceRequest};
+use rpc::{KvError, KvResult};
+use smallvec::SmallVec;
 
-use super::{
-    Evaluation, after_error, commit_one_range, cost, follower, implicit_locks, local_scan, point, prefetch, sequence,
-};
+use super::commit::Part;
+use super::{Evaluation, after_error, cost, follower, implicit_locks, local_scan, point, prefetch, sequence};
 use crate::shared::Shared;
 
 fn evaluation(shared: &Arc<Shared>, range: RangeId, epoch: Epoch) -> Option<Evaluation<'_>> {
     Some(Evaluation { shared, replica: shared.replica(range)?, from: shared.node, epoch })
 }
 
-pub fn get(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue> {
+pub fn get(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, get: &GetRequest) -> Option<LocalValue> {
     let request = evaluation(shared, range, epoch)?;
-    if let (Some(lock), Some(txn)) = (get.lock, get.txn) {
-        let needs_inquiry = request.replica.locks.has_intentions()
-            && implicit_locks::may_be_locked(&request.replica, txn, get.key, lock);
+    if let Some((txn, _)) = get.lock() {
+        let needs_inquiry = !implicit_locks::inquiries_of_get(&request.replica, get).is_empty();
         if needs_inquiry || shared.pinned_memory.check().is_err() && request.replica.locks.is_large(txn) {
             return None;
         }
     }
-    let value = point::get_at_once(&request, get).ok()??;
-    cost::note_get(&request, get.key);
-    Some(value)
-}
-
-pub fn get_undated(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
-    let request = evaluation(shared, range, epoch)?;
-    let value = point::undated_get(&request, key).ok()??;
-    cost::note_get(&request, key);
-    Some(value)
+    let point::Found { version, lock_table } = point::get_at_once(&request, get).ok()??;
+    cost::note_get(&request, &get.key);
+    Some(LocalValue { value: version.map(|version| version.value), lock_table })
 }
 
 pub fn allocate(shared: &Arc<Shared>, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
@@ -101,23 +92,35 @@ pub fn get_many(
     Some(count)
 }
 
-pub fn commit<'a>(
-    shared: &'a Arc<Shared>,
-    range: RangeId,
-    epoch: Epoch,
-    writes: &'a Writes,
-) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
-    let request = evaluation(shared, range, epoch)?;
-    if prefetch::reads_from_disk(&request)
-        || !implicit_locks::inquiries_of_commit(writes, || Some(request.replica.clone())).is_empty()
-    {
-        return None;
+pub async fn read_replica(shared: &Arc<Shared>, read: ReadRequest, freshness: Freshness) -> KvResult<ReadReply> {
+    let Some(replica) = follower::replica_for(shared, &read, &freshness) else {
+        return Err(KvError::Refused { why: "this node has no replica of the range".to_owned() });
+    };
+    let (range, epoch) = (replica.range, replica.descriptor().epoch);
+    match follower::read(&Evaluation { shared, replica, from: shared.node, epoch }, read, freshness).await {
+        Ok(reply) => Ok(reply),
+        Err(error) => Err(Box::pin(after_error(shared, range, error)).await),
     }
-    cost::note_writes(&request, writes, None);
-    Some(Box::pin(async move {
-        match commit_one_range::commit(&request, writes).await {
-            Ok(at) => Ok(at),
-            Err(error) => Err(Box::pin(after_error(shared, range, error)).await),
+}
+
+pub async fn commit(shared: &Arc<Shared>, shares: &[CommitPart]) -> KvResult<Timestamp> {
+    let mut parts = SmallVec::<[Part<'_>; 1]>::new();
+    for CommitPart { range, epoch, writes } in shares {
+        let Some(request) = evaluation(shared, *range, *epoch) else {
+            return Err(super::commit::unserved(shares.len(), KvError::RangeNotFound { range: *range }));
+        };
+        let inquiries = implicit_locks::inquiries_of_commit(&request.replica, writes);
+        if !inquiries.is_empty() {
+            Box::pin(implicit_locks::make_explicit(&request, inquiries)).await;
         }
-    }))
+        if prefetch::reads_from_disk(&request) {
+            Box::pin(prefetch::prefetch_writes(&request, writes)).await;
+        }
+        cost::note_writes(&request, writes, None);
+        parts.push(Part { request, writes });
+    }
+    match super::commit::commit(&parts).await {
+        Ok(at) => Ok(at),
+        Err(error) => Err(Box::pin(after_error(shared, shares[0].range, error)).await),
+    }
 }

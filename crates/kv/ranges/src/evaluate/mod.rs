@@ -15,8 +15,7 @@ mod changes;
 mod check_keys;
 mod clear;
 pub mod close;
-mod commit_colocated;
-mod commit_one_range;
+mod commit;
 mod committed_runs;
 pub mod consistency;
 mod context;
@@ -34,7 +33,6 @@ mod lock;
 mod locking_read;
 mod merge;
 mod page;
-pub mod peek;
 mod point;
 mod prefetch;
 mod prewrite;
@@ -50,6 +48,7 @@ mod run_locks;
 pub mod sequence;
 pub mod size;
 mod skip_locked;
+mod speculative;
 mod split;
 mod store_locks;
 mod writes;
@@ -57,7 +56,7 @@ mod writes;
 use std::sync::Arc;
 
 use keyspace::{NodeId, RangeId};
-use rpc::range::{AdminRequest, RangeBody, RangeReply, RangeRequest, RangeResponse};
+use rpc::range::{AdminRequest, CommitRequest, RangeBody, RangeReply, RangeRequest, RangeResponse};
 use rpc::{KvError, KvResult};
 use sqlstate::SqlError;
 
@@ -79,12 +78,8 @@ pub async fn handle(shared: &Arc<Shared>, from: NodeId, request: RangeRequest) -
     // A failed consistency check does not show that this replica is damaged. It may be the only correct one.
     let is_comparison = matches!(body, RangeBody::Admin(AdminRequest::Compare { .. }));
     let at_once = match &body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => {
-            point::at_once(&request, read).map(|reply| reply.map(RangeReply::Read)).transpose()
-        }
-        RangeBody::LatestGet { key } => {
-            point::undated_get(&request, key).map(|row| row.map(|value| RangeReply::LatestValue { value })).transpose()
-        }
+        RangeBody::Read(read) => point::at_once(&request, read).map(|reply| reply.map(RangeReply::Read)).transpose(),
+        RangeBody::Get(get) => point::get_at_once(&request, get).map(|found| found.map(|it| it.reply(get))).transpose(),
         _ => None,
     };
     let response = match at_once {
@@ -129,7 +124,8 @@ async fn damage(shared: &Arc<Shared>, range: RangeId, what: String) -> KvError {
 fn check_lock_memory(request: &Evaluation<'_>, body: &RangeBody) -> KvResult<()> {
     let Err(exceeded) = request.shared.pinned_memory.check() else { return Ok(()) };
     let locker = match body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => read.lock.and(read.txn),
+        RangeBody::Read(read) => read.lock.and(read.txn),
+        RangeBody::Get(get) => get.lock().map(|(txn, _)| txn),
         RangeBody::SkipLocked(wanted) => Some(wanted.txn),
         _ => None,
     };
@@ -145,19 +141,12 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
     prefetch::prefetch_checks(&request, &body).await;
     match body {
         RangeBody::Read(read) => read::read(&request, read).await.map(RangeReply::Read),
-        RangeBody::LockRow(read) => point::lock_row(&request, read).await,
-        RangeBody::FreshGet { key } => point::fresh_get(&request, key, None).await,
-        RangeBody::FreshGetInBranch { key, layer } => point::fresh_get(&request, key, Some(layer)).await,
-        RangeBody::LatestGet { key } => point::latest_get(&request, key).await,
-        RangeBody::FreshLock { key, mode } => point::fresh_lock(&request, key, mode).await,
+        RangeBody::Get(get) => point::get(&request, get).await,
         RangeBody::Refresh(refresh) => refresh::refresh(&request, refresh).await.map(|()| RangeReply::Refreshed),
         RangeBody::ReleaseLocks(release) => release::release(&request, release).await.map(|()| RangeReply::Released),
         RangeBody::KeepLocks(keep) => release::keep(&request, keep).await.map(|()| RangeReply::Released),
-        RangeBody::CommitOneRange(commit) => {
-            commit_one_range::commit(&request, &commit.writes).await.map(|at| RangeReply::Committed { at })
-        }
-        RangeBody::CommitColocated(commit) => {
-            commit_colocated::commit(&request, commit).await.map(|at| RangeReply::Committed { at })
+        RangeBody::CommitOneRange(CommitRequest { writes }) => {
+            commit::commit(&[commit::Part { request, writes: &writes }]).await.map(|at| RangeReply::Committed { at })
         }
         RangeBody::Prewrite(prewrite) => prewrite::prewrite(&request, prewrite).await.map(|()| RangeReply::Prewritten),
         RangeBody::StoreLocks(locks) => {
@@ -172,7 +161,6 @@ async fn dispatch(request: Evaluation<'_>, body: RangeBody) -> RangeResponse {
         }
         RangeBody::CheckKeys(check) => check_keys::check_keys(&request, check).await.map(RangeReply::Checked),
         RangeBody::Admin(admin) => admin::admin(&request, admin).await.map(RangeReply::Admin),
-        RangeBody::FollowerRead(read) => follower::read(&request, read).await.map(RangeReply::Read),
         RangeBody::Close(close) => close::close(&request, close).await,
         RangeBody::Fence { span, at, txn } => close::fence_span(&request, &span, at, txn).await,
         RangeBody::SkipLocked(wanted) => skip_locked::lock_available(&request, wanted).await.map(RangeReply::Read),

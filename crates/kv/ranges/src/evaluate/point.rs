@@ -1,15 +1,14 @@
-//! Reads of single keys: the path without waits, and the requests that save their sender a round trip (rules 45, 46 and 63).
+//! Reads of single keys: the path without waits, and the gets that save their sender a round trip (rules 45, 46 and 63).
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use env::{buggify, probe};
 use keyspace::{Key, Timestamp, TxnId};
-use rpc::branch::Layer;
+use mvcc::Version;
 use rpc::cluster::TimestampReply;
-use rpc::local::{LocalGet, LocalValue};
 use rpc::range::{
-    KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeReply, ReadOp, ReadReply, ReadRequest, ReadResult, Reread,
+    GetMode, GetRequest, KeyValue, LockMode, LockSpec, LockTableId, LockWait, RangeReply, ReadOp, ReadReply,
+    ReadRequest, ReadResult, Reread,
 };
 use rpc::{KvError, KvResult};
 
@@ -21,13 +20,32 @@ use crate::replica::leadership::Ticket;
 use crate::replica::timestamp_cache::Read;
 use crate::shared::Shared;
 
+/// The result of [`get_at_once`].
+pub struct Found {
+    pub version: Option<Version>,
+    pub lock_table: LockTableId,
+}
+
+impl Found {
+    pub fn reply(self, get: &GetRequest) -> RangeReply {
+        if get.mode == GetMode::Latest {
+            return RangeReply::LatestValue { value: self.version.map(|version| version.value) };
+        }
+        let results = vec![ReadResult::of_key(row_of(&get.key, self.version))];
+        RangeReply::Read(ReadReply { results, lock_table: self.lock_table, ..ReadReply::default() })
+    }
+}
+
+fn row_of(key: &Key, version: Option<Version>) -> Option<KeyValue> {
+    version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at })
+}
+
 /// Serves uncontended gets at a sole voter or under a lease. `None` means that the general path is needed.
 pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<ReadReply>> {
     let is_simple = read.reads.iter().all(|op| plain_key(op).is_some())
         && read.layer.as_deref().is_none_or(layer::is_simple)
         && (read.lock.is_none() || read.reads.len() == 1);
     let gets = read.reads.iter().filter_map(plain_key);
-    let get = |key| LocalGet { key, at: read.at, txn: read.txn, lock: read.lock };
     let Some(ticket) = ticket_at_once(request).filter(|_| is_simple) else { return Ok(None) };
     let Some(fenced) = fence_at_once(request, Read { at: read.at, reader: read.txn }, read.lock, gets.clone()) else {
         return Ok(None);
@@ -36,8 +54,10 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
     let mut bytes = 0;
     for key in gets {
         let version = layer::get(&fenced.latest(), read, key)?;
-        let Some(lock_table) = lock_at_once(request, get(key), version.is_some())? else { return Ok(None) };
-        let row = version.map(|version| KeyValue { key: key.clone(), value: version.value, at: version.at });
+        let Some(lock_table) = lock_at_once(request, key, read.at, read.txn.zip(read.lock), version.is_some())? else {
+            return Ok(None);
+        };
+        let row = row_of(key, version);
         bytes += row.as_ref().map_or(0, |row| key.len() + row.value.len() + ROW_OVERHEAD);
         reply.lock_table = lock_table;
         reply.results.push(ReadResult::of_key(row));
@@ -48,24 +68,25 @@ pub fn at_once(request: &Evaluation<'_>, read: &ReadRequest) -> KvResult<Option<
     Ok(fenced.confirm_at_once(&ticket, read.oldest())?.then_some(reply))
 }
 
-/// [`at_once`] for one key, without a request and a response.
-pub fn get_at_once(request: &Evaluation<'_>, get: LocalGet<'_>) -> KvResult<Option<LocalValue>> {
-    let Some(ticket) = ticket_at_once(request) else { return Ok(None) };
-    let read = Read { at: get.at, reader: get.txn };
-    let Some(fenced) = fence_at_once(request, read, get.lock, std::iter::once(get.key)) else { return Ok(None) };
-    let value = mvcc::get(&fenced.latest(), get.key, get.at).map_err(engine_error)?.map(|version| version.value);
-    let Some(lock_table) = lock_at_once(request, get, value.is_some())? else { return Ok(None) };
-    Ok(fenced.confirm_at_once(&ticket, get.at)?.then_some(LocalValue { value, lock_table }))
-}
-
-/// Like [`get_at_once`] for the newest version of a key, without a timestamp.
-pub fn undated_get(request: &Evaluation<'_>, key: &Key) -> KvResult<Option<Option<Bytes>>> {
-    let Some(ticket) = ticket_at_once(request).filter(|_| is_ready(request, key)) else { return Ok(None) };
-    let at = Timestamp::MAX.before();
-    let Some(fenced) = request.fence_undated(key, || has_writer(request, key, at, None)) else { return Ok(None) };
-    let value = mvcc::get(&fenced.latest(), key, at).map_err(engine_error)?.map(|version| version.value);
-    probe!("read_without_timestamp");
-    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(value))
+/// [`at_once`] for a [`get`] that needs no timestamp from the oracle and no inherited row.
+pub fn get_at_once(request: &Evaluation<'_>, get: &GetRequest) -> KvResult<Option<Found>> {
+    let Some(ticket) = ticket_at_once(request).filter(|_| get.layer.is_none()) else { return Ok(None) };
+    let key = &get.key;
+    let (at, fenced) = match get.mode {
+        GetMode::At { at, txn, lock } => {
+            (at, fence_at_once(request, Read { at, reader: txn }, lock, std::iter::once(key)))
+        }
+        GetMode::Latest if is_ready(request, key) => {
+            let at = Timestamp::MAX.before();
+            let fenced = request.fence_undated(key, || has_writer(request, key, at, None));
+            (at, fenced.inspect(|_| probe!("read_without_timestamp")))
+        }
+        GetMode::Latest | GetMode::Fresh { .. } => return Ok(None),
+    };
+    let Some(fenced) = fenced else { return Ok(None) };
+    let version = mvcc::get(&fenced.latest(), key, at).map_err(engine_error)?;
+    let Some(lock_table) = lock_at_once(request, key, at, get.lock(), version.is_some())? else { return Ok(None) };
+    Ok(fenced.confirm_at_once(&ticket, at)?.then_some(Found { version, lock_table }))
 }
 
 /// Dates a read that has pushed a writer of `key`, which it would otherwise push again.
@@ -91,12 +112,6 @@ fn plain_key(op: &ReadOp) -> Option<&Key> {
         ReadOp::Get { key, program: None } => Some(key),
         _ => None,
     }
-}
-
-/// The key, the transaction and the lock of a request that locks one key and waits for it.
-fn blocking_lock(read: &ReadRequest) -> Option<(&Key, TxnId, LockSpec)> {
-    let [op] = &read.reads[..] else { return None };
-    Some((plain_key(op)?, read.txn?, read.lock.filter(|lock| matches!(lock.wait, LockWait::Block { .. }))?))
 }
 
 /// Fences `keys`, unless one is outside the range, or would have to wait for the disk, a writer or a lock.
@@ -134,10 +149,16 @@ fn has_intent(request: &Evaluation<'_>, key: &Key) -> bool {
     !request.replica.intents.is_empty() && request.replica.intents.get(key).is_some()
 }
 
-/// Takes the lock that `get` asks for, if any, and returns the id of its table. `None` if the key is not available, is being
+/// Takes the lock, if there is one, and returns the id of its table. `None` if the key is not available, is being
 /// written, or has a version above the read timestamp.
-fn lock_at_once(request: &Evaluation<'_>, get: LocalGet<'_>, has_row: bool) -> KvResult<Option<LockTableId>> {
-    let LocalGet { key, at, txn: Some(txn), lock: Some(lock) } = get else { return Ok(Some(LockTableId::NONE)) };
+fn lock_at_once(
+    request: &Evaluation<'_>,
+    key: &Key,
+    at: Timestamp,
+    lock: Option<(TxnId, LockSpec)>,
+    has_row: bool,
+) -> KvResult<Option<LockTableId>> {
+    let Some((txn, lock)) = lock else { return Ok(Some(LockTableId::NONE)) };
     let replica = &request.replica;
     let lock_table = replica.locks.table_id(txn, key);
     let is_free = || replica.intents.is_empty() || replica.intents.foreign_lock(key, txn, lock.mode).is_none();
@@ -176,53 +197,47 @@ async fn senders_timestamp(request: &Evaluation<'_>) -> KvResult<TimestampReply>
     })
 }
 
-/// Begins the sender's transaction with a lock. It does not queue, because the sender could not show or end that wait.
-pub async fn fresh_lock(request: &Evaluation<'_>, key: Key, mode: LockMode) -> KvResult<RangeReply> {
-    let timestamp = senders_timestamp(request).await?;
-    let (at, txn) = (timestamp.first, TxnId::from(timestamp.first));
-    if request.replica.locks.is_blocked(txn, &key, mode) {
-        return Ok(RangeReply::FreshLock { timestamp, read: None });
+/// The general path of a get, which is a [`read`](read::read) of one key at the timestamp of its mode.
+pub async fn get(request: &Evaluation<'_>, GetRequest { key, mode, layer }: GetRequest) -> KvResult<RangeReply> {
+    let reads = vec![ReadOp::Get { key: key.clone(), program: None }];
+    let read = |at, txn, lock| ReadRequest { at, txn, reads, lock, bytes_max: 0, layer };
+    match mode {
+        GetMode::At { at, txn: Some(txn), lock: Some(lock @ LockSpec { wait: LockWait::Block { .. }, .. }) } => {
+            lock_row(request, read(at, Some(txn), Some(lock)), &key, txn, lock).await
+        }
+        GetMode::At { at, txn, lock } => serve(request, read(at, txn, lock)).await.map(RangeReply::Read),
+        GetMode::Fresh { lock: Some(mode) } => {
+            let timestamp = senders_timestamp(request).await?;
+            let txn = TxnId::from(timestamp.first);
+            // It does not queue, because the sender could not show or end that wait.
+            if request.replica.locks.is_blocked(txn, &key, mode) {
+                return Ok(RangeReply::FreshLock { timestamp, read: None });
+            }
+            probe!("locked_at_leaders_timestamp");
+            let wait = LockWait::Block { timeout: Some(Duration::from_millis(1)) };
+            let locking =
+                serve(request, read(timestamp.first, Some(txn), Some(LockSpec { mode, wait, absent_too: false })));
+            let reply = request.shared.env.timeout(BRIEF_WAIT, locking).await.and_then(Result::ok);
+            Ok(RangeReply::FreshLock { timestamp, read: reply.map(Box::new) })
+        }
+        GetMode::Fresh { lock: None } | GetMode::Latest => {
+            let timestamp = senders_timestamp(request).await?;
+            probe!("read_at_leaders_timestamp");
+            let value = serve(request, read(timestamp.first, None, None)).await?.into_value();
+            Ok(RangeReply::FreshValue { timestamp, value })
+        }
     }
-    probe!("locked_at_leaders_timestamp");
-    let lock = LockSpec { mode, wait: LockWait::Block { timeout: Some(Duration::from_millis(1)) }, absent_too: false };
-    let reads = vec![ReadOp::Get { key, program: None }];
-    let read = serve(request, ReadRequest { at, txn: Some(txn), reads, lock: Some(lock), bytes_max: 0, layer: None });
-    let read = request.shared.env.timeout(BRIEF_WAIT, read).await.and_then(Result::ok);
-    Ok(RangeReply::FreshLock { timestamp, read: read.map(Box::new) })
-}
-
-/// Reads a key at a timestamp that is fetched here.
-pub async fn fresh_get(request: &Evaluation<'_>, key: Key, layer: Option<Box<Layer>>) -> KvResult<RangeReply> {
-    let (timestamp, value) = get_at_fresh_timestamp(request, key, layer).await?;
-    Ok(RangeReply::FreshValue { timestamp, value })
-}
-
-/// The general path of [`undated_get`].
-pub async fn latest_get(request: &Evaluation<'_>, key: Key) -> KvResult<RangeReply> {
-    let (_, value) = get_at_fresh_timestamp(request, key, None).await?;
-    Ok(RangeReply::LatestValue { value })
-}
-
-async fn get_at_fresh_timestamp(
-    request: &Evaluation<'_>,
-    key: Key,
-    layer: Option<Box<Layer>>,
-) -> KvResult<(TimestampReply, Option<Bytes>)> {
-    let timestamp = senders_timestamp(request).await?;
-    probe!("read_at_leaders_timestamp");
-    let reads = vec![ReadOp::Get { key, program: None }];
-    let reply =
-        serve(request, ReadRequest { at: timestamp.first, txn: None, reads, lock: None, bytes_max: 0, layer }).await?;
-    let value = reply.results.into_iter().flat_map(|result| result.rows).next().map(|row| row.value);
-    Ok((timestamp, value))
 }
 
 /// Locks and reads a contended row. If it has a newer version, it is read again at a fresh timestamp, so that the restarted
 /// statement needs no request while it holds the lock.
-pub async fn lock_row(request: &Evaluation<'_>, read: ReadRequest) -> KvResult<RangeReply> {
-    let Some((key, txn, lock)) = blocking_lock(&read) else {
-        return Err(KvError::NotSupported { what: "a row lock without one key and a transaction".to_owned() });
-    };
+async fn lock_row(
+    request: &Evaluation<'_>,
+    read: ReadRequest,
+    key: &Key,
+    txn: TxnId,
+    lock: LockSpec,
+) -> KvResult<RangeReply> {
     let queued = queue(request, &read, key, txn, lock).await?;
     let mut first = serve(request, read.clone()).await?;
     if let Some(waited) = queued {

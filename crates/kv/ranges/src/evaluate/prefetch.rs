@@ -37,14 +37,21 @@ pub async fn prefetch_checks(request: &Evaluation<'_>, body: &RangeBody) {
     if !reads_from_disk(request) || request.replica.leadership.ticket().is_none() {
         return;
     }
-    let mut keys: Vec<Key> = match body {
-        RangeBody::CommitOneRange(commit) => checked_keys(&commit.writes),
-        RangeBody::Prewrite(prewrite) => checked_keys(&prewrite.writes),
-        RangeBody::CommitColocated(commit) => commit.parts.iter().flat_map(|part| checked_keys(&part.writes)).collect(),
-        RangeBody::CheckKeys(check) => check.keys.clone(),
-        RangeBody::Refresh(refresh) => return prefetch_refresh(request, refresh).await,
-        _ => return,
-    };
+    match body {
+        RangeBody::CommitOneRange(commit) => prefetch_writes(request, &commit.writes).await,
+        RangeBody::Prewrite(prewrite) => prefetch_writes(request, &prewrite.writes).await,
+        RangeBody::CheckKeys(check) => prefetch_newest(request, check.keys.clone()).await,
+        RangeBody::Refresh(refresh) => prefetch_refresh(request, refresh).await,
+        _ => {}
+    }
+}
+
+pub async fn prefetch_writes(request: &Evaluation<'_>, writes: &Writes) {
+    let written = writes.mutations.iter().map(|mutation| mutation.key.clone());
+    prefetch_newest(request, written.chain(writes.locked.iter().map(|locked| locked.key.clone())).collect()).await;
+}
+
+async fn prefetch_newest(request: &Evaluation<'_>, mut keys: Vec<Key>) {
     keys.retain(|key| !request.shared.reader.has_cached(key));
     if !keys.is_empty() {
         request
@@ -53,11 +60,6 @@ pub async fn prefetch_checks(request: &Evaluation<'_>, body: &RangeBody) {
             .prefetch(move |latest| keys.iter().try_for_each(|key| mvcc::newest(latest, key).map(drop)))
             .await;
     }
-}
-
-fn checked_keys(writes: &Writes) -> Vec<Key> {
-    let written = writes.mutations.iter().map(|mutation| mutation.key.clone());
-    written.chain(writes.locked.iter().map(|locked| locked.key.clone())).collect()
 }
 
 async fn prefetch_refresh(request: &Evaluation<'_>, refresh: &RefreshRequest) {

@@ -17,7 +17,7 @@ use rpc::range::{Allocation, LockTableId, Mutation, SequenceRequest, SequenceSta
 use rpc::{KvError, KvResult};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use super::{Evaluation, Obstacle, WaitPolicy, commit_one_range, engine_error, point, recovery};
+use super::{Evaluation, Obstacle, WaitPolicy, commit, engine_error, point, recovery};
 use crate::replica::Replica;
 use crate::replica::sequences::{Counter, Reservation, SharedCounter};
 use crate::shared::{Shared, stopping};
@@ -195,7 +195,7 @@ async fn store(
         attempt += 1;
         let mutations = vec![mutation.clone()];
         let writes = Writes { txn, at, snapshot: expected, mutations, locked: Vec::new(), attempt };
-        match commit_one_range::commit(request, &writes).await {
+        match commit::commit(&[commit::Part { request: request.clone(), writes: &writes }]).await {
             Ok(version) => return Ok(Some(version)),
             Err(KvError::WriteTooOld { .. }) => return Ok(None),
             Err(KvError::Pushed { .. }) => at = request.fresh_timestamp().await?.first,

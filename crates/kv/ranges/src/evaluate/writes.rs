@@ -1,4 +1,4 @@
-//! The steps that prewrites, one-range and colocated commits share: becoming the only writer of their keys, and validating the
+//! The steps that prewrites and one-phase commits share: becoming the only writer of their keys, and validating the
 //! commit timestamp.
 //!
 //! ```text

@@ -2,6 +2,7 @@
 //!
 //! A turn appends the entries of all ranges to the log as one batch, which a crash keeps or loses as a whole. For a sole voter
 //! a durable entry is committed. So it is enough to propose them in one turn, where nothing can make one of them a no-op.
+//! If a replica is quarantined in the turn that appends them, the node stops.
 
 use std::collections::BTreeMap;
 

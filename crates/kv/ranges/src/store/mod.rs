@@ -14,22 +14,23 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use env::Mono;
 use futures::future::join_all;
 use keyspace::{Epoch, Key, NodeId, RangeId, ReplicaId, Timestamp, TxnId};
 use rpc::cluster::{ReplicaStatus, WaitEdge};
 use rpc::disks::DiskSpeed;
-use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
+use rpc::local::{
+    CommitPart, Freshness, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor,
+};
 use rpc::range::{
-    Allocation, LockMode, RangeDescriptor, RangeRequest, RangeResponse, ReadOp, ReadResult, ReplicaRole,
-    SequenceRequest, Writes,
+    Allocation, GetRequest, LockMode, RangeDescriptor, RangeRequest, RangeResponse, ReadReply, ReadRequest,
+    ReplicaRole, SequenceRequest,
 };
 use rpc::{BoxFuture, KvError, KvResult, LinkHealth, RaftEnvelope};
 use tokio::sync::oneshot;
 
 use crate::evaluate::sequence::write_back_all;
-use crate::evaluate::{engine_error, local, peek};
+use crate::evaluate::{engine_error, local};
 use crate::format::merging::Merging;
 use crate::format::state::{Applied, INITIAL_INDEX, INITIAL_TERM, Identity, Members};
 use crate::input::{Input, RaftInput};
@@ -472,12 +473,8 @@ impl Store {
 }
 
 impl LocalRanges for Store {
-    fn get(&self, range: RangeId, epoch: Epoch, get: LocalGet<'_>) -> Option<LocalValue> {
+    fn get(&self, range: RangeId, epoch: Epoch, get: &GetRequest) -> Option<LocalValue> {
         local::get(&self.shared, range, epoch, get)
-    }
-
-    fn get_undated(&self, range: RangeId, epoch: Epoch, key: &Key) -> Option<Option<Bytes>> {
-        local::get_undated(&self.shared, range, epoch, key)
     }
 
     fn allocate(&self, range: RangeId, epoch: Epoch, wanted: &SequenceRequest) -> Option<Allocation> {
@@ -511,17 +508,12 @@ impl LocalRanges for Store {
         local::get_many(&self.shared, range, epoch, gets, visit)
     }
 
-    fn peek(&self, reads: Vec<ReadOp>, own_commits: Vec<(Key, TxnId)>) -> BoxFuture<'_, Option<Vec<ReadResult>>> {
-        Box::pin(peek::peek(&self.shared, reads, own_commits))
+    fn read_replica(&self, read: ReadRequest, freshness: Freshness) -> BoxFuture<'_, KvResult<ReadReply>> {
+        Box::pin(local::read_replica(&self.shared, read, freshness))
     }
 
-    fn commit<'a>(
-        &'a self,
-        range: RangeId,
-        epoch: Epoch,
-        writes: &'a Writes,
-    ) -> Option<BoxFuture<'a, KvResult<Timestamp>>> {
-        local::commit(&self.shared, range, epoch, writes)
+    fn commit<'a>(&'a self, parts: &'a [CommitPart]) -> BoxFuture<'a, KvResult<Timestamp>> {
+        Box::pin(local::commit(&self.shared, parts))
     }
 }
 

@@ -27,6 +27,7 @@
 
 mod cluster;
 mod error;
+mod get;
 mod range;
 mod wire;
 

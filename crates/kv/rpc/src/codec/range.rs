@@ -13,6 +13,7 @@ wire_enum!(ReplicaRole {
 });
 
 wire_struct!(RangeRequest { range, epoch, body });
+// `get.rs` has the tags of a get. 11 and 25 are retired.
 wire_enum!(RangeBody {
     1 => Read(request),
     2 => Refresh(request),
@@ -24,26 +25,19 @@ wire_enum!(RangeBody {
     8 => CheckKeys(request),
     9 => Admin(request),
     10 => KeepLocks(request),
-    11 => FollowerRead(request),
     12 => Close(request),
     13 => SkipLocked(request),
     14 => Sequence(request),
     15 => Export(request),
     20 => Ingest(request),
     21 => PrewriteRun(request),
-    16 => LockRow(request),
-    17 => FreshGet { key },
-    40 => FreshLock { key, mode },
-    41 => FreshGetInBranch { key, layer },
     24 => Changes(request),
-    25 => CommitColocated(request),
     50 => StoreLocks(request),
     26 => IntendInserts { txn, keys },
     27 => ResolveLater(request),
-    28 => LatestGet { key },
     29 => IntendDeletes { txn, keys },
     30 => Fence { span, at, txn },
-});
+} or Get(GetRequest));
 wire_enum!(RangeReply {
     1 => Read(reply),
     2 => Refreshed,
@@ -129,7 +123,6 @@ wire_struct!(ChangesRequest { spans, after, at, first_key_at, stream });
 wire_struct!(ChangesReply { changes, resume });
 wire_struct!(KeyChange { key, at, old, new });
 
-wire_struct!(FollowerReadRequest { read, further });
 wire_struct!(CloseRequest { at, further });
 
 wire_struct!(RefreshRequest { txn, spans, from, to });
@@ -140,8 +133,6 @@ wire_struct!(Mutation { key, value, changes_key, must_be_absent, lock_table, see
 wire_struct!(LockedKey { key, mode, seen, lock_table });
 wire_struct!(Writes { txn, at, snapshot, mutations, locked, attempt });
 wire_struct!(CommitRequest { writes });
-wire_struct!(ColocatedRequest { parts });
-wire_struct!(ColocatedPart { range, epoch, writes });
 wire_struct!(PrewriteRequest { writes, anchor, stage, ignores_pushes });
 wire_struct!(StageRecord { keys });
 

@@ -111,8 +111,11 @@ macro_rules! wire_struct {
 }
 
 /// An enum is the tag of its variant, followed by the variant's fields. Tags are never reused.
+///
+/// The variant after `or` has several tags, which its content writes and reads.
 macro_rules! wire_enum {
-    ($name:ident { $($tag:literal => $variant:ident $(( $($item:ident),+ ))? $({ $($field:ident),+ })? ),+ $(,)? }) => {
+    ($name:ident { $($tag:literal => $variant:ident $(( $($item:ident),+ ))? $({ $($field:ident),+ })? ),+ $(,)? }
+     $(or $other:ident($content:ident))?) => {
         impl $crate::codec::Wire for $name {
             fn put(&self, out: &mut $crate::codec::Output<'_>) {
                 match self {
@@ -121,6 +124,7 @@ macro_rules! wire_enum {
                         $( $( $item.put(out); )+ )?
                         $( $( $field.put(out); )+ )?
                     } )+
+                    $( $name::$other(content) => content.put_with_tag(out), )?
                 }
             }
 
@@ -131,7 +135,12 @@ macro_rules! wire_enum {
                         $( $( let $field = $crate::codec::Wire::take(input)?; )+ )?
                         Ok($name::$variant $(( $($item),+ ))? $({ $($field),+ })?)
                     } )+
-                    tag => Err($crate::codec::DecodeError::UnknownVariant { of: stringify!($name), tag }),
+                    tag => {
+                        $( if let Some(content) = $content::take_after_tag(tag, input)? {
+                            return Ok($name::$other(content));
+                        } )?
+                        Err($crate::codec::DecodeError::UnknownVariant { of: stringify!($name), tag })
+                    }
                 }
             }
         }
@@ -140,6 +149,9 @@ macro_rules! wire_enum {
         impl $crate::codec::wire::Sample for $name {
             fn sample(choices: &mut $crate::codec::wire::Choices<'_>) -> Self {
                 const TAGS: &[u8] = &[$($tag),+];
+                $( if choices.below(4) == 3 {
+                    return $name::$other($crate::codec::wire::Sample::sample(choices));
+                } )?
                 match TAGS[choices.below(TAGS.len())] {
                     $( $tag => {
                         $( $( let $item = $crate::codec::wire::Sample::sample(choices); )+ )?

@@ -255,7 +255,7 @@ impl Shared {
 
 /// True if the request runs at the priority of its sender. The others take resources for which any transaction may wait.
 fn keeps_priority(request: &Request) -> bool {
-    matches!(request, Request::Range(RangeRequest { body: RangeBody::Read(_) | RangeBody::FollowerRead(_), .. }))
+    matches!(request, Request::Range(RangeRequest { body: RangeBody::Read(_), .. }))
 }
 
 impl Network for TcpNetwork {

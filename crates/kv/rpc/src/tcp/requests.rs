@@ -173,13 +173,7 @@ fn is_brief(request: &Request) -> bool {
         RangeBody::Refresh(refresh) => {
             are_few(refresh.spans.len()) && refresh.spans.iter().all(|span| span.as_point().is_some())
         }
-        RangeBody::Record(_)
-        | RangeBody::LockRow(_)
-        | RangeBody::FreshGet { .. }
-        | RangeBody::LatestGet { .. }
-        | RangeBody::FreshGetInBranch { .. }
-        | RangeBody::FreshLock { .. }
-        | RangeBody::Sequence(_) => true,
+        RangeBody::Get(_) | RangeBody::Record(_) | RangeBody::Sequence(_) => true,
         _ => false,
     }
 }

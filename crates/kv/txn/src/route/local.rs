@@ -3,13 +3,16 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use env::{FastPath, FastPaths};
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, Timestamp, TxnId};
-use rpc::KvResult;
 use rpc::leader::Backoff;
-use rpc::local::{LocalGet, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor};
-use rpc::range::{Allocation, CommitRequest, RangeBody, RangeReply, SequenceRequest, Writes};
+use rpc::local::{
+    CommitPart, Freshness, LocalGets, LocalPage, LocalRanges, LocalScan, LocalValue, RowVisitor, ValueVisitor,
+};
+use rpc::range::{
+    Allocation, CommitRequest, GetRequest, RangeBody, RangeReply, ReadReply, ReadRequest, SequenceRequest,
+};
+use rpc::{KvError, KvResult};
 
 use super::{Route, Router, Sent};
 
@@ -22,7 +25,7 @@ pub(crate) struct LocalLeader<'r> {
 }
 
 impl LocalLeader<'_> {
-    pub fn get(self, get: LocalGet<'_>) -> Option<LocalValue> {
+    pub fn get(self, get: &GetRequest) -> Option<LocalValue> {
         self.ranges.get(self.range, self.epoch, get)
     }
 
@@ -95,29 +98,37 @@ impl Router {
         Some(LocalLeader { ranges, range: descriptor.id, epoch: descriptor.epoch })
     }
 
-    /// The newest version of `key`, if a leader on this node can read it without a timestamp (protocol.md, rule 63).
-    pub fn get_undated_here(&self, key: &Key) -> Option<Option<Bytes>> {
-        let LocalLeader { ranges, range, epoch } = self.local_leader(key)?;
-        ranges.get_undated(range, epoch, key)
+    /// Tries a follower read on this node. `None` means that the caller must ask the leader. For `further`, see
+    /// [`CloseRequest`](rpc::range::CloseRequest).
+    pub async fn read_here(&self, route: &Route, read: ReadRequest, further: Timestamp) -> Option<ReadReply> {
+        let ranges = self.local.as_deref()?;
+        if !self.inherits_nothing(&read).await {
+            return None;
+        }
+        ranges.read_replica(read, Freshness::Closed { range: route.descriptor.id, further }).await.ok()
     }
 
-    /// [`Router::send`] for a one-range commit. The first attempt at a leader on this node borrows the writes.
+    /// [`Router::send`] for a one-phase commit, whose first part is in the range of `route`. A leader on this node borrows the
+    /// writes. Several parts cannot be sent anywhere else, so they are tried only once.
     pub async fn send_commit(
         &self,
         route: &Arc<Route>,
         backoff: &mut Backoff,
-        writes: &Writes,
+        parts: &[CommitPart],
         fast_paths: &FastPaths,
     ) -> KvResult<Sent> {
-        let request = || RangeBody::CommitOneRange(CommitRequest { writes: writes.clone() });
-        let local = self.local.as_deref().filter(|_| self.leads(route) && fast_paths.is_enabled(FastPath::LocalCall));
-        if let Some(call) = local.and_then(|it| it.commit(route.descriptor.id, route.descriptor.epoch, writes)) {
-            fast_paths.count(FastPath::LocalCall);
-            match call.await {
-                Ok(at) => return Ok(Sent::Reply(RangeReply::Committed { at })),
-                Err(error) if error.is_retryable() => backoff.note_failure(),
-                Err(error) => return Err(self.explain(error, &request)),
+        let request = || RangeBody::CommitOneRange(CommitRequest { writes: parts[0].writes.clone() });
+        let has_one_part = parts.len() == 1;
+        match self.local.as_deref() {
+            Some(ranges) if !has_one_part || self.leads(route) && fast_paths.take(FastPath::LocalCall) => {
+                match ranges.commit(parts).await {
+                    Ok(at) => return Ok(Sent::Reply(RangeReply::Committed { at })),
+                    Err(error) if has_one_part && error.is_retryable() => backoff.note_failure(),
+                    Err(error) => return Err(self.explain(error, &request)),
+                }
             }
+            None if !has_one_part => return Err(KvError::Refused { why: "this node has no replicas".to_owned() }),
+            _ => {}
         }
         Box::pin(self.send(route, backoff, request)).await
     }

@@ -21,8 +21,8 @@ use keyspace::{Key, Span, TableId, Timestamp};
 use rpc::branch::{Layer, LayerRow, Link};
 use rpc::leader::{Backoff, call_leader};
 use rpc::range::{
-    Candidates, ExportReply, ExportRequest, ExportedVersion, KeyChange, KeyValue, LockSpec, LockWait, RangeBody,
-    RangeReply, ReadOp, ReadRequest, ScanOp, SkipLockedRequest,
+    Candidates, ExportReply, ExportRequest, ExportedVersion, GetMode, GetRequest, KeyChange, KeyValue, LockSpec,
+    LockWait, RangeBody, RangeReply, ReadOp, ReadRequest, ScanOp, SkipLockedRequest,
 };
 use rpc::{KvError, KvResult};
 use smallvec::SmallVec;
@@ -48,24 +48,16 @@ const OVERWRITTEN_ROWS_MIN: usize = 64;
 #[inline]
 fn depends_on(body: &RangeBody, mut test: impl FnMut(&[u8]) -> bool) -> bool {
     match body {
-        RangeBody::Read(read) | RangeBody::LockRow(read) => {
-            read.layer.is_none() && read.reads.iter().any(|op| test(first_key(op)))
-        }
-        RangeBody::FollowerRead(follower) => follower.read.reads.iter().any(|op| test(first_key(op))),
-        RangeBody::FreshGet { key } | RangeBody::FreshLock { key, .. } => test(key),
+        RangeBody::Read(read) => read.layer.is_none() && read.reads.iter().any(|op| test(first_key(op))),
+        RangeBody::Get(get) => get.layer.is_none() && test(&get.key),
         RangeBody::SkipLocked(wanted) => match &wanted.candidates {
             Candidates::Scan(scan) => test(&scan.span.start),
             Candidates::Keys { keys, .. } => keys.iter().any(|key| test(key)),
         },
         RangeBody::Export(export) => export.after.is_none() && !export.span.is_empty() && test(&export.span.start),
         RangeBody::Changes(changes) => changes.spans.iter().any(|span| test(&span.start)),
-        // The first already carries its inherited row, and the second is for keys without a base.
-        RangeBody::FreshGetInBranch { .. } | RangeBody::LatestGet { .. } => false,
         // An insert has read its key before, if that may be inherited.
-        RangeBody::CommitOneRange(_)
-        | RangeBody::CommitColocated(_)
-        | RangeBody::Prewrite(_)
-        | RangeBody::PrewriteRun(_) => false,
+        RangeBody::CommitOneRange(_) | RangeBody::Prewrite(_) | RangeBody::PrewriteRun(_) => false,
         // These concern only locks and later writes. A sequence has no base.
         RangeBody::Refresh(_)
         | RangeBody::ReleaseLocks(_)
@@ -117,9 +109,7 @@ impl Router {
     }
 
     pub(super) fn needs_merge(&self, body: &RangeBody) -> bool {
-        // A follower may have closed a timestamp before the inherited rows were copied in.
-        let at = if let RangeBody::FollowerRead(follower) = body { follower.read.at } else { Timestamp::MAX };
-        depends_on(body, |key| self.links.may_inherit_at(key, at))
+        depends_on(body, |key| self.may_inherit(key))
     }
 
     pub(super) fn send_merged<'a>(
@@ -147,9 +137,11 @@ impl Router {
         })
     }
 
-    /// True if a request that cannot carry inherited rows has been found to need none.
-    pub(super) fn inherits_nothing(&self, body: RangeBody) -> BoxFuture<'_, bool> {
-        Box::pin(async move { self.links_of(&body).await.is_ok() && !self.needs_merge(&body) })
+    /// True if a read at a follower, which cannot carry inherited rows, has been found to need none.
+    pub(super) async fn inherits_nothing(&self, read: &ReadRequest) -> bool {
+        // A follower may have closed a timestamp before the inherited rows were copied in.
+        let may_inherit = || read.reads.iter().any(|op| self.links.may_inherit_at(first_key(op), read.at));
+        !may_inherit() || Box::pin(self.links_of(&RangeBody::Read(read.clone()))).await.is_ok() && !may_inherit()
     }
 
     /// A page of the rows that `span` inherits, and the rest of the span. `linked_at` is when the link was read.
@@ -176,8 +168,9 @@ impl Router {
         let began = self.env.now();
         let make = move || {
             let mut copy = body.clone();
-            if let RangeBody::Read(read) | RangeBody::LockRow(read) = &mut copy
-                && let Some(LockSpec { wait: LockWait::Block { timeout: Some(left) }, .. }) = &mut read.lock
+            if let RangeBody::Read(ReadRequest { lock, .. })
+            | RangeBody::Get(GetRequest { mode: GetMode::At { lock, .. }, .. }) = &mut copy
+                && let Some(LockSpec { wait: LockWait::Block { timeout: Some(left) }, .. }) = lock
             {
                 *left = left.saturating_sub(self.env.now().since(began));
             }
@@ -211,7 +204,8 @@ impl Router {
         let corrupt = || KvError::Corrupt { what: format!("the link of {storage}") };
         loop {
             let route = self.route(&key, &mut backoff).await?;
-            let (at, row) = match self.deliver(&route, &mut backoff, RangeBody::FreshGet { key: key.clone() }).await? {
+            let get = GetRequest::new(key.clone(), GetMode::Fresh { lock: None });
+            let (at, row) = match self.deliver(&route, &mut backoff, RangeBody::Get(get)).await? {
                 Some(RangeReply::FreshValue { timestamp, value }) => (timestamp.first, value),
                 Some(_) => return Err(corrupt()),
                 None => continue,
@@ -235,9 +229,10 @@ struct Merge<'m> {
 impl<'m> Merge<'m> {
     async fn send(self, backoff: &mut Backoff, body: &RangeBody) -> Outcome {
         match body {
-            RangeBody::Read(read) => self.read(backoff, read, RangeBody::Read).await,
-            RangeBody::LockRow(read) => self.read(backoff, read, RangeBody::LockRow).await,
-            RangeBody::FreshGet { key } => self.fresh_get(backoff, key).await,
+            RangeBody::Read(read) => self.read(backoff, read).await,
+            RangeBody::Get(get) if !matches!(get.mode, GetMode::Fresh { lock: Some(_) }) => {
+                self.get(backoff, get).await
+            }
             RangeBody::SkipLocked(wanted) => self.skip_locked(backoff, wanted).await,
             RangeBody::Export(export) => self.export(backoff, export).await,
             _ => match self.router.deliver(self.route, backoff, body.clone()).await? {
@@ -264,10 +259,10 @@ impl<'m> Merge<'m> {
         Ok(Some(reply))
     }
 
-    async fn read(self, backoff: &mut Backoff, read: &ReadRequest, body: fn(ReadRequest) -> RangeBody) -> Outcome {
+    async fn read(self, backoff: &mut Backoff, read: &ReadRequest) -> Outcome {
         let (sent, layer) = self.inherit(&read.reads, read.at).await?;
         let inherited_rows = layer.below.len();
-        let request = body(ReadRequest { reads: sent.clone(), layer: Some(layer), ..*read });
+        let request = RangeBody::Read(ReadRequest { reads: sent.clone(), layer: Some(layer), ..*read });
         let mut reply = self.router.deliver(self.route, backoff, request).await?;
         self.note_overwritten(reply.as_ref(), &sent, inherited_rows, read.at);
         extend_resume_spans(&mut reply, &read.reads, &sent);
@@ -308,10 +303,10 @@ impl<'m> Merge<'m> {
         }
     }
 
-    async fn fresh_get(self, backoff: &mut Backoff, key: &Key) -> Outcome {
-        let get = vec![ReadOp::Get { key: key.clone(), program: None }];
-        let (_, layer) = with_layer(self.links, self.router.inherit(self.links, get).await?);
-        self.router.deliver(self.route, backoff, RangeBody::FreshGetInBranch { key: key.clone(), layer }).await
+    async fn get(self, backoff: &mut Backoff, get: &GetRequest) -> Outcome {
+        let read = vec![ReadOp::Get { key: get.key.clone(), program: None }];
+        let (_, layer) = with_layer(self.links, self.router.inherit(self.links, read).await?);
+        self.router.deliver(self.route, backoff, RangeBody::Get(GetRequest { layer: Some(layer), ..get.clone() })).await
     }
 
     async fn skip_locked(self, backoff: &mut Backoff, wanted: &SkipLockedRequest) -> Outcome {
@@ -336,7 +331,7 @@ impl<'m> Merge<'m> {
     async fn export(self, backoff: &mut Backoff, export: &ExportRequest) -> Outcome {
         let scan = whole(self.route.first_part(&export.span, false));
         let read = self.request(export.at, vec![ReadOp::Scan(scan.clone())]);
-        let Some(mut reply) = read_reply(self.read(backoff, &read, RangeBody::Read).await?)? else { return Ok(None) };
+        let Some(mut reply) = read_reply(self.read(backoff, &read).await?)? else { return Ok(None) };
         let result = reply.results.swap_remove(0);
         let rest = rest_after(&whole(export.span.clone()), reached(&scan, &result).clone());
         let version = |KeyValue { key, value, at }| ExportedVersion { key, at, value: Some(value) };
@@ -376,7 +371,7 @@ impl<'m> Merge<'m> {
         Box::pin(async move {
             let (mut read, mut backoff, mut rows) = (self.request(at, ops), Backoff::new(), Vec::new());
             while !read.reads.is_empty() {
-                let reply = self.read(&mut backoff, &read, RangeBody::Read).await?;
+                let reply = self.read(&mut backoff, &read).await?;
                 let Some(reply) = read_reply(reply)? else { return Ok(None) };
                 read.reads.drain(..reply.results.len());
                 rows.extend(reply.results.into_iter().flat_map(|result| result.rows));

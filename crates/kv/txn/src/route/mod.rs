@@ -9,7 +9,7 @@
 //! does that for lists of keys or spans. A range may own several spans, and the keys between them belong to other ranges. So a
 //! request may list keys or spans from all of them, but a scan goes span by span.
 //!
-//! A request to a replica on this node goes through the same [`Network`], as a plain function call. Point reads and one-range
+//! A request to a replica on this node goes through the same [`Network`], as a plain function call. Point reads and one-phase
 //! commits first try a shorter way (`local.rs`).
 //!
 //! A request that concerns the inherited rows of a branch goes through `merge.rs`.
@@ -35,8 +35,8 @@ use keyspace::cluster_version::FLOOR;
 use keyspace::{Epoch, Key, NodeId, RangeId, Span, SpanSet};
 use rpc::leader::{Backoff, call_leader};
 use rpc::local::LocalRanges;
-use rpc::range::{AdminReply, FollowerReadRequest, RangeBody, RangeDescriptor, RangeReply, RangeRequest, ReadReply};
-use rpc::{KvError, KvResult, Network, Request, Response};
+use rpc::range::{AdminReply, RangeBody, RangeDescriptor, RangeReply};
+use rpc::{KvError, KvResult, Network};
 use smallvec::SmallVec;
 
 pub(crate) use self::local::{FencedSpan, LocalLeader};
@@ -333,7 +333,7 @@ impl Router {
     /// Adds what only the gateway knows to a range's error.
     #[cold]
     fn explain(&self, error: KvError, request: &dyn Fn() -> RangeBody) -> KvError {
-        use RangeBody::{FreshGet, Ingest, LatestGet, LockRow, Read, Refresh, SkipLocked};
+        use RangeBody::{Get, Ingest, Read, Refresh, SkipLocked};
         match error {
             KvError::DiskFull { why } => {
                 KvError::DiskFull { why: format!("{why} {}", self.space_holders.read()).trim_end().to_owned() }
@@ -341,16 +341,7 @@ impl Router {
             // The node was declared dead, so a retry succeeds. A commit must first determine its outcome.
             KvError::BelowGcThreshold { at, .. }
                 if self.readers.has_covered(at)
-                    && matches!(
-                        request(),
-                        Read(_)
-                            | LockRow(_)
-                            | FreshGet { .. }
-                            | LatestGet { .. }
-                            | Refresh(_)
-                            | SkipLocked(_)
-                            | Ingest(_)
-                    ) =>
+                    && matches!(request(), Read(_) | Get(_) | Refresh(_) | SkipLocked(_) | Ingest(_)) =>
             {
                 KvError::TxnAborted
             }
@@ -371,27 +362,6 @@ impl Router {
     /// True if the range's only replica is on this node.
     pub fn is_only_here(&self, route: &Route) -> bool {
         matches!(route.descriptor.replicas[..], [only] if only.node == self.node)
-    }
-
-    /// Sends a request to this node's replica, once.
-    pub async fn call_here(&self, route: &Route, body: RangeBody) -> KvResult<RangeReply> {
-        if self.needs_merge(&body) && !self.inherits_nothing(body.clone()).await {
-            return Err(KvError::Refused { why: "the request depends on inherited rows".to_owned() });
-        }
-        let (range, epoch) = (route.descriptor.id, route.descriptor.epoch);
-        match self.network.call(self.node, Request::Range(RangeRequest { range, epoch, body })).await {
-            Ok(Response::Range(response)) => response,
-            Ok(Response::Cluster(_)) => Err(KvError::NotSupported { what: "unexpected kind of response".to_owned() }),
-            Err(error) => Err(KvError::Unavailable { range, why: error.to_string() }),
-        }
-    }
-
-    /// Tries a follower read on this node. `None` means that the caller must ask the leader.
-    pub async fn read_here(&self, route: &Route, read: FollowerReadRequest) -> Option<ReadReply> {
-        match self.call_here(route, RangeBody::FollowerRead(read)).await {
-            Ok(RangeReply::Read(reply)) => Some(reply),
-            _ => None,
-        }
     }
 
     /// The spans of a range, if it is cached.

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use keyspace::{NodeId, RangeId};
 use rpc::cluster::ClusterRequest;
 use rpc::leader::{Failure, LeaderSearch, Next, call_once};
-use rpc::range::{AdminRequest, RangeBody, RangeReply, RangeRequest, ReadRequest, ReplicaRole};
+use rpc::range::{AdminRequest, RangeBody, RangeReply, RangeRequest, ReplicaRole};
 use rpc::{KvError, KvResult, NetworkError, Request, Response};
 
 use super::{Route, Router};
@@ -94,8 +94,11 @@ impl<F: Fn() -> RangeBody> LeaderSearch for RangeSearch<'_, F> {
 
     fn request(&mut self) -> Request {
         let body = self.first.take().unwrap_or_else(&self.make);
-        self.waits_for_locks =
-            matches!(body, RangeBody::Read(ReadRequest { lock: Some(_), .. }) | RangeBody::LockRow(_));
+        self.waits_for_locks = match &body {
+            RangeBody::Read(read) => read.lock.is_some(),
+            RangeBody::Get(get) => get.lock().is_some(),
+            _ => false,
+        };
         Request::Range(RangeRequest { range: self.range(), epoch: self.route.descriptor.epoch, body })
     }
 

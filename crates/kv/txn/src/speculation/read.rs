@@ -1,8 +1,9 @@
 //! The gets and scans of a speculative transaction. They take no locks, but note them for the validation.
 
 use bytes::Bytes;
-use keyspace::{Key, Span};
-use rpc::range::{LockMode, LockSpec, LockWait, ReadOp, ReadResult, ScanOp};
+use keyspace::{Key, Span, Timestamp};
+use rpc::local::Freshness;
+use rpc::range::{LockMode, LockSpec, LockWait, ReadOp, ReadRequest, ReadResult, ScanOp};
 
 use crate::observations::Observations;
 use crate::read_counts::ReadCounts;
@@ -33,7 +34,7 @@ impl Core {
         let mut rest = &wanted[..];
         while !rest.is_empty() {
             let get = |position: &usize| ReadOp::Get { key: keys[*position].clone(), program: None };
-            let results = self.peek(rest.iter().take(KEYS_MAX).map(get).collect()).await?;
+            let results = self.read_applied(rest.iter().take(KEYS_MAX).map(get).collect()).await?;
             let done;
             (done, rest) = rest.split_at(results.len());
             for (position, mut result) in done.iter().zip(results) {
@@ -55,7 +56,7 @@ impl Core {
             return Err(TxnError::NeedsTimestamp);
         }
         let (mut covered, reverse) = (scan.span.clone(), scan.reverse);
-        let result = self.peek(vec![ReadOp::Scan(scan)]).await?.swap_remove(0);
+        let result = self.read_applied(vec![ReadOp::Scan(scan)]).await?.swap_remove(0);
         match &result.resume {
             Some(rest) if reverse => covered.start = rest.end.clone(),
             Some(rest) => covered.end = rest.start.clone(),
@@ -87,7 +88,7 @@ impl Core {
     }
 
     /// Returns the results of the leading reads, at least one.
-    async fn peek(&self, reads: Vec<ReadOp>) -> TxnResult<Vec<ReadResult>> {
+    async fn read_applied(&self, reads: Vec<ReadOp>) -> TxnResult<Vec<ReadResult>> {
         let (client, span_of) = (&self.client, |read: &ReadOp| match read {
             ReadOp::Get { key, .. } | ReadOp::Writer { key } => Span::point(key.clone()),
             ReadOp::Scan(scan) => scan.span.clone(),
@@ -95,7 +96,9 @@ impl Core {
         let may_inherit = reads.iter().any(|read| client.router.may_inherit(&span_of(read).start));
         let ranges = client.router.local.as_deref().filter(|_| !may_inherit).ok_or(TxnError::NeedsTimestamp)?;
         let own_commits = client.own_commits.lock().within(reads.iter().map(span_of), client.env.now());
-        let results = ranges.peek(reads, own_commits).await.filter(|results| !results.is_empty());
+        let read = ReadRequest { txn: None, ..self.read_request(Timestamp::MAX, None, reads) };
+        let reply = ranges.read_replica(read, Freshness::Applied { own_commits }).await;
+        let results = reply.ok().map(|reply| reply.results).filter(|results| !results.is_empty());
         let results = results.ok_or(TxnError::NeedsTimestamp)?;
         let mut counts = ReadCounts::default();
         results.iter().flat_map(|result| &result.rows).for_each(|row| counts.add_row(&row.key, &row.value));

@@ -1,18 +1,16 @@
-//! Reads of whatever a replica has applied, for a transaction that validates them later (protocol.md, rule 71).
+//! Prepares a read of whatever a replica has applied, for a transaction that validates them later (protocol.md, rule 71).
 //!
 //! Nothing here is needed for correctness. The waits only spare that transaction a validation that would fail.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use env::Mono;
 use keyspace::{Key, Span, Timestamp, TxnId};
-use rpc::range::{RangeDescriptor, ReadOp, ReadRequest, ReadResult};
+use rpc::range::{RangeDescriptor, ReadOp};
 
+use super::Evaluation;
 use super::page::{KnownIntents, VisibleIntent};
-use super::read::{is_within, read_final, span_of};
-use super::{Evaluation, follower};
-use crate::shared::Shared;
+use super::read::{is_within, span_of};
 
 /// How long a read waits for a commit of its own node to arrive. The log entry left its leader before the response did.
 const OWN_COMMIT_WAIT: Duration = Duration::from_millis(500);
@@ -20,38 +18,17 @@ const OWN_COMMIT_WAIT: Duration = Duration::from_millis(500);
 /// How long it waits for another node's intent to be resolved.
 const INTENT_WAIT: Duration = Duration::from_millis(50);
 
-/// See [`LocalRanges::peek`](rpc::local::LocalRanges::peek).
-pub async fn peek(
-    shared: &Arc<Shared>,
-    mut reads: Vec<ReadOp>,
-    own_commits: Vec<(Key, TxnId)>,
-) -> Option<Vec<ReadResult>> {
-    let replica = match reads.first()? {
-        ReadOp::Scan(scan) if scan.reverse => shared.replica_before(&scan.span.end)?,
-        first => shared.replica_of(&span_of(first).start)?,
-    };
-    let descriptor = replica.descriptor();
-    let beyond = cut_at_range_end(&mut reads, &descriptor)?;
-    let request = Evaluation { shared, replica, from: shared.node, epoch: descriptor.epoch };
+/// Waits briefly for the commits of this node and the intents that `reads` concern. Returns the intents that count as versions.
+pub async fn await_writers(request: &Evaluation<'_>, reads: &[ReadOp], own_commits: Vec<(Key, TxnId)>) -> KnownIntents {
     let spans: Vec<Span> = reads.iter().map(span_of).collect();
     let own_commits = own_commits.into_iter().filter(|(key, _)| spans.iter().any(|span| span.contains(key)));
-    let intents = await_own_commits(&request, own_commits.collect()).await;
-    await_intents(&request, &spans, &intents).await;
-
-    let bytes_max = shared.env.knobs().scan_page_bytes;
-    let read = ReadRequest { at: Timestamp::MAX, txn: None, reads, lock: None, bytes_max, layer: None };
-    let is_inside = |now: &RangeDescriptor| read.reads.iter().all(|op| is_within(op, &now.spans));
-    let reply = follower::read_stable(&request, read.at, is_inside, |it| read_final(&request, &read, it, intents));
-    let mut results = reply.ok()?.results;
-    if let (Some(beyond), Some(result)) = (beyond, results.first_mut()) {
-        let rest = result.resume.take().unwrap_or_else(|| beyond.clone());
-        result.resume = Some(Span::new(rest.start.min(beyond.start), rest.end.max(beyond.end)));
-    }
-    Some(results)
+    let intents = await_own_commits(request, own_commits.collect()).await;
+    await_intents(request, &spans, &intents).await;
+    intents
 }
 
-/// Keeps the leading reads that are in the range, and returns the part of a first scan that is not.
-fn cut_at_range_end(reads: &mut Vec<ReadOp>, range: &RangeDescriptor) -> Option<Option<Span>> {
+/// Keeps the leading reads that are in the range, and returns the part of a first scan that is not. `None` if none is left.
+pub fn cut_at_range_end(reads: &mut Vec<ReadOp>, range: &RangeDescriptor) -> Option<Option<Span>> {
     let mut beyond = None;
     if let Some(ReadOp::Scan(scan)) = reads.first_mut() {
         let Span { start, end } = scan.span.clone();
